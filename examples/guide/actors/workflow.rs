@@ -27,6 +27,7 @@ struct Payout {
 
 impl Workflow for Payout {
     const NAME: &str = "payout";
+    const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never pays again
     type Signal = bool; // the reviewer's verdict
     type Output = String; // the bank's reference
 }
@@ -35,16 +36,19 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 
 async fn payout(input: Payout, cx: WorkflowContext<Payout>) -> Result<String, WorkflowError> {
     let Payout { account, cents } = input;
-    cx.call::<Account>(&account, -cents).await??;
-    cx.undo(move |cx| cx.call::<Account>(account, cents));
+    let debit = cx.call::<Account>(&account, -cents);
+    debit.undo(&cx, move |cx, _| cx.call::<Account>(account, cents)).await??;
     if cents > 1000 && cx.signal(3 * DAY).await? != Some(true) {
         return Err("not approved".into());
     }
-    cx.step("wire", move |attempt| wire(cents, attempt.key)).await
+
+    let reference = cx.step_with("wire", cents, wire).await?;
+    cx.commit();
+    Ok(reference)
 }
 
-async fn wire(cents: i64, _idempotency_key: String) -> Result<String, EffectError> {
-    Ok(format!("transfer of {cents}")) // a real one calls the bank, and passes the key
+async fn wire(cents: i64, _attempt: Attempt) -> Result<String, EffectError> {
+    Ok(format!("transfer of {cents}")) // a real one calls the bank, and passes `attempt.key`
 }
 
 #[tokio::main]
@@ -74,4 +78,18 @@ fn a_payout_without_a_verdict_is_undone() {
     test.advance(3 * DAY);
     assert_eq!(test.result(), Some(Err("not approved".into())));
     assert_eq!(test.operations(), ["call account ada", "wait for a signal", "undo: call account ada"]);
+}
+
+#[test]
+fn the_account_is_debited_only_if_the_payout_completes() {
+    TestWorkflow::interrupt_each("17", Payout { account: "ada".into(), cents: 500 }, payout, |test| {
+        let (bookings, booked) = std::sync::mpsc::channel();
+        test.on_call::<Account>(move |_key, change| {
+            bookings.send(change).unwrap();
+            Ok(0)
+        });
+        test.on_step("wire", |_| Ok(String::new()));
+        let expected = if test.result().unwrap().is_ok() { -500 } else { 0 };
+        assert_eq!(booked.try_iter().sum::<i64>(), expected);
+    });
 }

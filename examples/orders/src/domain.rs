@@ -79,6 +79,8 @@ pub struct Receipt {
 impl Workflow for Order {
     const NAME: &str = "order";
     const RETENTION: Duration = Duration::MAX;
+    // An order that a restore has lost is not charged again when its customer repeats it.
+    const UNIQUE_KEYS: bool = true;
     /// The reviewer's verdict.
     type Signal = bool;
     type Output = Receipt;
@@ -94,19 +96,29 @@ pub async fn order(
     provider: Provider,
 ) -> Result<Receipt, WorkflowError> {
     let Order { product, count, .. } = order;
-    let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await??;
     let reserved = product.clone();
-    cx.undo(move |cx| cx.call::<Product>(reserved, Stock::Release(count)));
+    let cents = cx
+        .call::<Product>(&product, Stock::Reserve(count))
+        .undo(&cx, move |cx, _| cx.call::<Product>(reserved, Stock::Release(count)))
+        .await??;
 
-    // The refund comes first, because a charge that is given up may have been made.
-    let (bank, carrier) = (provider.clone(), provider.clone());
-    cx.undo(move |cx| cx.step("refund", move |attempt| provider.post("refunds", attempt, cents)));
-    cx.step("charge", move |attempt| bank.post("charges", attempt, cents)).await?;
+    let post = |path| {
+        let provider = provider.clone();
+        move |cents, attempt| provider.post(path, attempt, cents)
+    };
+    // The refund also follows a charge that was given up, because that may have been made.
+    let refund = post("refunds");
+    cx.step_with("charge", cents, post("charges"))
+        .undo(&cx, move |cx, _| cx.step_with("refund", cents, refund))
+        .await?;
 
     if cents > APPROVAL_CENTS && cx.signal(3 * DAY).await? != Some(true) {
         return Err("not approved".into());
     }
-    cx.step("ship", move |attempt| carrier.post("shipments", attempt, cents)).await?;
+
+    cx.step_with("ship", cents, post("shipments")).await?;
+    // The parcel has left, so nothing may refund it any more.
+    cx.commit();
     Ok(Receipt { product, count, cents })
 }
 
@@ -136,7 +148,7 @@ pub async fn subscription(
         match cx.child(format!("{}/{month}", cx.key()), plan.order.clone()).await {
             Ok(_) => shipped += 1,
             Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
-            // A month in which the product is sold out does not end the subscription.
+            // A month that is sold out or cancelled does not end the subscription.
             Err(_) => {}
         }
     }

@@ -1,4 +1,5 @@
-//! A later release, which screens each order first. With the variable `CARELESS`, it forgets to guard that change.
+//! A later release, which screens each order first and sends an invoice last. With the variable `CARELESS`, it forgets to
+//! guard the screening.
 
 use orders::{domain::*, provider::Provider};
 use vsr_actor::actors::{
@@ -15,7 +16,16 @@ async fn screened(
         let screener = provider.clone();
         cx.step("screen", move |attempt| screener.post("screenings", attempt, 0)).await?;
     }
-    order(input, cx, provider).await
+    let receipt = order(input, cx.clone(), provider.clone()).await?;
+
+    // Without the order's commit, a cancellation during the shipment would fail this step, and cause a refund.
+    if cx.version() >= 1 {
+        cx.step_with("invoice", receipt.cents, move |cents, attempt| {
+            provider.post("invoices", attempt, cents)
+        })
+        .await?;
+    }
+    Ok(receipt)
 }
 
 fn main() -> std::process::ExitCode {
