@@ -1,7 +1,7 @@
 //! A cancellation stops the steps that have not begun, and loses no message.
 
 use super::*;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_workflow_that_completes_sends_the_message_that_it_did_not_await() {
@@ -53,4 +53,37 @@ async fn a_held_step_does_not_run_after_a_cancellation() {
     group.system.resume_effects().await.unwrap();
     sleep(5 * SECOND).await;
     assert_eq!(group.world.names(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workflow_that_ignores_a_cancelled_step_sends_the_message_whose_future_it_holds() {
+    let group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        let _credit = cx.send::<Probe>("credits", vec![Note(30)]);
+        _ = world.step(&cx, "mail", 1).await;
+        done()
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.system.notes("credits").await, [30]);
+    assert_eq!(group.world.names(), ["charge"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_batch_undoes_exactly_the_steps_that_have_begun() {
+    let mut group = Group::start(async |_, _, _| done()).await;
+    let effects = group.world.effects(async |count, cx, world| {
+        try_join_all((0..count).map(|_| world.charge(&cx))).await.and(done())
+    });
+    group.deploy(effects.step_config::<Flow>("charge", EffectConfig::new().concurrency(2)));
+    let flow = group.begin("key", 200).await;
+    sleep(SECOND / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, Err(WorkflowError::Cancelled));
+    assert_eq!(group.world.names(), ["charge", "charge", "refund", "refund"]);
 }

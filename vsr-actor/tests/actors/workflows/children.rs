@@ -160,3 +160,54 @@ async fn a_child_that_starts_again_after_a_restore_has_the_same_step_keys() {
     assert_eq!(world.keys("charge"), group.world.keys("charge"));
     replica.shutdown().await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_child_is_cancelled_when_its_last_parent_is_cancelled() {
+    let group = Group::start(checkout).await;
+    let owner = group.begin("owner", PARENT).await;
+    sleep(SECOND).await;
+    let later = group.begin("later", PARENT).await;
+    sleep(SECOND).await;
+
+    for parent in [owner, later] {
+        assert_eq!(parent.cancel().await, Ok(true));
+        assert_eq!(ended(&parent).await, Err(WorkflowError::Cancelled));
+    }
+
+    assert_eq!(ended(&group.system.workflow("payment")).await, Err(WorkflowError::Cancelled));
+    assert_eq!(group.world.names(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_parent_of_an_undone_grandchild_is_stuck() {
+    let group = Group::start(async |role, cx, world| match role {
+        CHILD => world.charge(&cx).await.and(done()),
+        PARENT => cx.child("payment", Flow(CHILD)).await,
+        _ => {
+            cx.child("middle", Flow(PARENT)).undo(&cx, move |cx, _| world.step(&cx, "refund", 1)).await?;
+            Err("sold out".into())
+        }
+    })
+    .await;
+    assert_eq!(group.result(FAILING_PARENT).await, Err("sold out".into()));
+
+    group.begin("later", PARENT).await;
+    assert_contains(&group.stuck("later").await, "has run undo actions since");
+    assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_parent_beyond_the_limit_of_parents_is_stuck_and_completes_after_the_child() {
+    let group = Group::start(checkout).await;
+    // This allows one parent.
+    group.system.limit(|limits| limits.outputs_max = 40).await;
+    let owner = group.begin("owner", PARENT).await;
+    sleep(SECOND).await;
+
+    let later = group.begin("later", PARENT).await;
+    assert_contains(&group.stuck("later").await, "has too many parents");
+
+    assert_eq!(ended(&owner).await, done());
+    assert_eq!(ended(&later).await, done());
+    assert_eq!(group.world.names(), ["charge", "ship", "ship"]);
+}

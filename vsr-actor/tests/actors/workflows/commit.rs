@@ -67,3 +67,44 @@ fn interrupting_each_operation_finds_a_missing_commit() {
         assert!(steps.get() == 1, "shipped and refunded");
     });
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_message_before_a_commit_is_sent_despite_a_cancellation_and_a_later_error() {
+    let group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        drop(cx.send::<Probe>("credits", vec![Note(30)]));
+        cx.commit();
+        world.step(&cx, "mail", 1).await.and(Err("no address".into()))
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, Err("no address".into()));
+    assert_eq!(group.system.notes("credits").await, [30]);
+    assert_eq!(group.world.names(), ["charge", "mail"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_a_cancellation_drops_a_step_without_a_result_before_a_commit() {
+    let group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        tokio::select! {
+            shipped = world.step(&cx, "ship", 2) => shipped?,
+            slept = cx.sleep(DAY) => return slept.and(Err("timed out".into())),
+        }
+        cx.commit();
+        done()
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND * 3 / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_contains(
+        &pending_decision(&flow).await,
+        "`step ship`, which may have succeeded, and `commit` would have followed",
+    );
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}

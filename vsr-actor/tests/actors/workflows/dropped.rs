@@ -1,6 +1,7 @@
 //! The undo actions of operations that lose against a timeout.
 
 use super::*;
+use futures_util::future::join_all;
 
 /// Returns whether a charge of a second has ended within half of that.
 async fn is_charged_in_time(cx: &Cx, world: &World) -> bool {
@@ -105,4 +106,96 @@ async fn a_retry_repeats_a_call_that_has_changed_nothing_but_no_message_with_a_n
     group.system.retry_workflow("flow", "key").await.unwrap();
     assert_eq!(ended(&flow).await, Err("sold out".into()));
     assert_eq!(group.system.notes("refunds").await.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_about_a_dropped_step_without_a_result() {
+    let group = Group::start(async |_, cx, world| {
+        tokio::select! {
+            charged = world.step(&cx, "charge", 2) => charged?,
+            _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),
+        }
+        world.undo(&cx, "refund");
+        done()
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+
+    assert_contains(&pending_decision(&flow).await, "has dropped `step charge` without a result");
+    assert_eq!(group.world.names(), ["charge"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_step_does_not_run_the_undo_call_to_an_actor_that_was_never_called() {
+    let group = Group::start(async |_, cx, world| {
+        tokio::select! {
+            checked = world.step(&cx, "check", 1) => checked?,
+            _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),
+        }
+        cx.undo(|cx| cx.call::<Probe>("ada", vec![Note(2)]));
+        cx.call::<Probe>("ada", vec![Note(1)]).await.and(done())
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+
+    assert_contains(&pending_decision(&flow).await, "`step check` has succeeded after the code dropped it");
+    assert_eq!(group.system.notes("ada").await, [0_u64; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_loser_of_a_race_needs_no_decision_about_a_later_undo_action() {
+    let group = Group::start(async |_, cx, world| {
+        let quote = |seconds: u32| {
+            cx.step_with("quote", seconds, async |seconds, _| {
+                sleep(seconds * SECOND).await;
+                Ok(())
+            })
+        };
+        tokio::select! {
+            fast = quote(1) => fast?,
+            slow = quote(2) => slow?,
+        }
+
+        let debit = cx.call::<Counter>("debits", 1);
+        world.undo(&cx, "credit");
+        debit.await.and(Err("sold out".into()))
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Err("sold out".into()));
+    assert_eq!(group.world.names(), ["credit"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_steps_of_a_dropped_join_are_undone() {
+    let group = Group::start(async |_, cx, world| {
+        tokio::select! {
+            biased;
+            _ = join_all([world.step(&cx, "charge", 1), world.step(&cx, "charge", 1)]) => {}
+            _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),
+        }
+        world.undo(&cx, "refund ada");
+        world.undo(&cx, "refund bob");
+        done()
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Err("timed out".into()));
+    assert_eq!(group.world.names(), ["charge", "charge", "refund bob", "refund ada"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_times_out_undoes_exactly_the_steps_that_have_begun() {
+    let mut group = Group::start(async |_, _, _| done()).await;
+    let effects = group.world.effects(async |count, cx, world| {
+        tokio::select! {
+            biased;
+            _ = join_all((0..count).map(|_| world.charge(&cx))) => done(),
+            _ = cx.sleep(SECOND / 2) => Err("timed out".into()),
+        }
+    });
+    group.deploy(effects.step_config::<Flow>("charge", EffectConfig::new().concurrency(2)));
+
+    assert_eq!(group.result(200).await, Err("timed out".into()));
+    assert_eq!(group.world.names(), ["charge", "charge", "refund", "refund"]);
 }

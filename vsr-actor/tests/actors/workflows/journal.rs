@@ -105,3 +105,71 @@ async fn queued_signals_outlast_a_full_journal() {
     raise_the_limit_once_stuck(&group).await;
     assert_eq!(ended(&flow).await, Ok("0123456789".into()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_does_not_fire_the_timeout_of_a_step_whose_result_is_too_large() {
+    let group = Group::start(async |_, cx, world| {
+        tokio::select! {
+            receipt = cx.step("pay", async |_| Ok("x".repeat(70_000))) => receipt.and(done()),
+            _ = cx.sleep(60 * SECOND) => world.step(&cx, "pay by cheque", 1).await.and(done()),
+        }
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(120 * SECOND).await;
+
+    flow.signal("hello".into()).await.unwrap();
+    assert_contains(&group.stuck("key").await, "raise message_bytes_max");
+
+    group.system.limit(|limits| limits.message_bytes_max = 128 << 10).await;
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.world.names(), [""; 0]);
+}
+
+/// Runs steps until one fails.
+async fn fill_journal(cx: &Cx) -> Ended {
+    loop {
+        cx.step("page", async |_| Ok("x".repeat(200))).await?;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_journal_makes_a_workflow_stuck_although_the_code_wraps_internal_errors() {
+    let group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        fill_journal(&cx).await.map_err(|error| match error {
+            WorkflowError::Failed(_) => error,
+            _ => format!("internal: {error}").into(),
+        })
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+    group.begin("key", 0).await;
+
+    assert_contains(&group.stuck("key").await, "its journal is full");
+    assert_eq!(group.world.names(), ["charge"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn code_that_handles_a_full_journal_awaits_its_child_without_getting_stuck() {
+    let group = Group::start(async |_, cx, _| {
+        let deadline = cx.sleep(60 * SECOND);
+        if cx.key() == "child" {
+            return deadline.await.and(done());
+        }
+
+        let child = cx.child("child", Flow(0));
+        match fill_journal(&cx).await {
+            Err(WorkflowError::JournalFull) => child.await,
+            other => other,
+        }
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+    let flow = group.begin("key", 0).await;
+    sleep(30 * SECOND).await;
+
+    assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Running);
+    assert_eq!(ended(&flow).await, done());
+}

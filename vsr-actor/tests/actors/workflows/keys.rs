@@ -1,6 +1,7 @@
 //! The keys of steps and of workflows, and steps whose receivers have none.
 
 use super::*;
+use std::collections::HashSet;
 
 async fn pay(cx: Cx, payees: [u8; 3]) -> Ended {
     let mut keys = Vec::new();
@@ -30,6 +31,20 @@ fn another_input_makes_a_workflow_stuck() {
     test.deploy(|_, cx| pay(cx, [2, 1, 1]));
     assert!(test.timeline().info.stuck.unwrap().contains("now gives it another input"));
     assert_eq!(test.timeline().entries[0].input.as_ref().unwrap().decode(), Ok(1));
+}
+
+#[test]
+fn a_hash_set_as_the_input_of_a_step_matches_in_a_replay() {
+    let code = async |_, cx: Cx| {
+        cx.step_with("reserve", (0..20).collect::<HashSet<u32>>(), async |_, _| Ok(())).await?;
+        cx.sleep(SECOND).await.and(done())
+    };
+    let mut test = TestWorkflow::start("key", Flow(0), code);
+    test.on_step("reserve", |_| Ok(()));
+
+    test.deploy(code);
+    test.advance(SECOND);
+    assert_eq!(test.result(), Some(done()));
 }
 
 #[derive(Serialize, Deserialize)]

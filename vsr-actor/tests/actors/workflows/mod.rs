@@ -13,6 +13,7 @@ mod limits;
 mod operators;
 mod order;
 mod refunds;
+mod retries;
 mod settings;
 mod signals;
 mod stored;
@@ -41,6 +42,20 @@ type Cx = WorkflowContext<Flow>;
 type Ended = Result<String, WorkflowError>;
 type Flows = Actors<(Probe, Counter, Run<Flow>)>;
 
+/// An actor that can reply with an error. The tests mock its handler.
+#[derive(Default, Serialize, Deserialize)]
+struct Wallet;
+
+impl Actor for Wallet {
+    const NAME: &str = "wallet";
+    type Message = u64;
+    type Reply = Result<(), String>;
+
+    fn handle_commit(&mut self, _: &mut ActorContext<Self>, _: u64) -> Self::Reply {
+        Ok(())
+    }
+}
+
 /// What the steps have done, as the outside world sees it.
 #[derive(Clone, Default)]
 struct World(Arc<Mutex<Vec<(&'static str, String)>>>);
@@ -59,6 +74,12 @@ impl World {
     fn undo(&self, cx: &Cx, name: &'static str) {
         let world = self.clone();
         cx.undo(move |cx| world.step(&cx, name, 1));
+    }
+
+    /// Starts the step "charge", with the step "refund" tied to it.
+    fn charge(&self, cx: &Cx) -> Pending<()> {
+        let world = self.clone();
+        self.step(cx, "charge", 1).undo(cx, move |cx, _| world.step(&cx, "refund", 1))
     }
 
     fn names(&self) -> Vec<&'static str> {
@@ -137,6 +158,16 @@ impl Group {
 
 async fn ended(flow: &WorkflowRef<Flow>) -> Ended {
     timeout(700 * SECOND, flow.result()).await.expect("the workflow ends").unwrap()
+}
+
+/// Waits until the workflow needs an operator's decision about its undo actions, and returns the reason.
+async fn pending_decision(flow: &WorkflowRef<Flow>) -> String {
+    let result = ended(flow).await;
+    let Err(WorkflowError::UndoFailed(reason)) = result else {
+        panic!("expected a failed undo, got {result:?}")
+    };
+    assert!(flow.status().await.unwrap().unwrap().needs_decision, "{reason}");
+    reason
 }
 
 fn done() -> Ended {

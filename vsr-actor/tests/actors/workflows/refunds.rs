@@ -2,20 +2,6 @@
 
 use super::*;
 
-/// An actor that can reply with an error. The tests mock its handler.
-#[derive(Default, Serialize, Deserialize)]
-struct Wallet;
-
-impl Actor for Wallet {
-    const NAME: &str = "wallet";
-    type Message = u64;
-    type Reply = Result<(), String>;
-
-    fn handle_commit(&mut self, _: &mut ActorContext<Self>, _: u64) -> Self::Reply {
-        Ok(())
-    }
-}
-
 #[test]
 fn a_retry_resumes_an_undo_action_after_its_successful_call() {
     let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
@@ -77,4 +63,20 @@ async fn a_step_that_succeeds_after_its_timeout_is_undone() {
 
     assert_eq!(group.result(0).await, Err("timed out".into()));
     assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+#[test]
+fn an_error_reply_fails_an_undo_action_that_returns_it_after_another_call() {
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        cx.undo(async |cx: Cx| {
+            let reply = cx.call::<Wallet>("ada", 30).await?;
+            cx.call::<Wallet>("audit", 30).await??;
+            Ok(reply)
+        });
+        Err("declined".into())
+    });
+    test.on_call::<Wallet>(|owner, _| if owner == "ada" { Err("locked".into()) } else { Ok(()) });
+
+    let reason = r#"`call wallet ada` has replied with the error "locked". It followed: declined"#;
+    assert_eq!(test.result(), Some(Err(WorkflowError::UndoFailed(reason.into()))));
 }

@@ -1,0 +1,113 @@
+//! A retry of a failed undo action does the remaining work, and repeats none that has succeeded.
+
+use super::*;
+
+/// Starts a workflow that registers `refund` and the step "mail" as one undo action, and then fails.
+fn refund_and_mail<F>(refund: impl Fn(Cx) -> F + Copy + Send + Sync + 'static) -> TestWorkflow<Flow>
+where
+    F: Future<Output = Ended> + Send + 'static,
+{
+    TestWorkflow::start("key", Flow(0), move |_, cx: Cx| async move {
+        cx.undo(move |cx: Cx| async move {
+            refund(cx.clone()).await?;
+            cx.step("mail", async |_| Ok(())).await
+        });
+        Err("sold out".into())
+    })
+}
+
+#[test]
+fn a_retry_does_not_repeat_a_refused_call_whose_fallback_has_succeeded() {
+    let mut test = refund_and_mail(async |cx: Cx| {
+        if cx.call::<Wallet>("ada", 30).await?.is_err() {
+            cx.call::<Wallet>("voucher", 30).await??;
+        }
+        done()
+    });
+    test.on_call::<Wallet>(|owner, _| if owner == "ada" { Err("locked".into()) } else { Ok(()) });
+    test.on_step::<()>("mail", |_| Err("down".into()));
+    assert_eq!(test.status(), WorkflowStatus::UndoFailed);
+
+    test.on_call::<Wallet>(|_, _| Ok(())).on_step("mail", |_| Ok(())).retry();
+    assert_eq!(test.result(), Some(Err("sold out".into())));
+    assert_eq!(
+        test.operations(),
+        ["undo: call wallet ada", "undo: call wallet voucher", "undo: step mail", "undo: step mail"]
+    );
+}
+
+#[test]
+fn a_retry_does_not_repeat_a_child_with_a_random_key() {
+    let mut test = refund_and_mail(|cx| cx.child(format!("refund-{}", cx.random()), Flow(1)));
+    test.on_child::<Flow>(|_, _| done()).on_step::<()>("mail", |_| Err("down".into()));
+    assert_eq!(test.status(), WorkflowStatus::UndoFailed);
+
+    test.on_step("mail", |_| Ok(())).retry();
+    assert_eq!(test.result(), Some(Err("sold out".into())));
+    assert_contains(&test.operations()[0], "undo: child flow refund-");
+    assert_eq!(test.operations()[1..], ["undo: step mail"; 2]);
+}
+
+#[test]
+fn a_retry_does_not_repeat_a_message_that_contains_the_time() {
+    let mut test = refund_and_mail(async |cx: Cx| {
+        let seconds = cx.now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        cx.call::<Wallet>("ada", seconds).await??;
+        cx.send::<Wallet>("audit", seconds).await.and(done())
+    });
+    test.on_call::<Wallet>(|_, _| Ok(())).on_step::<()>("mail", |_| Err("down".into()));
+    assert_eq!(test.status(), WorkflowStatus::UndoFailed);
+
+    test.advance(HOUR);
+    test.on_step("mail", |_| Ok(())).retry();
+    assert_eq!(test.result(), Some(Err("sold out".into())));
+    assert_eq!(
+        test.operations(),
+        ["undo: call wallet ada", "undo: send wallet audit", "undo: step mail", "undo: step mail"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_sends_a_different_message_to_the_same_actor() {
+    const DELAYED: u64 = 1;
+    const REFUNDED: u64 = 2;
+
+    let code =
+        |is_bank_open: bool| {
+            move |_, cx: Cx, _| async move {
+                cx.undo(async move |cx: Cx| {
+                    let recall = cx.step("recall", async move |_| {
+                        if is_bank_open { Ok(()) } else { Err(Retry::never("closed").into()) }
+                    });
+                    if let Err(error) = recall.await {
+                        cx.call::<Probe>("ada", vec![Note(DELAYED)]).await?;
+                        return Err(error);
+                    }
+                    cx.call::<Probe>("ada", vec![Note(REFUNDED)]).await
+                });
+                Err("sold out".into())
+            }
+        };
+    let mut group = Group::start(code(false)).await;
+    let flow = group.begin("key", 0).await;
+    assert!(matches!(ended(&flow).await, Err(WorkflowError::UndoFailed(_))));
+
+    group.deploy(group.world.effects(code(true)));
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_eq!(ended(&flow).await, Err("sold out".into()));
+    assert_eq!(group.system.notes("ada").await, [DELAYED, REFUNDED]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_retry_of_a_failed_at_most_once_step_needs_a_decision() {
+    let mut group = Group::start(async |_, _, _| done()).await;
+    let effects = group.world.effects(async |_, cx, world| {
+        cx.undo(move |cx| world.step(&cx, "refund", 2));
+        Err("sold out".into())
+    });
+    group.deploy(effects.step_config::<Flow>("refund", EffectConfig::new().at_most_once()));
+    let flow = group.begin("key", 0).await;
+
+    assert_contains(&pending_decision(&flow).await, "a retry runs `step refund` again");
+    assert_eq!(group.world.names(), ["refund"]);
+}
