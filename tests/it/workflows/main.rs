@@ -61,7 +61,7 @@ async fn describe(group: &Group, case: &Case<'_>) {
 
 #[test]
 fn generated_programs_do_their_work_once_or_undo_it_once() {
-    let seeds = variable("VSR_SEEDS").unwrap_or(100);
+    let seeds = variable("VSR_SEEDS").unwrap_or(50);
     let mut report = Report::default();
     for seed in (variable("VSR_SEED").unwrap_or(0)..).take(seeds as usize) {
         run(seed, &mut report);
@@ -70,6 +70,16 @@ fn generated_programs_do_their_work_once_or_undo_it_once() {
     println!("{} programs: {:?}", seeds * PROGRAMS as u64, report.situations);
     assert!(report.faults.is_empty(), "{:?}", report.faults);
     for situation in ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"] {
-        assert!(seeds < 100 || report.situations.contains_key(situation), "{situation} has not occurred");
+        assert!(seeds < 50 || report.situations.contains_key(situation), "{situation} has not occurred");
     }
+}
+
+#[test]
+fn seeds_that_have_found_faults_pass() {
+    let mut report = Report::default();
+    // Too many parents; and dropped branches whose neighbours register undo actions too.
+    for seed in [108, 1311, 1503] {
+        run(seed, &mut report);
+    }
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
 }

@@ -216,8 +216,10 @@ impl Scheduler {
             // A notice runs code of the application too, so an operator can hold it.
             lane.is_held = kind.as_ref().map_or(table.holds.all, |(_, name)| table.is_held(name));
             if let Some(((actor_type, _), workflows)) = kind.as_ref().zip(self.stopping.as_ref()) {
-                // The stop may cut a late attempt off, which would use up the only one.
-                lane.is_held |= lane.config.at_most_once || !workflows.contains(&actor_type.as_str());
+                // The stop may cut a late attempt off, which matters if the attempts are limited.
+                lane.is_held |= lane.config.at_most_once
+                    || lane.config.attempts_max.is_some()
+                    || !workflows.contains(&actor_type.as_str());
             }
             while let Some(ticket) = lane.pop(now) {
                 plan.jobs.extend(self.start(ticket, lane, pending, now));

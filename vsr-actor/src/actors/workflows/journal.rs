@@ -40,6 +40,8 @@ pub(super) enum Entry {
     LateSignal(u32, Encoded),
     /// After the end, a signal that the code has never taken.
     UnreadSignal(Encoded),
+    /// Precedes `Done` for a child that has failed after its commit.
+    ChildCommitted(u32),
 }
 
 /// What a replay of format 2 compares beside the label.

@@ -95,6 +95,8 @@ pub(super) enum Control {
     Blocked(Waiter, Obstacle),
     /// A reply for which the journal had no room. It is a dead letter until there is.
     Overflow(Waiter, Outcome),
+    /// Like `Done`, for a child that has failed after its commit.
+    FailedAfterCommit(Waiter, WorkflowError),
     /// A child has refused its start.
     NotStarted(Waiter, Failure),
     /// The parent with this run undoes its work, which may include that of the receiver.
@@ -145,6 +147,9 @@ pub(super) struct Decision {
     /// Whether the code may see an error if a start is impossible. Otherwise the workflow becomes stuck.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) accepts_refusal: bool,
+    /// A commit takes effect at once, although its entry may wait behind other starts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_committed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) leftovers: Leftovers,
 }

@@ -116,7 +116,8 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// Whether a key is never used again for other work, as holds for order numbers.
     ///
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
-    /// recognise a workflow that is started again after a restore has lost it. Deleting a workflow gives its key new ones.
+    /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
+    /// deleted, or has expired after an undo. A few bytes then stay for good.
     const UNIQUE_KEYS: bool = false;
 
     /// What callers can [send](WorkflowRef::signal) to a running workflow.

@@ -38,7 +38,7 @@ const JOURNAL_FACTOR: usize = 4;
 /// The characters that a journal keeps of the error of an attempt that was repeated.
 const ERROR_CHARS: usize = 150;
 
-const NO_SECOND_RUN: &str = "it may run only once, and the result of that attempt is lost. Ask its receiver, and then cancel \
+const NO_SECOND_RUN: &str = "it may run only once, and may have had its attempt. Ask its receiver, and then cancel \
     the workflow to give the step up, or delete the workflow";
 
 pub(super) const NO_CODE: &str = "it has no code: register that with `Effects::workflow`";

@@ -82,12 +82,14 @@ pub(super) struct Safeguards {
     /// The run of the parent that has started it, and of one that has undone its work since.
     pub(super) owner: Option<u64>,
     pub(super) undone_by: Option<u64>,
+    /// The runs of the parents that will ask again. It does not expire before, or they would start it anew.
+    pub(super) turned_away: BTreeSet<u64>,
     /// The completed children of a child, whose work is undone with its own.
     pub(super) children: Vec<ActorId>,
 
     /// The end of a workflow of which only the key and the input's fingerprint are left.
     pub(super) key_kept_since: Option<u64>,
-    /// How often an operator has freed a key from which seeds are made.
+    /// How often a key from which seeds are made was freed for new work, by a deletion or after an undo.
     pub(super) deletions: u64,
 }
 
@@ -157,7 +159,7 @@ impl Retention {
     /// Returns when the result or the remaining key is removed, unless that is never.
     pub(super) fn expiry(self, progress: &Progress, safeguards: &Safeguards) -> Option<u64> {
         let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {
-            (Some(_), _) if progress.is_unfinished() => return None,
+            (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => return None,
             // Format 1 cannot store a key alone.
             (Some((ended_at, _)), _) if safeguards.seed.is_none() => (*ended_at, self.result.max(self.key)),
             (Some((ended_at, _)), _) => (*ended_at, self.result),

@@ -108,6 +108,7 @@ impl Reader {
         match entry {
             Entry::Seed(_)
             | Entry::Repeatable(..)
+            | Entry::ChildCommitted(_)
             | Entry::Issued(Label { kind: Kind::End | Kind::Notice, .. }) => {}
             Entry::Start { input, .. } => self.input = shown(input),
             Entry::Details(details) => self.step_input = details.input,

@@ -121,7 +121,7 @@ async fn an_operator_decides_about_a_dropped_step_without_a_result() {
     .await;
     let flow = group.begin("key", 0).await;
 
-    assert_contains(&pending_decision(&flow).await, "has dropped `step charge` without a result");
+    assert_contains(&pending_decision(&flow).await, "has dropped `step charge`");
     assert_eq!(group.world.names(), ["charge"]);
 }
 
@@ -198,4 +198,30 @@ async fn a_batch_that_times_out_undoes_exactly_the_steps_that_have_begun() {
 
     assert_eq!(group.result(200).await, Err("timed out".into()));
     assert_eq!(group.world.names(), ["charge", "charge", "refund", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operation_behind_a_failed_one_is_found_although_it_was_never_polled() {
+    let group = Group::start(async |input, cx, world| {
+        let reserved = cx.call::<Probe>("stock", vec![Panic]);
+        let debited = cx.call::<Counter>("debits", 1);
+        reserved.await?;
+        if input == 0 {
+            world.undo(&cx, "release");
+        }
+        debited.await?;
+        world.undo(&cx, "credit");
+        done()
+    })
+    .await;
+
+    for (input, advice) in [(0, "Retry the workflow to run that"), (1, "Undo it by hand")] {
+        let flow = group.begin(&input.to_string(), input).await;
+        let error = ended(&flow).await.unwrap_err().to_string();
+        assert!(error.contains("`call counter debits`") && error.contains(advice), "{error}");
+
+        group.system.retry_workflow("flow", &input.to_string()).await.unwrap();
+        assert_eq!(ended(&flow).await, Err(Failure::Panicked.into()));
+        assert_eq!(group.world.names(), ["credit"]);
+    }
 }

@@ -118,7 +118,10 @@ async fn a_signal_does_not_fire_the_timeout_of_a_step_whose_result_is_too_large(
     let flow = group.begin("key", 0).await;
     sleep(120 * SECOND).await;
 
-    flow.signal("hello".into()).await.unwrap();
+    assert!(matches!(
+        flow.signal("hello".into()).await,
+        Err(vsr_actor::actors::ActorError::Failed(Failure::Overloaded { .. }))
+    ));
     assert_contains(&group.stuck("key").await, "raise message_bytes_max");
 
     group.system.limit(|limits| limits.message_bytes_max = 128 << 10).await;

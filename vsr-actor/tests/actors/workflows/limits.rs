@@ -49,25 +49,20 @@ async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_r
             0 => large(70_000).await,
             1 => Ok("x".repeat(70_000)),
             2 => cx.send::<Probe>("ada", vec![Note(u64::MAX); 9000]).await.and(done()),
-            3 => cx.call::<Probe>("x".repeat(2000), vec![]).await.and(done()),
+            4 => cx.call::<Probe>("x".repeat(2000), vec![]).await.and(done()),
             _ => join_all([60_000; 20].map(large)).await.into_iter().collect::<Ended>().and(done()),
         }
     })
     .await;
     let mut flows = Vec::new();
-    for (input, limit) in (0..).zip([
-        "message_bytes_max",
-        "message_bytes_max",
-        "message_bytes_max",
-        "KEY_BYTES_MAX",
-        "state_bytes_max",
-    ]) {
+    for (input, limit) in
+        (0..).zip(["message_bytes_max", "message_bytes_max", "message_bytes_max", "state_bytes_max"])
+    {
         flows.push(group.begin(&input.to_string(), input).await);
         let reason = group.stuck(&input.to_string()).await;
         assert!(reason.contains(limit), "{reason}");
     }
 
-    let with_long_key = flows.remove(3);
     group
         .system
         .limit(|limits| (limits.message_bytes_max, limits.state_bytes_max) = (1 << 18, 1 << 22))
@@ -77,8 +72,10 @@ async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_r
     }
     assert_eq!((group.world.names().len(), group.system.stats().await.unwrap().failures_total), (0, 0));
 
-    with_long_key.cancel().await.unwrap();
-    assert_eq!(ended(&with_long_key).await, Err(WorkflowError::Cancelled));
+    // No limit can be raised for a key, so the code gets the error, and an operator decides about the undo actions.
+    let error = group.result(4).await.unwrap_err().to_string();
+    assert!(error.contains("failed only at a limit") && error.contains("KEY_BYTES_MAX"), "{error}");
+    assert!(group.world.names().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

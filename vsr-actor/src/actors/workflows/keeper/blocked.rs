@@ -83,7 +83,7 @@ impl Keeper<'_, '_> {
                 && self.progress.is_cancelled
                 && !self.safeguards.is_undoing =>
             {
-                self.done(id, Err(WorkflowError::Cancelled));
+                self.leave_child(id);
             }
             _ if is_open => self.block(id, obstacle),
             _ => {}

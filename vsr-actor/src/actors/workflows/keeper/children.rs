@@ -6,8 +6,9 @@ use crate::actors::{
     limits::at_most,
     workflows::{
         WorkflowError,
-        journal::{Attempts, Outcome},
+        journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle, Parent, Waiter},
+        stored::Open,
     },
 };
 use std::fmt::Display;
@@ -43,18 +44,19 @@ impl Keeper<'_, '_> {
         accepted: Result<(), Failure>,
     ) -> Result<(), Failure> {
         let Some((sender, waiter)) = self.call.sender.cloned().zip(starter.waiter()) else { return accepted };
+        self.safeguards.turned_away.remove(&waiter.run);
         let is_undone = self.safeguards.undone_by.is_some_and(|run| run != waiter.run);
 
         match (accepted.and(self.check_parent(&sender)), starter) {
             (Err(Failure::TooLarge { .. }), Starter::Parent(parent)) => {
                 let start = (self.rules.start_for)(input, parent)?;
-                self.send(sender, Control::Blocked(waiter, Obstacle::CrowdedChild(start)));
+                self.turn_away((sender, waiter), Obstacle::CrowdedChild(start));
             }
             (Err(failure), Starter::Parent(_)) => self.send(sender, Control::NotStarted(waiter, failure)),
             (Err(failure), _) => self.tell((sender, waiter), Err(failure.into())),
             (Ok(()), Starter::Parent(parent)) if is_undone && !parent.accepts_undone => {
                 let start = (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
-                self.send(sender, Control::Blocked(waiter, Obstacle::UndoneChild(start)));
+                self.turn_away((sender, waiter), Obstacle::UndoneChild(start));
             }
             (Ok(()), _) => match self.progress.end.clone() {
                 Some((_, outcome)) => self.tell((sender, waiter), outcome),
@@ -62,6 +64,11 @@ impl Keeper<'_, '_> {
             },
         }
         Ok(())
+    }
+
+    fn turn_away(&mut self, (parent, waiter): (ActorId, Waiter), obstacle: Obstacle) {
+        self.safeguards.turned_away.insert(waiter.run);
+        self.send(parent, Control::Blocked(waiter, obstacle));
     }
 
     fn check_parent(&self, parent: &ActorId) -> Result<(), Failure> {
@@ -80,6 +87,7 @@ impl Keeper<'_, '_> {
 
     /// A parent no longer wants the result. That cancels a child that is its own alone.
     pub(super) fn release(&mut self, parent: Waiter) {
+        self.safeguards.turned_away.remove(&parent.run);
         let parents = &mut self.progress.parents;
         let Some(index) = parents.iter().position(|(_, waiter)| *waiter == parent) else { return };
         let is_sole_owner = self.safeguards.owner == Some(parent.run)
@@ -112,12 +120,25 @@ impl Keeper<'_, '_> {
     }
 
     pub(super) fn tell(&mut self, (parent, waiter): (ActorId, Waiter), outcome: Outcome) {
-        self.send(parent, Control::Done(waiter, outcome, Attempts::default()));
+        let control = match outcome {
+            Err(error) if self.safeguards.is_committed => Control::FailedAfterCommit(waiter, error),
+            outcome => Control::Done(waiter, outcome, Attempts::default()),
+        };
+        self.send(parent, control);
     }
 }
 
 /// The parent's side.
 impl Keeper<'_, '_> {
+    /// Stops waiting for a child that has turned this workflow away, and lets that child expire.
+    pub(super) fn leave_child(&mut self, id: u32) {
+        if let Some(Open::Child(child)) = self.open(id) {
+            let child = child.clone();
+            self.send(child, Control::CancelChild(self.waiter(id)));
+        }
+        self.done(id, Err(WorkflowError::Cancelled));
+    }
+
     /// Replaces the errors that would seem to describe the parent.
     pub(super) fn error_of_child(&self, key: String, error: WorkflowError) -> WorkflowError {
         match error {
@@ -129,6 +150,13 @@ impl Keeper<'_, '_> {
             }
             _ => error,
         }
+    }
+
+    pub(super) fn failed_after_commit(&mut self, id: u32, error: WorkflowError) {
+        if self.is_format_2() && self.open(id).is_some() {
+            self.append_uncounted(&Entry::ChildCommitted(id), 0);
+        }
+        self.finish(id, Err(error), Attempts::default());
     }
 
     /// Fails if the code can no longer learn of the refusal, which then becomes a dead letter.

@@ -5,7 +5,7 @@ use super::{
     room::{OUTCOME_BYTES, Share},
 };
 use crate::actors::{
-    ActorId, Encoded,
+    ActorId, Encoded, Failure,
     ask::Extra,
     outputs::Output,
     workflows::{
@@ -19,6 +19,11 @@ use std::mem;
 
 const NO_ROOM: &str = "its journal is full: raise state_bytes_max, or cancel the workflow to undo its work";
 const NO_ROOM_TO_UNDO: &str = "its journal has no room for the next undo action: raise state_bytes_max";
+
+/// No limit can be raised for it, so the code gets the error.
+fn is_invalid_key(failure: &Failure) -> bool {
+    matches!(failure, Failure::TooLarge { limit, .. } if limit == "KEY_BYTES_MAX")
+}
 
 impl Keeper<'_, '_> {
     pub(super) fn end_turn(&mut self, decision: Result<Decision, String>) {
@@ -40,6 +45,11 @@ impl Keeper<'_, '_> {
     /// Returns why the workflow is stuck, if an operation cannot start.
     fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
         self.safeguards.drain.take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
+        if decision.is_committed {
+            self.safeguards.is_committed = true;
+            self.progress.is_cancelled = false;
+        }
+
         for id in &decision.stops {
             self.stop(*id);
         }
@@ -62,6 +72,7 @@ impl Keeper<'_, '_> {
             let command = self.checked(command);
             if let Command::Refused(failure) = &command
                 && self.is_format_2()
+                && !is_invalid_key(failure)
             {
                 if decision.accepts_refusal && self.progress.is_cancelled && !label.uses_reserve() {
                     self.feed(&Entry::Full);
@@ -156,10 +167,7 @@ impl Keeper<'_, '_> {
                 self.progress.open.push((id, Open::Timer(now.saturating_add(delay))));
             }
             Command::SleepUntil(time) => self.progress.open.push((id, Open::Timer(time))),
-            Command::Commit => {
-                self.safeguards.is_committed = true;
-                self.progress.is_cancelled = false;
-            }
+            Command::Commit => {}
             Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
             Command::AwaitOperator(error) => self.await_operator(id, error),
             Command::AskOperator(error) => {
@@ -247,18 +255,22 @@ impl Keeper<'_, '_> {
 
     /// Ends the operations that have not begun. For a step with an effect, only the runner can tell.
     pub(super) fn withdraw_untried(&mut self) {
-        for id in self.open_ids() {
+        // More are in flight only if `outputs_max` was lowered. The turn and the timer need an output each.
+        let mut outputs = 2..self.call.limits.outputs_max;
+        for id in self.open_ids().into_iter().rev() {
             let is_repeat = self.safeguards.repeats.contains(&id);
             let is_turned_away =
                 self.safeguards.blocked.get(&id).is_some_and(|obstacle| obstacle.is_of_child());
             match self.open(id) {
-                Some(&mut Open::Step { effect: Some(effect), is_stopped: false, .. }) if !is_repeat => {
+                Some(&mut Open::Step { effect: Some(effect), is_stopped: false, .. })
+                    if !is_repeat && outputs.next().is_some() =>
+                {
                     self.call.emit(|_| Ok(Output::WithdrawEffect(effect)));
                 }
                 Some(Open::Step { effect: None, .. }) if !is_repeat => {
                     self.done(id, Err(WorkflowError::Cancelled))
                 }
-                Some(Open::Child(_)) if is_turned_away => self.done(id, Err(WorkflowError::Cancelled)),
+                Some(Open::Child(_)) if is_turned_away => self.leave_child(id),
                 _ => {}
             }
         }

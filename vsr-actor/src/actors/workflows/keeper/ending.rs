@@ -80,6 +80,9 @@ impl Keeper<'_, '_> {
         let keeps_key = self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
         let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
         let fingerprint = self.progress.input_fingerprint;
+        // The receivers would take a new charge for the one that was refunded.
+        let is_undone = self.safeguards.is_undoing || self.safeguards.undone_by.is_some();
+        self.safeguards.deletions += u64::from(self.rules.has_unique_keys && is_undone);
         self.forget();
 
         if keeps_key {

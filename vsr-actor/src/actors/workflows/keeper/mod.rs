@@ -203,6 +203,9 @@ impl<'a, 'b> Keeper<'a, 'b> {
                 self.step_stuck(id, &reason, false)
             }
             Control::Blocked(waiter, obstacle) => self.take_obstacle(waiter, obstacle)?,
+            Control::FailedAfterCommit(Waiter { run, id }, error) if run == own => {
+                self.failed_after_commit(id, error)
+            }
             Control::NotStarted(waiter, failure) => self.not_started(waiter, failure)?,
             Control::CancelChild(parent) => self.release(parent),
             Control::Undone { by } => self.mark_undone(by),

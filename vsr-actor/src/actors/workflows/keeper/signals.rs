@@ -1,7 +1,10 @@
 //! Accepts signals.
 
 use super::{Keeper, room::Share};
-use crate::actors::{Encoded, Failure, workflows::journal::Entry};
+use crate::actors::{
+    Encoded, Failure,
+    workflows::{journal::Entry, stored::Open},
+};
 
 /// What a signal and its wait add to the journal.
 const SIGNAL_BYTES: usize = 48;
@@ -19,6 +22,10 @@ impl Keeper<'_, '_> {
 
         // After an outage, the actor's timer may wait behind thousands of others.
         self.end_due_timers();
+        if self.progress.open.iter().any(|(_, open)| matches!(open, Open::Timer(due) if *due <= self.now)) {
+            // The timer waits for a blocked result, and the signal must not overtake it.
+            return Err(Failure::overloaded("a limit that makes this workflow stuck"));
+        }
 
         // Code that has found no signal may be about to return. Nothing depends on that yet, so it finds this one.
         match self.safeguards.drain.take_if(|drain| drain.ended_at.is_some()) {

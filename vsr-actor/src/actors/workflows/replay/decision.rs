@@ -40,6 +40,7 @@ impl Replay {
         }
 
         decision.seen = self.length() as u64;
+        decision.is_committed = operations.is_committed;
         if decision.ends() {
             decision.leftovers = self.leftovers(&operations);
         }

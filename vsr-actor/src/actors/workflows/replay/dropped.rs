@@ -18,6 +18,10 @@ use std::{
     thread,
 };
 
+/// A loop may time out thousands of times, and each trial replays all that came before. So the search gives up on equal
+/// operations after this many trials.
+const FRUITLESS_MAX: usize = 4;
+
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) actions: Vec<MissedAction>,
@@ -33,9 +37,10 @@ pub(super) struct MissedAction {
     since: Moment,
     /// Whether the real run has done nothing since then that could stand in for the action.
     pub(super) is_certain: bool,
-    /// Whether the step has no result. The trial has made one up, so the action must not run.
+    /// Whether the action may rely on a result that the trial has made up, so that it must not run.
     pub(super) is_unknown: bool,
-    /// Whether the function has gone on after that moment.
+    /// Whether the operation was dropped at that moment, and whether the function has gone on after it.
+    was_dropped_then: bool,
     has_gone_on: bool,
 }
 
@@ -46,7 +51,7 @@ type Dropped = Vec<(u32, Record)>;
 /// If a trial does not match the journal, because the code is not deterministic.
 pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
     let dropped = workflow.lock().dropped_with_effect();
-    let mut search = Search { workflow, findings: Findings::default() };
+    let mut search = Search { workflow, findings: Findings::default(), fruitless: BTreeMap::new() };
     let (polled, unpolled): (Dropped, Dropped) =
         dropped.into_iter().partition(|(_, record)| record.first_polled_at.is_some());
     search.complete_behind_failures(&unpolled);
@@ -65,24 +70,26 @@ pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
 
 impl Operations {
     fn dropped_with_effect(&self) -> Dropped {
-        let is_missed = |record: &Record| {
+        let is_missed = |id, record: &Record| {
             record.dropped_at.is_some()
-                && (record.has_succeeded() || record.is_unknown() && !self.has_action_before(record))
+                && (record.has_succeeded() || record.is_unknown() && !self.has_action_before(id, record))
                 && !record.has_tied_action
         };
         let records = self
             .history
             .range(self.committed_before..)
-            .filter(|(_, record)| !self.is_format_1 && is_missed(record));
+            .filter(|(id, record)| !self.is_format_1 && is_missed(**id, record));
         records.map(|(id, record)| (*id, record.clone())).collect()
     }
 
     /// Returns whether an action was registered just before an operation, beside one for the operation before that.
-    fn has_action_before(&self, record: &Record) -> bool {
-        let before = self
-            .undo_actions
-            .iter()
-            .filter(|action| action.registered_at == record.created_at && action.code.tied_to.is_none());
+    fn has_action_before(&self, id: u32, record: &Record) -> bool {
+        let is_next = |action: &UndoAction| {
+            self.history.range(action.precedes..).next().is_some_and(|(next, _)| *next == id)
+        };
+        let before = self.undo_actions.iter().filter(|action| {
+            action.registered_at == record.created_at && action.code.tied_to.is_none() && is_next(action)
+        });
         let needs_one = |id| self.history.get(&id).is_some_and(|earlier| !earlier.has_tied_action);
         before.enumerate().any(|(index, action)| index > 0 || !action.follows.is_some_and(needs_one))
     }
@@ -96,6 +103,8 @@ fn success(record: &Record) -> Option<Outcome> {
 struct Search<'a> {
     workflow: &'a Arc<LoadedWorkflow>,
     findings: Findings,
+    /// How many trials have found nothing behind equal operations, or `None` once one has found something.
+    fruitless: BTreeMap<Signature, Option<usize>>,
 }
 
 impl Search<'_> {
@@ -107,7 +116,10 @@ impl Search<'_> {
         }
 
         let mut unheard = Vec::new();
-        for (moment, mut left) in by_moment {
+        for (moment, mut left) in by_moment.into_iter().rev() {
+            left.retain(|(_, record)| {
+                self.fruitless.get(&record.signature).is_none_or(|trials| *trials < Some(FRUITLESS_MAX))
+            });
             // One outcome can end the other branches, which then need a trial of their own.
             while !left.is_empty() && self.complete_in_one_trial(moment, &mut left) {}
             unheard.append(&mut left);
@@ -123,7 +135,12 @@ impl Search<'_> {
         dropped.retain(|(id, record)| {
             let known_actions = copy.lock().undo_actions.len();
             let is_taken = success(record).is_some_and(|outcome| trial.offer(*id, outcome));
+            let is_fruitless = copy.lock().undo_actions.len() == known_actions;
             self.collect(&copy, known_actions, (*id, record), moment + 1);
+
+            let trials = self.fruitless.entry(record.signature.clone()).or_insert(Some(0));
+            *trials =
+                trials.filter(|_| is_fruitless).map(|count| count + usize::from(is_taken && before == 1));
             !is_taken
         });
         self.inherit(trial, &copy);
@@ -146,22 +163,22 @@ impl Search<'_> {
             let mut trial = Replay::trial(&self.workflow.origin, moment - 1);
             let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
             let found_before = self.findings.actions.len();
+            let mut each_has_action = true;
             for (id, record) in [first].into_iter().chain(later) {
                 let known_actions = copy.lock().undo_actions.len();
-                // Unless each operation has an action of its own, none can be told apart from those of the failed ones.
-                if !success(record).is_some_and(|outcome| trial.offer(*id, outcome))
-                    || copy.lock().undo_actions.len() <= known_actions
-                {
+                if !success(record).is_some_and(|outcome| trial.offer(*id, outcome)) {
                     break;
                 }
+                each_has_action &= copy.lock().undo_actions.len() > known_actions;
                 if unpolled.iter().any(|(missed, _)| missed == id) {
                     self.collect(&copy, known_actions, (*id, record), moment);
                 }
             }
 
-            // The path to these actions was made up.
+            // The path to these actions was made up, and one that several operations share may undo the failed ones too.
             for missed in &mut self.findings.actions[found_before..] {
                 missed.is_certain = false;
+                missed.is_unknown |= !each_has_action;
             }
             self.inherit(trial, &copy);
         }
@@ -235,6 +252,7 @@ impl Search<'_> {
             since,
             is_certain: !(is_doubtful || has_acted || has_registered || record.is_unknown()),
             is_unknown: record.is_unknown(),
+            was_dropped_then: record.dropped_at == Some(since),
             has_gone_on: real.moment > since,
         });
     }
@@ -297,12 +315,13 @@ impl MissedAction {
 
         let has_values = action.first_operation.as_ref().is_some_and(|first| first.hash.is_some());
         let is_same_work = has_values || action.code.closure == self.action.code.closure;
+        let follows_drop = self.was_dropped_then && action.registered_at == self.since;
         match cause.filter(|cause| cause.has_succeeded()) {
             // It follows the timeout itself.
-            None => action.registered_at == self.since,
+            None => follows_drop,
             // Behind an equal operation or in a parallel branch, it has work of its own to undo.
             Some(cause) => {
-                let has_won_race = action.registered_at == self.since && self.has_gone_on;
+                let has_won_race = follows_drop && self.has_gone_on;
                 is_same_work
                     && cause.signature != self.operation
                     && (cause.created_at >= self.since || has_won_race)

@@ -58,6 +58,10 @@ pub(super) struct Record {
     pub(super) has_tied_action: bool,
     /// Whether it is harmless to run it again after it has succeeded.
     pub(super) is_repeatable: bool,
+    /// Whether it has only returned the outcome of an earlier run of its undo action.
+    pub(super) is_from_earlier_run: bool,
+    /// Whether it is a child that has failed after its commit.
+    pub(super) has_committed: bool,
     /// `None` while it is in flight, and if it was refused before it began.
     pub(super) outcome: Option<Outcome>,
     /// Makes up a value with which a trial can go on.

@@ -36,6 +36,7 @@ use outcomes::Arrival;
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem,
+    panic::AssertUnwindSafe,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering::SeqCst},
@@ -79,7 +80,8 @@ impl Code {
 
 /// All that a replay is made from. Its trials share it.
 pub(super) struct Origin {
-    code: Code,
+    /// It is only called inside of `caught`, and a context must stay unwind safe.
+    code: AssertUnwindSafe<Code>,
     /// The version of this binary.
     pub(super) deployed: u32,
     pub(super) actor: ActorId,
@@ -122,8 +124,13 @@ pub(super) struct Replay {
 
 impl Replay {
     pub(super) fn new(code: &Code, deployed: u32, actor: &ActorId, run: u64) -> Self {
-        let origin =
-            Origin { code: code.clone(), deployed, actor: actor.clone(), run, journal: Mutex::default() };
+        let origin = Origin {
+            code: AssertUnwindSafe(code.clone()),
+            deployed,
+            actor: actor.clone(),
+            run,
+            journal: Mutex::default(),
+        };
         Self::at_start(Arc::new(origin), None)
     }
 
@@ -231,6 +238,9 @@ impl Replay {
             }
             Entry::Stopped(id) => {
                 return Err(format!("operation {id} was dropped, but the code now keeps it"));
+            }
+            Entry::ChildCommitted(id) => {
+                _ = operations.history.entry(id).and_modify(|record| record.has_committed = true)
             }
             Entry::Repeatable(id, is_repeatable) => {
                 operations.history.entry(id).and_modify(|record| record.is_repeatable = is_repeatable);
@@ -414,7 +424,7 @@ impl Replay {
 
 /// Runs the application's function, and then ends the workflow. It never returns.
 async fn run(workflow: Arc<LoadedWorkflow>, input: Encoded, is_trial: bool) {
-    let returned = (workflow.origin.code.0)(input, workflow.clone()).await;
+    let returned = (workflow.origin.code.0.0)(input, workflow.clone()).await;
     workflow.lock().returned =
         Some(returned.clone().map(|output| output.unwrap_or_else(|_| super::journal::no_value())));
     if !is_trial {

@@ -267,6 +267,8 @@ impl Operations {
             value_type,
             is_undo: self.is_undoing(),
             has_tied_action: false,
+            is_from_earlier_run: earlier.is_some(),
+            has_committed: false,
             is_repeatable: earlier.map_or(ticket.signature.kind == Kind::Step, |record| record.is_repeatable),
             outcome: earlier.and_then(|record| record.outcome.clone()),
             stand_in: ticket.stand_in,

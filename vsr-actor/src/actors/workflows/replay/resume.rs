@@ -14,6 +14,8 @@ pub(super) struct EarlierRun {
     pub(super) times_read: usize,
     /// How many random numbers the current run has drawn.
     pub(super) random_numbers: u64,
+    /// What an operator must know before the retry.
+    pub(super) risk: Option<String>,
 }
 
 struct Earlier {
@@ -33,6 +35,22 @@ fn is_binding(record: &Record) -> bool {
     is_final(record) || record.signature.kind == Kind::Step && record.signature.hash.is_some()
 }
 
+fn success_after<'a>(failed: &Record, records: &'a [Record]) -> Option<&'a Record> {
+    records.iter().find(|record| {
+        failed.taken_at.is_some_and(|moment| record.created_at >= moment) && record.has_succeeded()
+    })
+}
+
+/// Describes what could go wrong if an operation runs again.
+fn risk_of(repeated: &Record, records: &[Record]) -> Option<String> {
+    let signature = &repeated.signature;
+    if repeated.is_unknown() && !repeated.is_repeatable {
+        return Some(format!("a retry runs {signature} again, which may have reached its receiver"));
+    }
+    let later = success_after(repeated, records).filter(|_| !repeated.has_succeeded())?;
+    Some(format!("a retry runs {signature} again, although the action has gone on with {}", later.signature))
+}
+
 impl EarlierRun {
     /// Returns what the next retry must know, after a run that has created these operations.
     pub(super) fn followed_by(mut self, records: &[Record]) -> Self {
@@ -43,10 +61,12 @@ impl EarlierRun {
         // only other results can make the action succeed.
         let last_failure = records.iter().rposition(|record| !record.has_succeeded());
         let fixed = last_failure.and(last_binding).unwrap_or(0);
-        // The code has got over an earlier failure with other work, such as a voucher in the place of a refund.
-        let fallback = records[..last_failure.unwrap_or(0)].iter().rfind(|record| record.has_succeeded());
-        let is_handled =
-            |failed: &Record| fallback.is_some_and(|fallback| fallback.created_at > failed.created_at);
+        // The code may have got over an earlier failure with other work, such as a voucher in the place of a refund. So
+        // that failure is tried again only if the action fails without that, too.
+        let before_last_failure = &records[..last_failure.unwrap_or(0)];
+        let is_handled = |failed: &Record| {
+            !failed.is_from_earlier_run && success_after(failed, before_last_failure).is_some()
+        };
 
         let latest = records.iter().enumerate().map(|(index, record)| Earlier {
             is_kept: if record.has_succeeded() {
@@ -57,9 +77,14 @@ impl EarlierRun {
             is_claimed: false,
             record: record.clone(),
         });
+        let risk = latest
+            .clone()
+            .filter(|earlier| !earlier.is_kept)
+            .find_map(|earlier| risk_of(&earlier.record, records));
+
         // This run may have failed before it reached all that an earlier one did.
         let not_reached = self.operations.into_iter().filter(|earlier| !earlier.is_claimed);
-        Self { operations: latest.chain(not_reached).collect(), times: self.times, ..Self::default() }
+        Self { operations: latest.chain(not_reached).collect(), times: self.times, risk, ..Self::default() }
     }
 
     /// Returns the time for `cx.now()`.
@@ -89,12 +114,5 @@ impl EarlierRun {
         let other = &self.operations[index].record.signature;
         (is_on_same_path && other.has_name_of(signature) && other.hash.is_some() == signature.hash.is_some())
             .then_some(index)
-    }
-
-    /// Returns a step that may run only once, and that a retry would run again.
-    pub(super) fn risky_step(&self) -> Option<&Signature> {
-        let mut repeated =
-            self.operations.iter().filter(|earlier| !earlier.is_kept).map(|earlier| &earlier.record);
-        repeated.find(|record| record.is_unknown() && !record.is_repeatable).map(|record| &record.signature)
     }
 }

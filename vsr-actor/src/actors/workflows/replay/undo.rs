@@ -41,6 +41,8 @@ pub(in crate::actors::workflows) struct UndoAction {
     pub(super) registered_at: Moment,
     /// The operation that it undoes, or else the one that the code had just awaited.
     pub(super) follows: Option<u32>,
+    /// The number of the next operation that the code has created.
+    pub(super) precedes: u32,
     /// Its first step or message, once it has run.
     pub(super) first_operation: Option<Signature>,
     earlier_run: EarlierRun,
@@ -56,6 +58,7 @@ impl Operations {
             index: self.undo_actions.len(),
             registered_at: self.moment,
             follows: code.tied_to.or(self.last_taken),
+            precedes: self.next_id,
             first_operation: None,
             earlier_run: EarlierRun::default(),
             failure: None,
@@ -106,6 +109,9 @@ pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
             let command = output.map_or_else(Command::Refused, |output| Command::End(Ok(output)));
             end(workflow, command).await.expect_err("an accepted end has no outcome")
         }
+        Err(WorkflowError::Cancelled) if workflow.lock().is_committed => {
+            "an operation was cancelled before the workflow committed".into()
+        }
         Err(error) => error.shortened(),
     };
 
@@ -142,26 +148,22 @@ struct Undoing<'a> {
 impl Undoing<'_> {
     async fn undo_all(self) {
         let findings = dropped::search(self.workflow);
-        if let Some(operation) = findings.missed_commit {
-            self.ask_operator(format!(
-                "nothing is undone yet, because the code has dropped {operation}, which may have succeeded, and `commit` would \
-                 have followed. Retry the workflow to undo it anyway, or delete it to keep its work"
-            ))
-            .await;
-        }
-
         let mut actions = mem::take(&mut self.workflow.lock().undo_actions);
         let (certain, doubtful): (Vec<_>, Vec<_>) =
             findings.actions.into_iter().partition(|missed| missed.is_certain);
         actions.extend(certain.into_iter().map(|missed| missed.action));
         actions.retain(|action| self.workflow.lock().needs(action));
+
+        if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
+            self.ask_operator(format!("nothing is undone yet, because {doubt}. Retry the workflow to undo it anyway, or delete it to keep its work")).await;
+        }
         self.run_until_done(&mut actions).await;
 
         let left = dropped::without_substitute(self.workflow, doubtful, &actions);
         let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
         if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
             self.ask_operator(format!(
-                "the code has dropped {operation} without a result, so its undo action was never registered ({} in all). \
+                "the code has dropped {operation}, so its undo action was never registered ({} in all). \
                  Undo it by hand if it has reached its receiver, and then retry the workflow",
                 unknown.len()
             ))
@@ -178,6 +180,30 @@ impl Undoing<'_> {
         }
     }
 
+    /// Returns why it may be wrong to undo anything.
+    fn doubt(&self, missed_commit: Option<Signature>) -> Option<String> {
+        if let Some(operation) = missed_commit {
+            return Some(format!(
+                "the code has dropped {operation}, which may have succeeded, and `commit` would have followed"
+            ));
+        }
+
+        let operations = self.workflow.lock();
+        if let Some(child) = operations
+            .history
+            .range(operations.committed_before..)
+            .map(|(_, record)| record)
+            .find(|record| record.has_committed)
+        {
+            return Some(format!("{} has failed after its `commit`", child.signature));
+        }
+        let is_limit = matches!(
+            self.error,
+            WorkflowError::Refused(Failure::TooLarge { .. } | Failure::Overloaded { .. })
+        );
+        (is_limit && !operations.is_format_1).then(|| "it has failed only at a limit".into())
+    }
+
     /// Runs the actions, the last one first, and those that fail again after each retry by an operator.
     async fn run_until_done(&self, actions: &mut [UndoAction]) {
         if self.workflow.seed.is_some() {
@@ -190,15 +216,10 @@ impl Undoing<'_> {
         while let Some(failure) = actions.iter_mut().rev().find_map(|action| action.failure.clone()) {
             let risky = actions
                 .iter()
-                .find_map(|action| action.failure.as_ref().and(action.earlier_run.risky_step()))
+                .find_map(|action| action.failure.as_ref().and(action.earlier_run.risk.as_ref()))
                 .cloned();
             match risky {
-                Some(step) => {
-                    self.ask_operator(format!(
-                        "a retry runs {step} again, which may have reached its receiver: {failure}"
-                    ))
-                    .await
-                }
+                Some(risk) => self.ask_operator(format!("{risk}: {failure}")).await,
                 None => {
                     _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure.to_string())))
                         .await
