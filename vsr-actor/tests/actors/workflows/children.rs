@@ -211,3 +211,20 @@ async fn a_parent_beyond_the_limit_of_parents_is_stuck_and_completes_after_the_c
     assert_eq!(ended(&later).await, done());
     assert_eq!(group.world.names(), ["charge", "ship", "ship"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undone_child_does_not_expire_until_an_operator_accepts_its_result() {
+    let group = Group::start(checkout).await;
+    assert_eq!(group.result(FAILING_PARENT).await, Err("sold out".into()));
+
+    let later = group.begin("later", PARENT).await;
+    sleep(2 * Flow::RETENTION).await;
+    assert_contains(&group.stuck("later").await, "has run undo actions since");
+
+    group.system.retry_workflow("flow", "later").await.unwrap();
+    assert_eq!(ended(&later).await, done());
+    assert_eq!(group.world.names(), ["charge", "refund", "ship"]);
+
+    sleep(SECOND).await;
+    assert_eq!(group.system.workflow::<Flow>("payment").status().await, Ok(None));
+}

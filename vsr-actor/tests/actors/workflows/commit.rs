@@ -1,6 +1,7 @@
 //! The point of no return, and the test that finds a missing one.
 
 use super::*;
+use futures_util::future::try_join_all;
 use std::{cell::Cell, rc::Rc};
 
 async fn order(input: u64, cx: Cx, world: World) -> Ended {
@@ -107,4 +108,84 @@ async fn an_operator_decides_if_a_cancellation_drops_a_step_without_a_result_bef
         "`step ship`, which may have succeeded, and `commit` would have followed",
     );
     assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_a_failure_hides_a_successful_step_before_a_commit() {
+    let group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        let mail: Pending<()> = cx.step("mail", async |_| {
+            sleep(3 * SECOND).await;
+            Err(Retry::never("no address").into())
+        });
+        let ship = world.step(&cx, "ship", 1);
+
+        mail.await?;
+        ship.await?;
+        cx.commit();
+        done()
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+
+    assert_contains(
+        &pending_decision(&flow).await,
+        "`step ship`, which may have succeeded, and `commit` would have followed",
+    );
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_a_child_fails_after_its_commit() {
+    let group = Group::start(async |input, cx, world| {
+        if input == 1 {
+            return order(input, cx, world).await;
+        }
+        world.charge(&cx).await?;
+        cx.child("order", Flow(1)).await
+    })
+    .await;
+    let parent = group.begin("parent", 0).await;
+
+    assert_contains(&pending_decision(&parent).await, "`child flow order` has failed after its `commit`");
+    assert_eq!(group.world.names(), ["charge", "ship", "invoice", "apologise"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_refuses_a_cancellation_while_earlier_steps_wait_to_start() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "refund");
+        let payments: Vec<_> = (0..25).map(|_| world.step(&cx, "pay", 1)).collect();
+        cx.commit();
+        try_join_all(payments).await.and(done())
+    })
+    .await;
+    // This allows ten operations in flight.
+    group.system.limit(|limits| limits.outputs_max = 40).await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(group.operations("key").await, ["step pay"; 10]);
+
+    assert_eq!(flow.cancel().await, Ok(false));
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.world.names(), ["pay"; 25]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_committed_workflow_that_returns_an_earlier_cancellation_ends_as_failed() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "refund");
+        let delay = cx.sleep(HOUR);
+        world.step(&cx, "ship", 1).await?;
+        cx.commit();
+        delay.await.and(done())
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, Err("an operation was cancelled before the workflow committed".into()));
+    assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Failed);
+    assert_eq!(group.world.names(), ["ship"]);
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use futures_util::future::join_all;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 /// Returns whether a charge of a second has ended within half of that.
 async fn is_charged_in_time(cx: &Cx, world: &World) -> bool {
@@ -224,4 +225,25 @@ async fn an_operation_behind_a_failed_one_is_found_although_it_was_never_polled(
         assert_eq!(ended(&flow).await, Err(Failure::Panicked.into()));
         assert_eq!(group.world.names(), ["credit"]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_number_of_replays_after_a_failure_does_not_grow_with_the_number_of_timeouts() {
+    static RUNS: AtomicUsize = AtomicUsize::new(0);
+
+    let group = Group::start(async |timeouts, cx, world| {
+        RUNS.fetch_add(1, SeqCst);
+        world.undo(&cx, "refund");
+        for _ in 0..timeouts {
+            is_charged_in_time(&cx, &world).await;
+        }
+        Err("sold out".into())
+    })
+    .await;
+
+    for timeouts in [10, 20] {
+        assert_eq!(group.result(timeouts).await, Err("sold out".into()));
+        assert_eq!(RUNS.swap(0, SeqCst), 5, "one real run and four trials for {timeouts} timeouts");
+    }
+    assert_eq!(group.world.keys("refund").len(), 2);
 }

@@ -60,9 +60,24 @@ impl Workflow for Invoice {
     type Output = String;
 }
 
+const PARENT: u64 = 10;
+const FAILING_PARENT: u64 = 11;
+
+/// Charges in a step. Parents share the child "payment" for that.
+async fn bill(Invoice(input): Invoice, cx: WorkflowContext<Invoice>) -> Ended {
+    match input {
+        PARENT => cx.child("payment", Invoice(1)).await,
+        FAILING_PARENT => {
+            cx.child("payment", Invoice(1)).undo(&cx, |cx, _| cx.step("refund", async |_| Ok(()))).await?;
+            Err("sold out".into())
+        }
+        _ => cx.step("charge", async |attempt| Ok(attempt.key)).await,
+    }
+}
+
 async fn invoices() -> (Cluster<Actors<Run<Invoice>>>, ActorSystem) {
     let cluster = Cluster::builder(1, Actors::default).config(patient()).start().await.unwrap();
-    let code = Effects::new().workflow(|_: Invoice, cx| cx.step("charge", async |attempt| Ok(attempt.key)));
+    let code = Effects::new().workflow(bill);
     tokio::spawn(code.run_in(&cluster));
     let system = ActorSystem::new(cluster.client());
     (cluster, system)
@@ -128,4 +143,41 @@ async fn a_step_runs_at_most_once_through_failovers_and_the_retry_of_its_undo_ac
         assert_eq!(group.world.names(), ["wire", "wire"]);
         group.system.retry_workflow("flow", "key").await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_unique_key_gives_new_step_keys_only_if_its_work_was_undone() {
+    let (_cluster, system) = invoices().await;
+    let kept = charge(&system, "kept").await;
+    let refunded = charge(&system, "payment").await;
+    let parent = system.workflow("parent");
+    parent.start(Invoice(FAILING_PARENT)).await.unwrap();
+    assert_eq!(parent.result().await, Ok(Err("sold out".into())));
+
+    sleep(Invoice::KEY_RETENTION + SECOND).await;
+    assert_eq!(charge(&system, "kept").await, kept);
+    assert_ne!(charge(&system, "payment").await, refunded);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_does_not_expire_before_a_parent_beyond_the_limit_has_its_result() {
+    let (_cluster, system) = invoices().await;
+    // This allows one parent.
+    system.limit(|limits| limits.outputs_max = 40).await;
+    system.hold_effects(Some("charge")).await.unwrap();
+    let owner = system.workflow("owner");
+    let later = system.workflow("later");
+    for parent in [&owner, &later] {
+        parent.start(Invoice(PARENT)).await.unwrap();
+        sleep(SECOND).await;
+    }
+
+    // The backoff of the later parent grows beyond the child's retention.
+    sleep(720 * SECOND).await;
+    system.resume_effects().await.unwrap();
+    let step_key = owner.result().await.unwrap().unwrap();
+
+    sleep(Invoice::RETENTION + SECOND).await;
+    assert_contains(&later.status().await.unwrap().unwrap().stuck.unwrap(), "has too many parents");
+    assert_eq!(timeout(HOUR, later.result()).await.unwrap(), Ok(Ok(step_key)));
 }

@@ -257,3 +257,36 @@ async fn a_workflow_ends_with_more_steps_in_flight_than_outputs_max() {
     group.system.hold_effects(Some("slow")).await.unwrap();
     ends_or_is_stuck(&group, &group.begin("key", 0).await).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_workflow_can_handle_the_refusal_of_a_key_that_is_too_long() {
+    let group = Group::start(async |_, cx, _| match cx.call::<Counter>("x".repeat(2000), 1).await {
+        Err(WorkflowError::Refused(Failure::TooLarge { limit, .. })) => {
+            cx.call::<Probe>("bob", vec![Note(30)]).await?;
+            Ok(format!("exceeds {limit}"))
+        }
+        other => other.and(done()),
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Ok("exceeds KEY_BYTES_MAX".into()));
+    assert_eq!(group.system.notes("bob").await, [30]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workflow_can_be_cancelled_after_outputs_max_is_lowered_below_its_steps_in_flight() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "refund");
+        join_all((0..50).map(|_| world.step(&cx, "pay", 1))).await;
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(group.operations("key").await, ["step pay"; 50]);
+
+    group.system.limit(|limits| limits.outputs_max = 40).await;
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, Err(WorkflowError::Cancelled));
+    assert_eq!(group.world.keys("refund").len(), 1);
+}

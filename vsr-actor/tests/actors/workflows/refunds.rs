@@ -77,7 +77,7 @@ fn an_error_reply_fails_an_undo_action_that_returns_it_after_another_call() {
     });
     test.on_call::<Wallet>(|owner, _| if owner == "ada" { Err("locked".into()) } else { Ok(()) });
 
-    let reason = r#"a retry runs `call wallet ada` again, although the action has gone on with `call wallet audit`: \
-        `call wallet ada` has replied with the error "locked". It followed: declined"#;
+    let reason = "a retry runs `call wallet ada` again, although the action has gone on with `call wallet audit`: \
+        `call wallet ada` has replied with the error \"locked\". It followed: declined";
     assert_eq!(test.result(), Some(Err(WorkflowError::UndoFailed(reason.into()))));
 }

@@ -111,3 +111,47 @@ async fn the_retry_of_a_failed_at_most_once_step_needs_a_decision() {
     assert_contains(&pending_decision(&flow).await, "a retry runs `step refund` again");
     assert_eq!(group.world.names(), ["refund"]);
 }
+
+#[test]
+fn a_retry_that_would_repeat_a_refused_call_after_its_fallback_needs_a_decision() {
+    let mut test = refund_and_mail(async |cx: Cx| {
+        if cx.call::<Wallet>("ada", 30).await?.is_err() {
+            cx.call::<Wallet>("voucher", 30).await??;
+        }
+        let is_delivered = cx.step("notify", async |_| Ok(true)).await?;
+        if is_delivered { done() } else { Err("bounced".into()) }
+    });
+    test.on_call::<Wallet>(|owner, _| if owner == "ada" { Err("locked".into()) } else { Ok(()) });
+    test.on_step("notify", |_| Ok(false));
+
+    let reason = "a retry runs `call wallet ada` again, although the action has gone on with \
+        `call wallet voucher`: bounced. It followed: sold out";
+    assert_eq!(test.result(), Some(Err(WorkflowError::UndoFailed(reason.into()))));
+    assert!(test.timeline().info.needs_decision);
+}
+
+#[test]
+fn the_second_retry_repeats_a_refused_call_that_precedes_an_ignored_failure() {
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        cx.undo(async |cx: Cx| {
+            let reply = cx.call::<Wallet>("ada", 30).await?;
+            cx.step("audit", async |_| Ok(())).await?;
+            _ = cx.step("mail", async |_| Ok(())).await;
+            reply?;
+            done()
+        });
+        Err("sold out".into())
+    });
+    test.on_call::<Wallet>(|_, _| Err("locked".into()));
+    test.on_step("audit", |_| Ok(())).on_step::<()>("mail", |_| Err("down".into()));
+    assert_eq!(test.operations(), ["undo: call wallet ada", "undo: step audit", "undo: step mail"]);
+
+    // The audit could be a fallback for the call, so the first retry keeps the refusal.
+    test.on_call::<Wallet>(|_, _| Ok(())).retry();
+    assert_eq!(test.operations()[3..], ["undo: step audit", "undo: step mail"]);
+    assert!(test.timeline().info.needs_decision);
+
+    test.retry();
+    assert_eq!(test.result(), Some(Err("sold out".into())));
+    assert_eq!(test.operations()[5..], ["undo: call wallet ada", "undo: step audit", "undo: step mail"]);
+}

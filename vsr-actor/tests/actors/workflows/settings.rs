@@ -97,3 +97,25 @@ async fn a_plain_effect_that_runs_at_most_once_is_given_up_after_an_error_or_a_f
     }
     assert_eq!(group.world.names(), ["payment"; 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_graceful_stop_leaves_a_new_step_with_limited_attempts_to_the_next_runner() {
+    let mut group = Group::start(mail).await;
+    group.runner.abort();
+    let effects = group.world.effects(async |input, cx, world| {
+        world.step(&cx, if input == 0 { "mail" } else { "wire" }, 1).await.and(done())
+    });
+    let effects = effects.step_config::<Flow>("wire", EffectConfig::new().attempts_max(1));
+    let primary = group.cluster.handle(group.cluster.primary().await.unwrap()).unwrap();
+    let runner = tokio::spawn(effects.clone().run_until(primary, sleep(SECOND / 4)));
+    group.begin("before the stop", 0).await;
+    sleep(SECOND / 2).await;
+
+    let flow = group.begin("during the stop", 1).await;
+    runner.await.unwrap();
+    assert_eq!(group.world.names(), ["mail"]);
+
+    group.deploy(effects);
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.world.names(), ["mail", "wire"]);
+}
