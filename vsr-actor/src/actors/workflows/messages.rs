@@ -97,6 +97,8 @@ pub(super) enum Control {
     Overflow(Waiter, Outcome),
     /// Like `Done`, for a child that has failed after its commit.
     FailedAfterCommit(Waiter, WorkflowError),
+    /// Like `CancelChild`, for a parent that goes on waiting if it may not cancel the child.
+    CancelOwnChild(Waiter),
     /// A child has refused its start.
     NotStarted(Waiter, Failure),
     /// The parent with this run undoes its work, which may include that of the receiver.
@@ -150,6 +152,12 @@ pub(super) struct Decision {
     /// A commit takes effect at once, although its entry may wait behind other starts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_committed: bool,
+    /// Whether it fails behind work that cannot be undone, although it has not committed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) has_final_work: bool,
+    /// The stops of children whose results decide about an undo action.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) tied_children: Vec<u32>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) leftovers: Leftovers,
 }

@@ -59,6 +59,8 @@ pub(super) struct Safeguards {
     /// The trace of the start.
     pub(super) trace: Option<TraceContext>,
     pub(super) is_committed: bool,
+    /// Whether its parents must be told that a failure has left work that cannot be undone.
+    pub(super) has_final_work: bool,
     pub(super) is_undoing: bool,
     /// Whether the code has asked an operator to decide about a retry.
     pub(super) has_question: bool,
@@ -82,6 +84,8 @@ pub(super) struct Safeguards {
     /// The run of the parent that has started it, and of one that has undone its work since.
     pub(super) owner: Option<u64>,
     pub(super) undone_by: Option<u64>,
+    /// The runs of the owner and of the waiting parents, if they have asked to cancel it.
+    pub(super) released_by: BTreeSet<u64>,
     /// The runs of the parents that will ask again. It does not expire before, or they would start it anew.
     pub(super) turned_away: BTreeSet<u64>,
     /// The completed children of a child, whose work is undone with its own.

@@ -86,8 +86,8 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
     assert_eq!(
         [output, world.keys("ship").concat()],
         [
-            "hello again 46b9e0dc615a96dd-90669026df46040c 659 660df04ab6c9a83c-90669026df46040c",
-            "a89e089bb8870760-0"
+            "hello again ae5a583aafbb0d65-90669026df46040c 732 c57f81e8a0906a74-90669026df46040c",
+            "0bec7939aedec528-0"
         ]
     );
     replica.shutdown().await.unwrap();

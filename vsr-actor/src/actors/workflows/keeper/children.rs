@@ -8,7 +8,7 @@ use crate::actors::{
         WorkflowError,
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle, Parent, Waiter},
-        stored::Open,
+        stored::{Open, Safeguards},
     },
 };
 use std::fmt::Display;
@@ -85,23 +85,26 @@ impl Keeper<'_, '_> {
         )
     }
 
-    /// A parent no longer wants the result. That cancels a child that is its own alone.
-    pub(super) fn release(&mut self, parent: Waiter) {
+    /// A parent no longer wants the result. That cancels the child once its owner and all who wait have said so.
+    pub(super) fn release(&mut self, parent: Waiter, needs_result: bool) {
         self.safeguards.turned_away.remove(&parent.run);
         let parents = &mut self.progress.parents;
         let Some(index) = parents.iter().position(|(_, waiter)| *waiter == parent) else { return };
-        let is_sole_owner = self.safeguards.owner == Some(parent.run)
-            && parents.iter().all(|(_, waiter)| waiter.run == parent.run);
+        let Safeguards { released_by, owner, is_committed, seed, .. } = &mut *self.safeguards;
+        if seed.is_some() {
+            released_by.insert(parent.run);
+        }
+        let is_unwanted = owner.is_some_and(|owner| released_by.contains(&owner))
+            && parents.iter().all(|(_, waiter)| released_by.contains(&waiter.run));
 
-        // The parent of a committed child must learn what that has done.
-        if is_sole_owner || self.safeguards.is_committed || self.safeguards.seed.is_none() {
+        // The parent of a committed child must learn what that has done, so it stays.
+        if is_unwanted || seed.is_none() {
             self.cancel();
-        } else {
-            let detached = parents.remove(index);
-            if self.safeguards.owner == Some(parent.run) {
-                // The owner's wish takes effect when the last parent leaves.
-                self.safeguards.owner = parents.first().map(|(_, waiter)| waiter.run);
+        } else if !needs_result && !*is_committed {
+            if *owner != Some(parent.run) {
+                released_by.remove(&parent.run);
             }
+            let detached = parents.remove(index);
             self.tell(detached, Err(WorkflowError::Cancelled));
         }
     }
@@ -121,7 +124,7 @@ impl Keeper<'_, '_> {
 
     pub(super) fn tell(&mut self, (parent, waiter): (ActorId, Waiter), outcome: Outcome) {
         let control = match outcome {
-            Err(error) if self.safeguards.is_committed => Control::FailedAfterCommit(waiter, error),
+            Err(error) if self.safeguards.has_final_work => Control::FailedAfterCommit(waiter, error),
             outcome => Control::Done(waiter, outcome, Attempts::default()),
         };
         self.send(parent, control);

@@ -45,13 +45,14 @@ impl Keeper<'_, '_> {
     /// Returns why the workflow is stuck, if an operation cannot start.
     fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
         self.safeguards.drain.take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
+        self.safeguards.has_final_work |= decision.has_final_work || decision.is_committed;
         if decision.is_committed {
             self.safeguards.is_committed = true;
             self.progress.is_cancelled = false;
         }
 
         for id in &decision.stops {
-            self.stop(*id);
+            self.stop(*id, decision.tied_children.contains(id));
         }
         if self.progress.stuck.is_some() {
             for id in self.open_ids() {
@@ -233,7 +234,7 @@ impl Keeper<'_, '_> {
         *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
     }
 
-    fn stop(&mut self, id: u32) {
+    fn stop(&mut self, id: u32, needs_result: bool) {
         let waiter = self.waiter(id);
         let has_succeeded = self.safeguards.succeeded.contains(&id);
         match self.open(id) {
@@ -245,7 +246,10 @@ impl Keeper<'_, '_> {
             }
             Some(Open::Child(child)) => {
                 let child = child.clone();
-                self.send(child, Control::CancelChild(waiter));
+                self.send(
+                    child,
+                    if needs_result { Control::CancelOwnChild(waiter) } else { Control::CancelChild(waiter) },
+                );
             }
             Some(Open::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
             _ => return,

@@ -207,7 +207,8 @@ impl<'a, 'b> Keeper<'a, 'b> {
                 self.failed_after_commit(id, error)
             }
             Control::NotStarted(waiter, failure) => self.not_started(waiter, failure)?,
-            Control::CancelChild(parent) => self.release(parent),
+            Control::CancelChild(parent) => self.release(parent, false),
+            Control::CancelOwnChild(parent) => self.release(parent, true),
             Control::Undone { by } => self.mark_undone(by),
             Control::Undelivered(reason) => return Err(Failure::Unnoticed { reason }),
             Control::Wake => self.wake(),

@@ -5,11 +5,11 @@ use super::{
     operations::{Operations, Start},
 };
 use crate::actors::{
-    Failure,
+    Encoded, Failure,
     limits::at_most,
     workflows::{
         WorkflowError,
-        journal::{Kind, Outcome},
+        journal::Kind,
         messages::{Command, Decision, Leftovers, Turn},
     },
 };
@@ -20,8 +20,8 @@ const COMMAND_BYTES: u64 = 128;
 /// How the function ends in a trial in which all new operations are refused.
 #[derive(PartialEq)]
 struct Reaction {
-    /// `None` if it waits for an earlier operation.
-    returned: Option<Outcome>,
+    /// `None` if it waits for an earlier operation. An error is its text, without that of the refusal.
+    returned: Option<Result<Encoded, String>>,
     refusals: u32,
 }
 
@@ -41,6 +41,11 @@ impl Replay {
 
         decision.seen = self.length() as u64;
         decision.is_committed = operations.is_committed;
+        decision.has_final_work = operations.has_final_work;
+        let is_tied_child = |id: &u32| {
+            operations.history.get(id).is_some_and(|record| record.child.is_some() && record.has_tied_action)
+        };
+        decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
         if decision.ends() {
             decision.leftovers = self.leftovers(&operations);
         }
@@ -63,11 +68,14 @@ impl Replay {
 
         let has_succeeded = matches!(operations.returned, Some(Ok(_)));
         let unawaited =
-            operations.history.values().filter(|record| has_succeeded && record.first_polled_at.is_none());
+            operations.history.iter().filter(|(_, record)| has_succeeded && record.first_polled_at.is_none());
         let refused: Vec<_> = unawaited
-            .filter_map(|record| match &record.outcome {
+            .filter_map(|(id, record)| match &record.outcome {
                 Some(Err(WorkflowError::Refused(failure))) => {
                     Some(format!("{}: {failure}", record.signature))
+                }
+                None if operations.withheld.contains_key(id) => {
+                    Some(format!("{}: {}", record.signature, WorkflowError::Cancelled))
                 }
                 _ => None,
             })
@@ -81,10 +89,9 @@ impl Replay {
     fn handles_full_journal(&self) -> bool {
         let Some(reaction) = self.reaction_to(WorkflowError::JournalFull) else { return false };
         let text = WorkflowError::JournalFull.to_string();
-        let quotes_it = |error: String| error.contains("JournalFull") || error.contains(&text);
         match &reaction.returned {
             Some(Ok(_)) if reaction.refusals <= 1 => true,
-            Some(Err(error)) if quotes_it(error.to_string()) => false,
+            Some(Err(error)) if error.is_empty() => false,
             // Code that looks for this variant treats other errors differently, even one with the same text.
             _ => [text.into(), Failure::Panicked.into()]
                 .into_iter()
@@ -95,10 +102,19 @@ impl Replay {
     fn reaction_to(&self, error: WorkflowError) -> Option<Reaction> {
         let mut trial = Self::trial(&self.origin, u64::MAX);
         let copy = trial.play_all().ok()?;
-        crate::util::panics::caught(|| trial.refuse_all(&copy, error)).ok()?.ok()?;
+        crate::util::panics::caught(|| trial.refuse_all(&copy, error.clone())).ok()?.ok()?;
 
         let operations = copy.lock();
-        Some(Reaction { returned: operations.returned.clone(), refusals: operations.refusals })
+        let own_words = |returned: WorkflowError| {
+            returned.to_string().replace(&format!("{error:?}"), "").replace(&error.to_string(), "")
+        };
+        // Withheld messages are sent after all.
+        let refusals = operations.refusals.saturating_sub(operations.withheld.len() as u32);
+        let has_noticed = operations.refusal_seen_at > 0 || error != WorkflowError::JournalFull;
+        has_noticed.then(|| Reaction {
+            returned: operations.returned.clone().map(|returned| returned.map_err(own_words)),
+            refusals,
+        })
     }
 }
 

@@ -7,6 +7,7 @@
 use super::{
     Replay,
     history::{Moment, Record, Signature},
+    missed::{MissedAction, next_operation},
     operations::{LoadedWorkflow, Operations},
     undo::UndoAction,
 };
@@ -29,21 +30,6 @@ pub(super) struct Findings {
     pub(super) missed_commit: Option<Signature>,
 }
 
-pub(super) struct MissedAction {
-    pub(super) action: UndoAction,
-    /// The operation that was dropped.
-    pub(super) operation: Signature,
-    /// The first moment at which the trial and the real run differ.
-    since: Moment,
-    /// Whether the real run has done nothing since then that could stand in for the action.
-    pub(super) is_certain: bool,
-    /// Whether the action may rely on a result that the trial has made up, so that it must not run.
-    pub(super) is_unknown: bool,
-    /// Whether the operation was dropped at that moment, and whether the function has gone on after it.
-    was_dropped_then: bool,
-    has_gone_on: bool,
-}
-
 /// Dropped operations with their numbers.
 type Dropped = Vec<(u32, Record)>;
 
@@ -51,7 +37,9 @@ type Dropped = Vec<(u32, Record)>;
 /// If a trial does not match the journal, because the code is not deterministic.
 pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
     let dropped = workflow.lock().dropped_with_effect();
-    let mut search = Search { workflow, findings: Findings::default(), fruitless: BTreeMap::new() };
+    let undone_in_advance = workflow.lock().undone_in_advance();
+    let mut search =
+        Search { workflow, undone_in_advance, findings: Findings::default(), fruitless: BTreeMap::new() };
     let (polled, unpolled): (Dropped, Dropped) =
         dropped.into_iter().partition(|(_, record)| record.first_polled_at.is_some());
     search.complete_behind_failures(&unpolled);
@@ -70,28 +58,33 @@ pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
 
 impl Operations {
     fn dropped_with_effect(&self) -> Dropped {
-        let is_missed = |id, record: &Record| {
+        let is_missed = |record: &Record| {
             record.dropped_at.is_some()
-                && (record.has_succeeded() || record.is_unknown() && !self.has_action_before(id, record))
+                && (record.has_succeeded() || record.is_unknown())
                 && !record.has_tied_action
         };
         let records = self
             .history
             .range(self.committed_before..)
-            .filter(|(id, record)| !self.is_format_1 && is_missed(**id, record));
+            .filter(|(_, record)| !self.is_format_1 && is_missed(record));
         records.map(|(id, record)| (*id, record.clone())).collect()
     }
 
-    /// Returns whether an action was registered just before an operation, beside one for the operation before that.
-    fn has_action_before(&self, id: u32, record: &Record) -> bool {
-        let is_next = |action: &UndoAction| {
-            self.history.range(action.precedes..).next().is_some_and(|(next, _)| *next == id)
-        };
-        let before = self.undo_actions.iter().filter(|action| {
-            action.registered_at == record.created_at && action.code.tied_to.is_none() && is_next(action)
-        });
-        let needs_one = |id| self.history.get(&id).is_some_and(|earlier| !earlier.has_tied_action);
-        before.enumerate().any(|(index, action)| index > 0 || !action.follows.is_some_and(needs_one))
+    /// Returns the operations whose actions were registered just before them. An action between two operations belongs to
+    /// the first, unless that has one already.
+    fn undone_in_advance(&self) -> BTreeSet<u32> {
+        let mut in_advance = BTreeSet::new();
+        let mut afterwards = BTreeSet::new();
+        for action in self.undo_actions.iter().filter(|action| action.code.tied_to.is_none()) {
+            let lacks_action = |id: &u32| {
+                !in_advance.contains(id)
+                    && self.history.get(id).is_some_and(|earlier| !earlier.has_tied_action)
+            };
+            if !action.follows.filter(lacks_action).is_some_and(|id| afterwards.insert(id)) {
+                in_advance.extend(next_operation(&self.history, action).map(|(id, _)| *id));
+            }
+        }
+        in_advance
     }
 }
 
@@ -102,6 +95,7 @@ fn success(record: &Record) -> Option<Outcome> {
 
 struct Search<'a> {
     workflow: &'a Arc<LoadedWorkflow>,
+    undone_in_advance: BTreeSet<u32>,
     findings: Findings,
     /// How many trials have found nothing behind equal operations, or `None` once one has found something.
     fruitless: BTreeMap<Signature, Option<usize>>,
@@ -210,33 +204,26 @@ impl Search<'_> {
         }
         let known_actions = known_actions.min(operations.undo_actions.len());
         let actions = operations.undo_actions.split_off(known_actions);
-        let next = operations
-            .history
-            .range(id + 1..)
-            .map(|(_, next)| next)
-            .find(|next| next.created_at == operations.moment);
-        let next = next.map(|next| next.signature.clone());
+        let next = actions
+            .last()
+            .and_then(|action| next_operation(&operations.history, action))
+            .map(|(_, next)| next.signature.clone());
         drop(operations);
 
         // A tied action belongs to an operation that only the trial has.
         for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
             action.first_operation = first_operation(copy, &mut action);
-            // So may one that precedes a message to its own receiver.
-            let is_for = |operation: &Signature| {
-                operation.kind.is_message()
-                    && action.first_operation.as_ref().is_some_and(|first| first.name == operation.name)
-            };
-            let may_be_for_next = next.as_ref().is_some_and(is_for) && !is_for(&record.signature);
-            self.add(action, (id, record), since, may_be_for_next);
+            self.add(action, (id, record), since, next.clone());
         }
     }
 
+    /// `next` is the operation behind the action, to which it may belong instead.
     fn add(
         &mut self,
         mut action: UndoAction,
         (id, record): (u32, &Record),
         since: Moment,
-        is_doubtful: bool,
+        next: Option<Signature>,
     ) {
         let real = self.workflow.lock();
         let has_acted = real
@@ -244,16 +231,30 @@ impl Search<'_> {
             .range(id + 1..)
             .any(|(_, later)| later.created_at >= since && later.outcome.is_some());
         let has_registered = real.undo_actions.iter().any(|later| later.registered_at >= since);
-
+        let has_gone_on = real.moment > since;
         action.index = real.undo_actions.len() + self.findings.actions.len();
+        drop(real);
+
+        let has_same_receiver = |operation: &Signature| {
+            operation.kind.is_message()
+                && action.first_operation.as_ref().is_some_and(|first| first.name == operation.name)
+        };
+        let suits_next =
+            next.as_ref().is_some_and(has_same_receiver) && !has_same_receiver(&record.signature);
+        let is_certain = !(suits_next || has_acted || has_registered || record.is_unknown());
+        if !is_certain && next.is_some() && self.undone_in_advance.contains(&id) {
+            return;
+        }
+
         self.findings.actions.push(MissedAction {
             action,
             operation: record.signature.clone(),
+            next,
             since,
-            is_certain: !(is_doubtful || has_acted || has_registered || record.is_unknown()),
+            is_certain,
             is_unknown: record.is_unknown(),
             was_dropped_then: record.dropped_at == Some(since),
-            has_gone_on: real.moment > since,
+            has_gone_on,
         });
     }
 
@@ -271,61 +272,4 @@ fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Optio
         (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
     });
     copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())
-}
-
-/// Returns the missed actions whose work the real run has not done, either in its function or in its own `actions`.
-pub(super) fn without_substitute(
-    workflow: &LoadedWorkflow,
-    mut missed: Vec<MissedAction>,
-    actions: &[UndoAction],
-) -> Vec<MissedAction> {
-    if missed.is_empty() {
-        return missed;
-    }
-
-    let history = workflow.lock().history.clone();
-    let mut operations: Vec<_> =
-        history.values().filter(|record| !record.is_undo && record.has_succeeded()).collect();
-    let mut actions: Vec<_> = actions.iter().collect();
-    // Each substitute counts for one missed action.
-    missed.retain(|missed| {
-        let is_same_operation = |record: &&Record| {
-            record.created_at >= missed.since
-                && missed.action.first_operation.as_ref() == Some(&record.signature)
-        };
-        let is_same_action = |action: &&UndoAction| {
-            missed.is_replaced_by(action, action.follows.and_then(|id| history.get(&id)))
-        };
-        !remove_first(&mut operations, is_same_operation) && !remove_first(&mut actions, is_same_action)
-    });
-    missed
-}
-
-fn remove_first<T>(items: &mut Vec<T>, is_chosen: impl Fn(&T) -> bool) -> bool {
-    items.iter().position(is_chosen).map(|index| items.remove(index)).is_some()
-}
-
-impl MissedAction {
-    /// `cause` is the step, message or child behind which the real run has registered `action`.
-    fn is_replaced_by(&self, action: &UndoAction, cause: Option<&Record>) -> bool {
-        let is_alike = action.code.tied_to.is_none() && action.first_operation == self.action.first_operation;
-        if !is_alike || action.registered_at < self.since {
-            return false;
-        }
-
-        let has_values = action.first_operation.as_ref().is_some_and(|first| first.hash.is_some());
-        let is_same_work = has_values || action.code.closure == self.action.code.closure;
-        let follows_drop = self.was_dropped_then && action.registered_at == self.since;
-        match cause.filter(|cause| cause.has_succeeded()) {
-            // It follows the timeout itself.
-            None => follows_drop,
-            // Behind an equal operation or in a parallel branch, it has work of its own to undo.
-            Some(cause) => {
-                let has_won_race = follows_drop && self.has_gone_on;
-                is_same_work
-                    && cause.signature != self.operation
-                    && (cause.created_at >= self.since || has_won_race)
-            }
-        }
-    }
 }

@@ -8,6 +8,7 @@ mod compare;
 mod decision;
 mod dropped;
 mod history;
+mod missed;
 mod operations;
 mod outcomes;
 mod resume;
@@ -331,7 +332,8 @@ impl Replay {
         // The code may count on a call or a send from the moment that it has created it.
         let is_withdrawn = |kind| !is_format_1 && !matches!(kind, Kind::Call | Kind::Send);
         let withdrawn = operations.withdraw(is_withdrawn, &WorkflowError::Cancelled);
-        operations.stop_children();
+        // The function may still complete without noticing, and then relies on the children that it has left running.
+        operations.stop_children(is_format_1);
         let timers: Vec<_> = operations.ids(Kind::is_timer).collect();
         drop(operations);
         drop(withdrawn);

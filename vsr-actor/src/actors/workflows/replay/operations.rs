@@ -95,13 +95,15 @@ pub(in crate::actors::workflows) struct Operations {
     /// The error for a full journal, which a trial may replace.
     pub(super) full: Option<WorkflowError>,
     pub(super) is_committed: bool,
+    /// Whether it has failed behind a commit of a child, or one that it has missed.
+    pub(super) has_final_work: bool,
     /// The operations that were refused and have not completed yet, and the number of all.
     refused: BTreeMap<u32, WorkflowError>,
     pub(super) refusals: u32,
     /// When the code last saw such an error.
     pub(super) refusal_seen_at: Moment,
     /// The refused messages of which the code knows nothing. They are sent after all if the function succeeds.
-    withheld: BTreeMap<u32, Start>,
+    pub(super) withheld: BTreeMap<u32, Start>,
 
     pub(super) undo_actions: Vec<UndoAction>,
     /// Operations before this one are never undone.
@@ -301,7 +303,7 @@ impl Operations {
             self.note(Kind::Commit, Command::Commit);
         }
         self.committed_before = self.next_id;
-        self.send_withheld(self.next_id);
+        self.send_withheld(|_, _| true);
         mem::take(&mut self.undo_actions)
     }
 
@@ -341,9 +343,9 @@ impl Operations {
     }
 
     /// The function has succeeded or committed, in the belief that the messages which it has dropped are on their way.
-    pub(super) fn send_withheld(&mut self, before: u32) {
+    pub(super) fn send_withheld(&mut self, is_chosen: impl Fn(u32, &Record) -> bool) {
         for (id, start) in mem::take(&mut self.withheld) {
-            if id < before && self.history[&id].dropped_at.is_some() {
+            if is_chosen(id, &self.history[&id]) && self.history[&id].dropped_at.is_some() {
                 self.enqueue(start, None, false);
             } else {
                 self.withheld.insert(id, start);
@@ -404,7 +406,11 @@ impl Operations {
         self.moment += 1;
         self.last_taken = Some(id);
         self.history.entry(id).and_modify(|record| record.taken_at = Some(self.moment));
-        self.assigned_signals.remove(&id);
+        if let (Some(arrival), Some((_, run)), Ok(signal)) =
+            (self.assigned_signals.remove(&id), &mut self.undoing, &outcome)
+        {
+            run.signals.insert(arrival, signal.clone());
+        }
         self.withheld.remove(&id);
         if matches!(outcome, Err(WorkflowError::Cancelled | WorkflowError::JournalFull)) {
             self.refusal_seen_at = self.moment;
@@ -447,14 +453,38 @@ impl Operations {
         self.open.values().filter(move |open| is_chosen(open.label.kind)).map(|open| open.label.id)
     }
 
-    pub(super) fn stop_children(&mut self) {
-        let children: Vec<_> = self.ids(|kind| kind == Kind::Child).collect();
+    /// A child that was started before a commit and left to itself is part of the work that stands.
+    fn runs_on(&self, operation: &Operation) -> bool {
+        operation.label.kind == Kind::Child
+            && !operation.is_wanted
+            && operation.label.id < self.committed_before
+            && !self.is_format_1
+    }
+
+    pub(super) fn stop_children(&mut self, includes_dropped: bool) {
+        let is_chosen = |child: &&Operation| {
+            child.label.kind == Kind::Child && (child.is_wanted || includes_dropped) && !self.runs_on(child)
+        };
+        let children: Vec<_> = self.open.values().filter(is_chosen).map(|child| child.label.id).collect();
         for id in children {
             self.stop(id);
         }
     }
 
+    /// Settles the children and messages of a function that has returned `Ok`.
+    pub(super) fn succeed(&mut self, own_type: &str) {
+        if self.is_cancelled && self.refusal_seen_at > 0 {
+            self.stop_children(true);
+        }
+
+        // A child of the same type may be the next round of what was cancelled, so a dead letter reports it instead.
+        let is_cancelled = self.is_cancelled;
+        self.send_withheld(|_, record| {
+            !is_cancelled || record.child.as_ref().is_none_or(|child| child.type_name() != own_type)
+        });
+    }
+
     pub(super) fn is_idle(&self) -> bool {
-        self.ids(|kind| !kind.is_timer()).next().is_none()
+        self.open.values().all(|operation| operation.label.kind.is_timer() || self.runs_on(operation))
     }
 }

@@ -3,8 +3,12 @@
 //! The action's code runs again from its start. Each of its operations is matched with one of the earlier run, whose
 //! key it takes. If repeating that one would double its work, it returns the earlier outcome instead.
 
-use super::history::{Record, Signature};
-use crate::actors::workflows::journal::Kind;
+use super::{
+    history::{Record, Signature},
+    outcomes::Arrival,
+};
+use crate::actors::{Encoded, workflows::journal::Kind};
+use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(super) struct EarlierRun {
@@ -14,6 +18,10 @@ pub(super) struct EarlierRun {
     pub(super) times_read: usize,
     /// How many random numbers the current run has drawn.
     pub(super) random_numbers: u64,
+    /// The signals that it has read, which a retry reads again.
+    pub(super) signals: BTreeMap<Arrival, Encoded>,
+    /// Whether the current run has got the earlier results and times.
+    is_exact: bool,
     /// What an operator must know before the retry.
     pub(super) risk: Option<String>,
 }
@@ -54,7 +62,11 @@ fn risk_of(repeated: &Record, records: &[Record]) -> Option<String> {
 impl EarlierRun {
     /// Returns what the next retry must know, after a run that has created these operations.
     pub(super) fn followed_by(mut self, records: &[Record]) -> Self {
-        let last_binding = records.iter().rposition(is_binding);
+        // If an exact retry has failed at the same place, it may have used a token or a deadline that has expired.
+        let first_failure = records.iter().position(|record| !record.has_succeeded());
+        let has_stalled = self.is_exact
+            && first_failure == self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
+        let last_binding = records.iter().rposition(is_binding).filter(|_| !has_stalled);
         self.times.truncate(last_binding.map_or(0, |index| records[index].times_read));
 
         // The steps before it may have supplied its values, so their results stay too. But if no operation has failed,
@@ -84,7 +96,14 @@ impl EarlierRun {
 
         // This run may have failed before it reached all that an earlier one did.
         let not_reached = self.operations.into_iter().filter(|earlier| !earlier.is_claimed);
-        Self { operations: latest.chain(not_reached).collect(), times: self.times, risk, ..Self::default() }
+        Self {
+            operations: latest.chain(not_reached).collect(),
+            times: self.times,
+            signals: self.signals,
+            is_exact: !has_stalled,
+            risk,
+            ..Self::default()
+        }
     }
 
     /// Returns the time for `cx.now()`.

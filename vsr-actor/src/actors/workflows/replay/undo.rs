@@ -1,8 +1,9 @@
 //! The end of a workflow: its output, or its undo actions and its error.
 
 use super::{
-    dropped::{self, MissedAction},
+    dropped,
     history::{Moment, Record, Signature},
+    missed::{MissedAction, without_substitute},
     operations::{Boxed, LoadedWorkflow, Operations},
     resume::EarlierRun,
 };
@@ -77,13 +78,14 @@ impl Operations {
 
     /// Tells the completed children whose work these actions may undo, so that no later parent relies on it.
     fn mark_children(&mut self, actions: &[UndoAction], run: u64) {
-        // An action behind an earlier operation is that operation's.
-        let has_own_work =
-            |action: &UndoAction| action.follows.is_some_and(|id| self.history.contains_key(&id));
+        // An action that follows another operation is that one's, unless it also borders on the child.
         let may_undo = |child: &Record| {
-            actions.iter().any(|action| {
-                action.code.tied_to.is_none()
-                    && (action.registered_at >= child.created_at || !has_own_work(action))
+            actions.iter().filter(|action| action.code.tied_to.is_none()).any(|action| {
+                let cause = action.follows.and_then(|id| self.history.get(&id));
+                cause.is_none_or(|cause| {
+                    action.registered_at >= child.created_at
+                        && child.taken_at.is_none_or(|moment| cause.created_at < moment)
+                })
             })
         };
         let records = self.history.range(self.committed_before..).map(|(_, record)| record);
@@ -105,7 +107,7 @@ pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
     let error = match returned {
         Ok(Err(failure)) if workflow.seed.is_none() => failure.into(),
         Ok(output) => {
-            workflow.lock().send_withheld(u32::MAX);
+            workflow.lock().succeed(workflow.origin.actor.type_name());
             let command = output.map_or_else(Command::Refused, |output| Command::End(Ok(output)));
             end(workflow, command).await.expect_err("an accepted end has no outcome")
         }
@@ -116,8 +118,8 @@ pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
     };
 
     let committed_before = workflow.lock().committed_before;
-    workflow.lock().stop_children();
-    workflow.lock().send_withheld(committed_before);
+    workflow.lock().stop_children(true);
+    workflow.lock().send_withheld(|id, _| id < committed_before);
     idle(workflow).await;
     // Boxed, so that the future of a workflow that succeeds stays small.
     Box::pin(Undoing { workflow, error: &error }.undo_all()).await;
@@ -159,12 +161,12 @@ impl Undoing<'_> {
         }
         self.run_until_done(&mut actions).await;
 
-        let left = dropped::without_substitute(self.workflow, doubtful, &actions);
+        let left = without_substitute(self.workflow, doubtful, &actions);
         let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
         if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
             self.ask_operator(format!(
                 "the code has dropped {operation}, so its undo action was never registered ({} in all). \
-                 Undo it by hand if it has reached its receiver, and then retry the workflow",
+                 Undo it by hand if it has left something to undo, and then retry the workflow",
                 unknown.len()
             ))
             .await;
@@ -182,21 +184,21 @@ impl Undoing<'_> {
 
     /// Returns why it may be wrong to undo anything.
     fn doubt(&self, missed_commit: Option<Signature>) -> Option<String> {
-        if let Some(operation) = missed_commit {
-            return Some(format!(
+        let mut operations = self.workflow.lock();
+        let mut records = operations.history.range(operations.committed_before..).map(|(_, record)| record);
+        let final_work = match missed_commit {
+            Some(operation) => Some(format!(
                 "the code has dropped {operation}, which may have succeeded, and `commit` would have followed"
-            ));
+            )),
+            None => records
+                .find(|record| record.has_committed)
+                .map(|child| format!("{} has failed after its `commit`", child.signature)),
+        };
+        if final_work.is_some() {
+            operations.has_final_work = true;
+            return final_work;
         }
 
-        let operations = self.workflow.lock();
-        if let Some(child) = operations
-            .history
-            .range(operations.committed_before..)
-            .map(|(_, record)| record)
-            .find(|record| record.has_committed)
-        {
-            return Some(format!("{} has failed after its `commit`", child.signature));
-        }
         let is_limit = matches!(
             self.error,
             WorkflowError::Refused(Failure::TooLarge { .. } | Failure::Overloaded { .. })
@@ -258,6 +260,7 @@ impl Undoing<'_> {
     /// Returns the number of the action's first operation, and the value of the operation that it is tied to.
     fn begin(&self, action: &mut UndoAction) -> (u32, Option<Encoded>) {
         let mut operations = self.workflow.lock();
+        operations.signals.append(&mut action.earlier_run.signals);
         operations.undoing = Some((action.index, mem::take(&mut action.earlier_run)));
         if operations.is_format_1 {
             // A retry starts over, and so gives its steps the same keys.

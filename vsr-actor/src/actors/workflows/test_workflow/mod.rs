@@ -297,7 +297,9 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
     fn next_message(&mut self) -> Option<(Option<ActorId>, Encoded)> {
         let cancelled_child = |message: &Encoded| match message.decode() {
-            Ok(LibraryMessage::Internal(Control::CancelChild(parent))) => Some(parent),
+            Ok(LibraryMessage::Internal(Control::CancelChild(parent) | Control::CancelOwnChild(parent))) => {
+                Some(parent)
+            }
             _ => None,
         };
         let has_mock = |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
