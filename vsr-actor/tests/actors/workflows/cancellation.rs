@@ -87,3 +87,29 @@ async fn a_cancelled_batch_undoes_exactly_the_steps_that_have_begun() {
     assert_eq!(ended(&flow).await, Err(WorkflowError::Cancelled));
     assert_eq!(group.world.names(), ["charge", "charge", "refund", "refund"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_successor_of_a_cancelled_workflow_becomes_a_dead_letter() {
+    let group = Group::start(async |month, cx, world| {
+        world.step(&cx, "charge", 1).await?;
+        if month == 0 {
+            drop(cx.child("june", Flow(1)));
+        }
+        done()
+    })
+    .await;
+    let flow = group.begin("may", 0).await;
+    sleep(SECOND / 2).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, done());
+
+    sleep(10 * SECOND).await;
+    assert_eq!(group.system.workflow::<Flow>("june").status().await, Ok(None));
+    assert_eq!(group.world.names(), ["charge"]);
+
+    let letters = group.system.dead_letters(None).await.unwrap();
+    assert_eq!(letters.len(), 1);
+    assert_eq!(letters[0].to.key(), "may");
+    assert_contains(&letters[0].reason, "`child flow june`: the workflow was cancelled (1 in all)");
+}

@@ -228,3 +228,121 @@ async fn an_undone_child_does_not_expire_until_an_operator_accepts_its_result() 
     sleep(SECOND).await;
     assert_eq!(group.system.workflow::<Flow>("payment").status().await, Ok(None));
 }
+
+/// The parent charges, starts a child that ships after ten seconds, and mails without awaiting the child.
+async fn ship_in_background(role: u64, cx: Cx, world: World) -> Ended {
+    if role == CHILD {
+        cx.sleep(10 * SECOND).await?;
+        return world.step(&cx, "ship", 1).await.and(done());
+    }
+
+    world.charge(&cx).await?;
+    drop(cx.child("shipment", Flow(CHILD)));
+
+    if role == FAILING_PARENT {
+        cx.commit();
+        return world.step(&cx, "mail", 1).await.and(Err("bounced".into()));
+    }
+    world.step(&cx, "mail", 1).await.and(done())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_background_child_continues_if_its_parent_completes_without_noticing_a_cancellation() {
+    let group = Group::start(ship_in_background).await;
+    let parent = group.begin("parent", PARENT).await;
+    sleep(3 * SECOND / 2).await;
+
+    assert_eq!(parent.cancel().await, Ok(true));
+    assert_eq!(ended(&parent).await, done());
+
+    assert_eq!(ended(&group.system.workflow("shipment")).await, done());
+    assert_eq!(group.world.names(), ["charge", "mail", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_background_child_continues_if_its_parent_fails_after_a_commit() {
+    let group = Group::start(ship_in_background).await;
+    assert_eq!(group.result(FAILING_PARENT).await, Err("bounced".into()));
+
+    assert_eq!(ended(&group.system.workflow("shipment")).await, done());
+    assert_eq!(group.world.names(), ["charge", "mail", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn undoing_a_call_that_follows_a_shared_child_does_not_block_a_later_parent() {
+    const DEBIT: u64 = 1;
+    const CREDIT: u64 = 2;
+
+    let group = Group::start(async |role, cx, world| {
+        if role == CHILD {
+            return world.step(&cx, "check", 1).await.and(done());
+        }
+
+        cx.child("identity", Flow(CHILD)).await?;
+        cx.call::<Probe>("ada", vec![Note(DEBIT)]).await?;
+        cx.undo(|cx| cx.call::<Probe>("ada", vec![Note(CREDIT)]));
+
+        if role == FAILING_PARENT {
+            return Err("sold out".into());
+        }
+        world.step(&cx, "ship", 1).await.and(done())
+    })
+    .await;
+    assert_eq!(group.result(FAILING_PARENT).await, Err("sold out".into()));
+
+    assert_eq!(group.result(PARENT).await, done());
+    assert_eq!(group.world.names(), ["check", "ship"]);
+    assert_eq!(group.system.notes("ada").await, [DEBIT, CREDIT, DEBIT]);
+}
+
+/// Like `checkout`, but each parent except "receipt" ties a refund to the child.
+async fn tied_checkout(role: u64, cx: Cx, world: World) -> Ended {
+    if role == CHILD {
+        return checkout(role, cx, world).await;
+    }
+
+    let payment = cx.child("payment", Flow(CHILD));
+    if cx.key() == "receipt" {
+        return payment.await;
+    }
+
+    let bank = world.clone();
+    payment.undo(&cx, move |cx, _| bank.step(&cx, "refund", 1)).await?;
+    world.step(&cx, "ship", 1).await.and(done())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_owner_awaits_its_shared_child_and_runs_the_tied_action() {
+    let group = Group::start(tied_checkout).await;
+    let owner = group.begin("owner", PARENT).await;
+    sleep(SECOND).await;
+    let receipt = group.begin("receipt", PARENT).await;
+    sleep(SECOND).await;
+
+    assert_eq!(owner.cancel().await, Ok(true));
+    assert_eq!(ended(&owner).await, Err(WorkflowError::Cancelled));
+    assert_eq!(ended(&receipt).await, done());
+    assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_child_is_cancelled_when_both_parents_with_tied_actions_are_cancelled() {
+    for order in [["owner", "later"], ["later", "owner"]] {
+        let group = Group::start(tied_checkout).await;
+        for key in ["owner", "later"] {
+            group.begin(key, PARENT).await;
+            sleep(SECOND).await;
+        }
+
+        for key in order {
+            assert_eq!(group.system.workflow::<Flow>(key).cancel().await, Ok(true));
+            sleep(SECOND).await;
+        }
+
+        for key in ["owner", "later", "payment"] {
+            let result = ended(&group.system.workflow(key)).await;
+            assert_eq!(result, Err(WorkflowError::Cancelled), "{key} after cancelling {order:?}");
+        }
+        assert_eq!(group.world.names(), [""; 0]);
+    }
+}

@@ -189,3 +189,49 @@ async fn a_committed_workflow_that_returns_an_earlier_cancellation_ends_as_faile
     assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Failed);
     assert_eq!(group.world.names(), ["ship"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_a_cancelled_child_drops_a_step_before_its_commit() {
+    let group = Group::start(async |_, cx, world| {
+        if cx.key() == "shipment" {
+            within(&cx, 10 * SECOND, world.step(&cx, "ship", 1)).await?;
+        } else {
+            world.charge(&cx).await?;
+            cx.child("shipment", Flow(0)).await?;
+        }
+        cx.commit();
+        done()
+    })
+    .await;
+    let parent = group.begin("parent", 0).await;
+    sleep(3 * SECOND / 2).await;
+
+    assert_eq!(parent.cancel().await, Ok(true));
+    assert_contains(&pending_decision(&parent).await, "`child flow shipment` has failed after its `commit`");
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_a_grandchild_fails_after_its_commit() {
+    let group = Group::start(async |_, cx, world| {
+        if cx.key() == "shipment" {
+            world.step(&cx, "ship", 1).await?;
+            cx.commit();
+            return Err("no address".into());
+        }
+
+        if cx.key() == "middle" {
+            cx.child("shipment", Flow(0)).await?;
+        } else {
+            world.charge(&cx).await?;
+            cx.child("middle", Flow(0)).await?;
+        }
+        cx.commit();
+        done()
+    })
+    .await;
+    let parent = group.begin("parent", 0).await;
+
+    assert_contains(&pending_decision(&parent).await, "`child flow middle` has failed after its `commit`");
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}

@@ -247,3 +247,56 @@ async fn the_number_of_replays_after_a_failure_does_not_grow_with_the_number_of_
     }
     assert_eq!(group.world.keys("refund").len(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_timeout_needs_no_decision_if_each_undo_action_precedes_its_step() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "release");
+        world.step(&cx, "reserve", 1).await?;
+
+        world.undo(&cx, "refund");
+        within(&cx, SECOND / 2, world.step(&cx, "charge", u32::MAX)).await?;
+
+        world.undo(&cx, "unbook");
+        world.step(&cx, "book", 1).await.and(done())
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Err("timed out".into()));
+    assert_eq!(group.world.names(), ["reserve", "charge", "refund", "release"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_is_repeated_after_a_timeout_does_not_double_the_next_undo_action() {
+    let group = Group::start(async |_, cx, world| {
+        for limit in [SECOND / 2, 10 * SECOND] {
+            if within(&cx, limit, world.step(&cx, "quote", 1)).await.is_ok() {
+                break;
+            }
+        }
+
+        world.undo(&cx, "refund");
+        world.step(&cx, "charge", 1).await.and(Err("sold out".into()))
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Err("sold out".into()));
+    assert_eq!(group.world.names(), ["quote", "quote", "charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_check_with_an_empty_tied_action_needs_no_decision() {
+    let group = Group::start(async |_, cx, world| {
+        let check = world.step(&cx, "check", u32::MAX).undo(&cx, async |_, _| Ok(()));
+        within(&cx, SECOND / 2, check).await?;
+
+        world.undo(&cx, "refund");
+        world.step(&cx, "charge", 1).await.and(done())
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+
+    assert_eq!(ended(&flow).await, Err("timed out".into()));
+    assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Failed);
+    assert_eq!(group.world.names(), ["check"]);
+}

@@ -176,3 +176,36 @@ async fn code_that_handles_a_full_journal_awaits_its_child_without_getting_stuck
     assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Running);
     assert_eq!(ended(&flow).await, done());
 }
+
+#[tokio::test(start_paused = true)]
+async fn code_that_matches_a_full_journal_fails_with_its_own_message_and_is_undone() {
+    let group = Group::start(async |_, cx, world| {
+        world.step(&cx, "charge", 1).await?;
+        world.undo(&cx, "refund");
+
+        match fill_journal(&cx).await {
+            Err(error @ WorkflowError::JournalFull) => Err(format!("gave up: {error}").into()),
+            other => other,
+        }
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+
+    assert_eq!(group.result(0).await, Err(format!("gave up: {}", WorkflowError::JournalFull).into()));
+    assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn code_that_sends_a_report_after_any_error_completes_with_a_full_journal() {
+    let group = Group::start(async |_, cx, _| {
+        _ = fill_journal(&cx).await;
+        drop(cx.send::<Probe>("report", vec![Note(1)]));
+        done()
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+    assert_eq!(group.result(0).await, done());
+
+    sleep(SECOND).await;
+    assert_eq!(group.system.notes("report").await, [1]);
+}

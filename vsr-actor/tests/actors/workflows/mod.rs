@@ -170,6 +170,15 @@ async fn pending_decision(flow: &WorkflowRef<Flow>) -> String {
     reason
 }
 
+/// Awaits the operation, or drops it after the limit or a cancellation.
+async fn within(cx: &Cx, limit: Duration, operation: Pending<()>) -> Result<(), WorkflowError> {
+    tokio::select! {
+        biased;
+        result = operation => result,
+        result = cx.sleep(limit) => result.and(Err("timed out".into())),
+    }
+}
+
 fn done() -> Ended {
     Ok("done".into())
 }

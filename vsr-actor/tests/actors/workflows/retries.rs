@@ -155,3 +155,61 @@ fn the_second_retry_repeats_a_refused_call_that_precedes_an_ignored_failure() {
     assert_eq!(test.result(), Some(Err("sold out".into())));
     assert_eq!(test.operations()[5..], ["undo: call wallet ada", "undo: step audit", "undo: step mail"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_second_retry_renews_an_expired_token_from_an_earlier_step() {
+    let code = |valid_token: u64| {
+        move |_, cx: Cx, _| async move {
+            cx.undo(async move |cx: Cx| {
+                let token = cx.step("login", async move |_| Ok(valid_token)).await?;
+                let refund = cx.step_with("refund", 100, async move |_, _| match valid_token {
+                    0 => Err(Retry::never("closed").into()),
+                    _ if token != valid_token => Err(Retry::never("token expired").into()),
+                    _ => Ok(()),
+                });
+                refund.await
+            });
+            Err("sold out".into())
+        }
+    };
+    let mut group = Group::start(code(0)).await;
+    let flow = group.begin("key", 0).await;
+    assert_contains(&ended(&flow).await.unwrap_err().to_string(), "closed");
+
+    // The input of the refund could depend on the login, so the first retry keeps the token.
+    group.deploy(group.world.effects(code(1)));
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_contains(&ended(&flow).await.unwrap_err().to_string(), "token expired");
+
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_eq!(ended(&flow).await, Err("sold out".into()));
+}
+
+#[test]
+fn a_retry_reads_the_signal_of_the_failed_action_again() {
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        cx.undo(async |cx: Cx| {
+            if cx.signal(HOUR).await?.as_deref() == Some("goods are back") {
+                cx.step("refund", async |_| Ok(())).await?;
+            }
+            Ok(())
+        });
+        Err("returned".into())
+    });
+    test.on_step::<()>("refund", |_| Err("down".into()));
+    test.signal("goods are back".into()).unwrap();
+    assert_eq!(test.status(), WorkflowStatus::UndoFailed);
+
+    test.on_step("refund", |_| Ok(())).retry();
+    assert_eq!(test.result(), Some(Err("returned".into())));
+    assert_eq!(
+        test.operations(),
+        [
+            "undo: wait for a signal",
+            "signal",
+            "undo: step refund",
+            "undo: wait for a signal",
+            "undo: step refund"
+        ]
+    );
+}
