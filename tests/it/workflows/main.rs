@@ -77,8 +77,8 @@ fn generated_programs_do_their_work_once_or_undo_it_once() {
 #[test]
 fn seeds_that_have_found_faults_pass() {
     let mut report = Report::default();
-    // Too many parents; and dropped branches whose neighbours register undo actions too.
-    for seed in [108, 1311, 1503] {
+    // Too many parents; a full journal while a branch waits; and dropped branches whose neighbours register undo actions too.
+    for seed in [108, 298, 1311, 1503] {
         run(seed, &mut report);
     }
     assert!(report.faults.is_empty(), "{:?}", report.faults);

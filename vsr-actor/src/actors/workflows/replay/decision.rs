@@ -110,7 +110,7 @@ impl Replay {
         };
         // Withheld messages are sent after all.
         let refusals = operations.refusals.saturating_sub(operations.withheld.len() as u32);
-        let has_noticed = operations.refusal_seen_at > 0 || error != WorkflowError::JournalFull;
+        let has_noticed = operations.refusal_seen_at > 0;
         has_noticed.then(|| Reaction {
             returned: operations.returned.clone().map(|returned| returned.map_err(own_words)),
             refusals,

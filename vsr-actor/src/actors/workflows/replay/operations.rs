@@ -412,7 +412,11 @@ impl Operations {
             run.signals.insert(arrival, signal.clone());
         }
         self.withheld.remove(&id);
-        if matches!(outcome, Err(WorkflowError::Cancelled | WorkflowError::JournalFull)) {
+        let is_refusal = |error: &WorkflowError| {
+            matches!(error, WorkflowError::Cancelled | WorkflowError::JournalFull)
+                || self.full.as_ref() == Some(error)
+        };
+        if outcome.as_ref().is_err_and(is_refusal) {
             self.refusal_seen_at = self.moment;
         }
         Some(outcome)
