@@ -21,7 +21,7 @@ pub(crate) enum Booking {
 pub(crate) struct Books {
     /// The first request with each idempotency key: its order, its booking and its time.
     pub(crate) requests: BTreeMap<String, (String, Booking, Instant)>,
-    /// While it is set, refunds and mails fail for good.
+    /// While it is set, refunds and mails fail permanently.
     pub(crate) is_closed: bool,
 }
 

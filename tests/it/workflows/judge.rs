@@ -78,7 +78,7 @@ impl<'a> Case<'a> {
 
         match &self.info.error {
             Some(WorkflowError::Cancelled) => {
-                require(self.treatment.cancelled_at.is_some(), "cancelled by nobody")
+                require(self.treatment.cancelled_at.is_some(), "cancelled without a request")
             }
             Some(WorkflowError::JournalFull | WorkflowError::Refused(_)) if self.group.had(SmallLimits) => {
                 Err("failed because of a limit")

@@ -46,7 +46,7 @@ impl Payment {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Node {
     Pay(Payment),
-    /// `select!` of a payment and a sleep of so many seconds, which fails the workflow.
+    /// `select!` of a payment and a sleep of this many seconds, which fails the workflow.
     Timeout(Payment, u64),
     Sleep(u64),
     Signal(u64),
@@ -56,7 +56,7 @@ pub(crate) enum Node {
     Loop(Vec<Node>),
     Join(Box<[Node; 2]>),
     TryJoin(Box<[Node; 2]>),
-    /// `buffer_unordered`, whose loop sleeps for so many seconds after each result.
+    /// `buffer_unordered`, whose loop sleeps for this many seconds after each result.
     Buffered(Vec<Node>, u64),
     /// A step that cannot be undone, and `commit`.
     Ship,

@@ -207,7 +207,8 @@ async fn execute(group: &Group, request: Request) -> Outcome {
             let (effects, last) =
                 change_page(system, &name, discards, (after.map(|(last, _)| last), head)).await?;
             let steps = workflows::discards::note(&stats, &effects).filter(|_| discards);
-            let (count, after) = (count + effects.len() as u64, last.map(|last| (last, head)));
+            let count = count + effects.len() as u64;
+            let after = last.map(|last| (last, head));
             // A discard cannot be undone, so the operator needs to know what it has hit.
             let output: String = effects
                 .iter()

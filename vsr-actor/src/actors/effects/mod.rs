@@ -229,7 +229,7 @@ impl Effects {
     }
 
     /// Like [`run`](Self::run), with a graceful stop. Once `stop` completes, it returns when the attempts in flight
-    /// have ended, or after the [timeout](Self::shutdown_timeout). Meanwhile only workflows go on, whose last attempts get
+    /// have ended, or after the [timeout](Self::shutdown_timeout). Meanwhile only workflows continue, whose last attempts get
     /// two more seconds. Shut the replica down after that, so that the next primary need not repeat them.
     ///
     /// ```

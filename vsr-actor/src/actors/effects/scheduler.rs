@@ -160,7 +160,7 @@ pub(in crate::actors) struct Scheduler {
     /// The suspect that is running, and when the next one may start anyway, because it blocks past its timeout.
     suspect: Option<(Position, Duration)>,
     waiting_suspects: Vec<Position>,
-    /// During a graceful stop, the types of workflows, which alone go on.
+    /// During a graceful stop, the types of workflows, which alone continue.
     pub(super) stopping: Option<Vec<&'static str>>,
 }
 

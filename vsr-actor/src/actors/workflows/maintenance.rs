@@ -17,7 +17,7 @@ pub(in crate::actors) fn parking_message(effect: &PendingEffect, reason: &str) -
     Some(Control::Blocked(waiter, Obstacle::NoEffect(reason.into())).into_message())
 }
 
-/// Returns the workflow that cannot go on without this dead letter, whose receiver is a workflow.
+/// Returns the workflow that cannot continue without this dead letter, whose receiver is a workflow.
 pub(in crate::actors) fn waiting_workflow(letter: &DeadLetter) -> Option<&ActorId> {
     match letter.message.decode().ok()? {
         LibraryMessage::StartChild(..) | LibraryMessage::StartFor(..) => letter.from.as_ref(),

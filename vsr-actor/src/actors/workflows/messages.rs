@@ -91,13 +91,13 @@ pub(super) enum Control {
     UntriedStepStuck(Waiter, String),
     /// Like `Replied`, if the actor has neither changed nor emitted anything.
     RepliedUnchanged(Waiter),
-    /// This operation cannot go on by itself.
+    /// This operation cannot continue by itself.
     Blocked(Waiter, Obstacle),
     /// A reply for which the journal had no room. It is a dead letter until there is.
     Overflow(Waiter, Outcome),
     /// Like `Done`, for a child that has failed after its commit.
     FailedAfterCommit(Waiter, WorkflowError),
-    /// Like `CancelChild`, for a parent that goes on waiting if it may not cancel the child.
+    /// Like `CancelChild`, for a parent that keeps waiting if it may not cancel the child.
     CancelOwnChild(Waiter),
     /// A child has refused its start.
     NotStarted(Waiter, Failure),

@@ -117,7 +117,7 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     ///
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
     /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
-    /// deleted, or has expired after an undo. A few bytes then stay for good.
+    /// deleted, or has expired after an undo. A few bytes then stay permanently.
     const UNIQUE_KEYS: bool = false;
 
     /// What callers can [send](WorkflowRef::signal) to a running workflow.

@@ -91,10 +91,9 @@ impl Replays {
         while let Some((_, &oldest)) = cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES) {
             evicted.push(cache.remove(oldest));
         }
-        let (used, bytes) = (
-            cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1),
-            bytes.max(FUTURE_BYTES + JOURNAL_FACTOR * length),
-        );
+
+        let used = cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1);
+        let bytes = bytes.max(FUTURE_BYTES + JOURNAL_FACTOR * length);
         cache.by_use.insert(used, run);
         cache.by_run.insert(run, (used, bytes, replay.clone()));
         cache.bytes += bytes;

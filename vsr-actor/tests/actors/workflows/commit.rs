@@ -147,7 +147,10 @@ async fn an_operator_decides_if_a_child_fails_after_its_commit() {
     .await;
     let parent = group.begin("parent", 0).await;
 
-    assert_contains(&pending_decision(&parent).await, "`child flow order` has failed after its `commit`");
+    assert_contains(
+        &pending_decision(&parent).await,
+        "`child flow order` has failed at or after its `commit`",
+    );
     assert_eq!(group.world.names(), ["charge", "ship", "invoice", "apologise"]);
 }
 
@@ -207,7 +210,10 @@ async fn an_operator_decides_if_a_cancelled_child_drops_a_step_before_its_commit
     sleep(3 * SECOND / 2).await;
 
     assert_eq!(parent.cancel().await, Ok(true));
-    assert_contains(&pending_decision(&parent).await, "`child flow shipment` has failed after its `commit`");
+    assert_contains(
+        &pending_decision(&parent).await,
+        "`child flow shipment` has failed at or after its `commit`",
+    );
     assert_eq!(group.world.names(), ["charge", "ship"]);
 }
 
@@ -232,6 +238,9 @@ async fn an_operator_decides_if_a_grandchild_fails_after_its_commit() {
     .await;
     let parent = group.begin("parent", 0).await;
 
-    assert_contains(&pending_decision(&parent).await, "`child flow middle` has failed after its `commit`");
+    assert_contains(
+        &pending_decision(&parent).await,
+        "`child flow middle` has failed at or after its `commit`",
+    );
     assert_eq!(group.world.names(), ["charge", "ship"]);
 }

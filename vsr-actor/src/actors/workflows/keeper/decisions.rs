@@ -193,7 +193,7 @@ impl Keeper<'_, '_> {
                 Extra::AskIfChanged { changed, unchanged: Control::RepliedUnchanged(waiter).into_message() }
                     .with(&message)
             }
-            // Without a question, a failure becomes a dead letter and not an answer that nobody reads.
+            // Without a question, a failure becomes a dead letter and not an unread answer.
             Kind::Call if awaits_reply => Extra::Ask(Control::Replied(waiter).into_message()).with(&message),
             _ => message,
         };

@@ -88,7 +88,7 @@ impl Operations {
     }
 }
 
-/// Returns the outcome with which a trial goes on.
+/// Returns the outcome with which a trial continues.
 fn success(record: &Record) -> Option<Outcome> {
     if record.has_succeeded() { record.outcome.clone() } else { (record.stand_in)().map(Ok) }
 }

@@ -64,7 +64,7 @@ pub(super) struct Record {
     pub(super) has_committed: bool,
     /// `None` while it is in flight, and if it was refused before it began.
     pub(super) outcome: Option<Outcome>,
-    /// Makes up a value with which a trial can go on.
+    /// Makes up a value with which a trial can continue.
     pub(super) stand_in: StandIn,
     /// How often its undo action had called `cx.now()` before.
     pub(super) times_read: usize,

@@ -192,7 +192,7 @@ impl Undoing<'_> {
             )),
             None => records
                 .find(|record| record.has_committed)
-                .map(|child| format!("{} has failed after its `commit`", child.signature)),
+                .map(|child| format!("{} has failed at or after its `commit`", child.signature)),
         };
         if final_work.is_some() {
             operations.has_final_work = true;
