@@ -92,6 +92,12 @@ impl Work {
         self.bytes.len()
     }
 
+    /// Returns the number of results and parts so far. Each becomes one operation in the log.
+    #[must_use]
+    pub fn result_count(&self) -> usize {
+        self.items.len()
+    }
+
     /// Returns the first request that has no result yet.
     pub fn next_request(&mut self) -> Option<WorkItem> {
         while !self.left.is_empty() && self.skipped.binary_search(&self.left.start).is_ok() {

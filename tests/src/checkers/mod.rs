@@ -194,9 +194,16 @@ impl Checkers {
         self.uniqueness.on_send(message)
     }
 
-    /// A primary that logs results begins to execute requests.
-    pub(crate) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &vsr_core::Status) {
-        self.time.on_work(replica, boot, now, status);
+    /// A primary that logs results has executed requests.
+    pub(crate) fn on_work(
+        &mut self,
+        replica: usize,
+        boot: u64,
+        now: Now,
+        status: &vsr_core::Status,
+        results: usize,
+    ) {
+        self.time.on_work(replica, boot, now, status, results);
     }
 
     /// All that a replica sent in a turn that began at `now`.

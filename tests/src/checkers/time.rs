@@ -22,6 +22,8 @@ struct Executions {
     view: ViewNumber,
     /// By the first operation of each work.
     times: BTreeMap<OpNumber, Time>,
+    /// The operation that the latest result is meant to become.
+    last: OpNumber,
 }
 
 #[derive(Debug)]
@@ -36,12 +38,13 @@ impl SteadyTime {
     }
 
     /// A replica has taken a work, whose results will follow the end of its log.
-    pub(super) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &Status) {
+    pub(super) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &Status, results: usize) {
         let executions = &mut self.executions[replica];
         if (executions.boot, executions.view) != (boot, status.view) {
-            *executions = Executions { boot, view: status.view, times: BTreeMap::new() };
+            *executions = Executions { boot, view: status.view, ..Executions::default() };
         }
         executions.times.insert(status.op.next(), now.monotonic);
+        executions.last = OpNumber(status.op.0 + results as u64);
     }
 
     /// What a replica sent in a turn that began at `now`.
@@ -62,11 +65,20 @@ impl SteadyTime {
         let at = self.executions[replica].time_of(boot, entry).unwrap_or(now.monotonic);
         self.proposed[replica] =
             Some(Proposed { boot, view, op: entry.last(), timestamp: entry.last_timestamp(), at });
-        last.map_or(Ok(()), |last| last.check(entry, at))
+        let displaced = self.executions[replica].displaced_by(boot, entry);
+        last.map_or(Ok(()), |last| last.check(entry, at, displaced))
     }
 }
 
 impl Executions {
+    /// Returns the number of results that are never proposed, because this entry ends the epoch before them.
+    fn displaced_by(&self, boot: u64, entry: &Entry) -> u64 {
+        if (self.boot, self.view) != (boot, entry.view()) || !entry.is_boundary() {
+            return 0;
+        }
+        self.last.next().0.saturating_sub(entry.first().0)
+    }
+
     /// Returns `None` for an entry that holds no results.
     fn time_of(&self, boot: u64, entry: &Entry) -> Option<Time> {
         if (self.boot, self.view) != (boot, entry.view()) || entry.is_boundary() {
@@ -77,10 +89,12 @@ impl Executions {
 }
 
 impl Proposed {
-    fn check(&self, entry: &Entry, at: Time) -> Result<(), Violation> {
+    /// Every operation takes a nanosecond of its own, including the `displaced` ones between the two entries.
+    fn check(&self, entry: &Entry, at: Time, displaced: u64) -> Result<(), Violation> {
         let passed = at.0 - self.at.0;
         let gained = entry.timestamp(0).saturating_sub(self.timestamp);
-        if gained.abs_diff(passed) <= passed / 100 + 1 {
+        let slack = passed / 100 + 1;
+        if (passed.saturating_sub(slack)..=passed + slack + displaced).contains(&gained) {
             return Ok(());
         }
         let what = format!(

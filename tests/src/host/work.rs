@@ -67,12 +67,12 @@ impl Host {
         let Some(mut work) = self.works.out.is_none().then(|| core.take_work(now, effects)).flatten() else {
             return Ok(!effects.is_empty());
         };
-        watch.checkers.on_work(self.index, self.boots, now, &core.status());
         self.works.count += 1;
         let draw = mix(self.works.count);
         watch.trace.fold(draw);
         let is_late = self.works.pace == Pace::Late;
         self.machine.execute(&mut work, if is_late && draw.is_multiple_of(4) { 1 } else { usize::MAX })?;
+        watch.checkers.on_work(self.index, self.boots, now, &core.status(), work.result_count());
         if self.works.pace == Pace::AtOnce {
             core.executed(work);
             return Ok(true);

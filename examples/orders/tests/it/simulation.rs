@@ -84,6 +84,13 @@ fn the_count_of_events_follows_a_checkpoint_at_once() {
 }
 
 #[test]
+fn time_is_steady_when_an_epoch_ends_before_results_are_proposed() {
+    for seed in [24, 1245, 1561] {
+        simulation::<0>(seed).run().unwrap();
+    }
+}
+
+#[test]
 #[ignore = "takes minutes: see .ci/release"]
 fn two_thousand_seeds_pass() {
     std::thread::scope(|threads| {
