@@ -17,14 +17,35 @@ const FLIPS_MAX: u64 = 8;
 /// Damages one file of a directory, where something is written; says what was done. Nothing, if there is
 /// nothing to damage.
 pub(super) fn damage(directory: &Path, damage: Damage, chance: u64) -> io::Result<Option<String>> {
-    let mut random = Prng::new(chance);
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_file() && entry.file_name() != "lock" {
-            files.push(entry.path());
-        }
+    damage_one(files_in(directory)?, damage, chance)
+}
+
+/// Like [`damage`], but also chooses among the files in subdirectories.
+pub(super) fn damage_below(directory: &Path, damage: Damage, chance: u64) -> io::Result<Option<String>> {
+    damage_one(files_below(directory)?, damage, chance)
+}
+
+/// Returns the paths of a directory's entries.
+pub(super) fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
+}
+
+fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = entries(directory)?;
+    paths.retain(|path| path.is_file() && !path.ends_with("lock"));
+    Ok(paths)
+}
+
+fn files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = files_in(directory)?;
+    for inner in entries(directory)?.iter().filter(|path| path.is_dir()) {
+        files.extend(files_below(inner)?);
     }
+    Ok(files)
+}
+
+fn damage_one(mut files: Vec<PathBuf>, damage: Damage, chance: u64) -> io::Result<Option<String>> {
+    let mut random = Prng::new(chance);
     // The same seed means the same file, whatever order the system lists them in.
     files.sort();
     if files.is_empty() {
@@ -54,18 +75,21 @@ pub(super) fn damage(directory: &Path, damage: Damage, chance: u64) -> io::Resul
     }
 }
 
-/// Copies the files of a directory over those of another.
+/// Replaces the directory `to` with a copy of `from`.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if to.exists() {
-        for entry in fs::read_dir(to)? {
-            fs::remove_file(entry?.path())?;
-        }
-    } else {
-        fs::create_dir_all(to)?;
+        fs::remove_dir_all(to)?;
     }
+    fs::create_dir_all(to)?;
+
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        fs::copy(entry.path(), to.join(entry.file_name()))?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy(&entry.path(), &target)?;
+        } else {
+            fs::copy(entry.path(), target)?;
+        }
     }
     Ok(())
 }

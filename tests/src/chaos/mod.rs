@@ -2,9 +2,12 @@
 //!
 //! It checks that no acknowledged write is lost, and that the clients' history is linearizable.
 
+mod actors;
 mod disk;
+mod front;
 mod group;
 mod history;
+mod host;
 mod kill_all;
 mod members;
 mod model;
@@ -12,19 +15,22 @@ mod nemesis;
 mod operator;
 mod plan;
 mod ports;
+mod process;
 mod proxy;
 mod remote;
 mod replica;
+mod table;
 #[cfg(test)]
 mod tests;
 mod verify;
 mod workload;
 
+use actors::Payments;
 use group::{Group, Setting};
 use nemesis::{FaultLog, Nemesis, weather};
 use plan::{Counts, Plan};
+pub(crate) use process::Process;
 use proxy::{Link, Network};
-pub(crate) use remote::Process;
 use remote::RemoteClients;
 use std::{
     cell::Cell,
@@ -39,6 +45,8 @@ use std::{
 use tokio::time::Instant;
 use verify::Verdict;
 use workload::{Clients, Workload};
+
+type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
 /// The command-line arguments of `vsr-test chaos`.
 #[derive(Clone, Debug, clap::Args)]
@@ -63,6 +71,11 @@ pub(crate) struct Arguments {
     /// With --remote: the clients connect with TLS, which a shared secret authenticates.
     #[arg(long, requires = "remote")]
     tls: bool,
+    /// Runs actors on disk instead of `vsr-kv`, and adds workflows that pay through a mock bank. Each must end
+    /// done once or undone once.
+    #[arg(long, conflicts_with_all = ["remote", "tls", "operator", "kill_all", "bin", "upgrade_from"])]
+    #[arg(required_if_eq_any = [("broken", "fresh-keys"), ("broken", "missing-undo")])]
+    actors: bool,
     /// Runs a careless operator instead of the network and disk faults. After each operation, every replica
     /// is stopped in turn and the group must still accept writes.
     #[arg(long, conflicts_with_all = ["kill_all", "broken"])]
@@ -104,6 +117,10 @@ pub(crate) enum Broken {
     Resubmits,
     /// With --remote: a client reports an unknown outcome as not executed.
     FalseRefusals,
+    /// With --actors: each attempt of a step sends the bank a new idempotency key.
+    FreshKeys,
+    /// With --actors: a workflow that fails leaves its deposit in the wallet.
+    MissingUndo,
 }
 
 impl Broken {
@@ -133,12 +150,12 @@ impl Arguments {
     }
 
     async fn chaos(self) -> Result<bool, Box<dyn Error>> {
-        if self.remote && self.broken == Some(Broken::StaleReads) {
-            return Err("--broken stale-reads cannot be used with --remote".into());
+        if (self.remote || self.actors) && self.broken == Some(Broken::StaleReads) {
+            return Err("--broken stale-reads cannot be used with --remote or --actors".into());
         }
         let program = match &self.bin {
             Some(path) => path.clone(),
-            None if self.remote => std::env::current_exe()?,
+            None if self.remote || self.actors => std::env::current_exe()?,
             None => beside_this_program()?,
         };
         let seed = self.seed.unwrap_or_else(crate::entropy);
@@ -192,6 +209,9 @@ impl Arguments {
         if self.remote {
             command += " --remote";
         }
+        if self.actors {
+            command += " --actors";
+        }
         if self.tls {
             command += " --tls";
         }
@@ -233,6 +253,9 @@ impl Arguments {
         if self.remote {
             remote = Some(RemoteClients::attach(&mut group, seed, self.broken, self.tls).await?);
         }
+        if self.actors {
+            actors::attach(&mut group, self.broken)?;
+        }
         group.start_all()?;
         group.all_ready().await?;
         let stale = self.broken == Some(Broken::StaleReads);
@@ -243,6 +266,7 @@ impl Arguments {
         let admins: Vec<_> = group.replicas.iter().map(|replica| replica.admin).collect();
         let shared = Arc::new(Workload::new(addresses, REST_MAX, stale));
         let clients = Clients::start(&shared, usize::from(self.clients), seed);
+        let payments = self.actors.then(|| Payments::start(&shared.addresses, seed));
         if self.upgrade_from.is_some() {
             upgrade(&mut group, program).await?;
         }
@@ -287,6 +311,13 @@ impl Arguments {
         if let Some(remote) = remote.as_ref().filter(|_| problems.is_empty()) {
             problems.extend(remote.check(&shared).await.err());
         }
+        let mut audit = None;
+        if let Some(payments) = payments.filter(|_| problems.is_empty()) {
+            match actors::check(&group, payments).await {
+                Ok(report) => audit = Some(report),
+                Err(problem) => problems.push(problem),
+            }
+        }
         let verdict = if problems.is_empty() {
             Some(verify::final_reads(&Vec::from_iter(&group.replicas), &shared).await)
         } else {
@@ -302,6 +333,13 @@ impl Arguments {
         println!("network: {storms}; {} MiB carried", carried >> 20);
         if let Some(remote) = remote {
             println!("{remote}");
+        }
+        if let Some(audit) = audit {
+            println!("{}", audit.summary);
+            problems.extend(audit.problems);
+        } else if self.actors && self.broken.is_some() {
+            // Another failure must not pass for the detection of the deliberate one.
+            return Err(format!("the run failed before the audit: {}", problems.join("\n")).into());
         }
         println!(
             "damaged files: {}; rejected at startup and restored: {}",

@@ -84,7 +84,11 @@ impl Nemesis<'_> {
             }
             Fault::Damage(id, damage, chance) => {
                 self.replica(*id).kill().await.map_err(text)?;
-                self.damaged(*id, *damage, *chance).await
+                if chance.is_multiple_of(2) && self.records(*id).exists() {
+                    self.damage_records(*id, *damage, *chance).await
+                } else {
+                    self.damaged(*id, *damage, *chance).await
+                }
             }
             Fault::Fill(id) => {
                 if let Some(disk) = self.group.small_disks.get(id) {

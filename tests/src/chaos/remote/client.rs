@@ -1,9 +1,9 @@
 //! A client process, which executes the workload's operations with a `RemoteClient`.
 
-use super::{
+use super::security;
+use crate::chaos::{
     Broken, Fallible,
     front::{self, Answer, Request, error_text},
-    security,
     table::{Read, Table, Value, Write},
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    pub(super) async fn run(self) -> Fallible {
+    pub(in crate::chaos) async fn run(self) -> Fallible {
         let security = security(self.tls);
         // The process may start while no replica can be reached.
         let client = loop {

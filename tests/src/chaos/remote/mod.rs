@@ -8,13 +8,11 @@
 //! in it with an unknown outcome. Both kinds of process are this binary. They speak enough of `vsr-kv`'s
 //! flags and commands to share its faults, workload and checks.
 
-mod client;
-mod front;
-mod server;
-mod table;
+pub(super) mod client;
+pub(super) mod server;
 
 use super::{
-    Broken, failed,
+    Broken, Fallible,
     group::{Group, READY_WITHIN},
     nemesis::text,
     plan::Counts,
@@ -24,7 +22,7 @@ use super::{
     workload::{Workload, read_all},
 };
 use crate::resp_client::{Connection, Reply};
-use std::{cell::Cell, error::Error, fmt, io, net::SocketAddr, process::ExitCode, time::Duration};
+use std::{cell::Cell, fmt, io, net::SocketAddr, time::Duration};
 use tokio::time::{sleep, timeout};
 use vsr_actor::ClientSecurity;
 use vsr_test::Prng;
@@ -32,39 +30,12 @@ use vsr_test::Prng;
 /// The number of client processes.
 const PROCESSES: usize = 3;
 
-type Fallible<T = ()> = Result<T, Box<dyn Error>>;
-
 /// Returns the credentials of the client ports and their clients.
 fn security(has_tls: bool) -> ClientSecurity {
     if has_tls {
         ClientSecurity::shared_secret("the secret of the client ports in chaos").expect("it is long enough")
     } else {
         ClientSecurity::none()
-    }
-}
-
-/// The processes that `chaos --remote` starts.
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Process {
-    #[command(hide = true)]
-    ChaosReplica(Box<server::Arguments>),
-    #[command(hide = true)]
-    ChaosClient(client::Arguments),
-}
-
-impl Process {
-    pub(crate) fn run(self) -> ExitCode {
-        let threads = match &self {
-            Self::ChaosReplica(arguments) => arguments.threads,
-            Self::ChaosClient(_) => 2,
-        };
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
-        let result = runtime.map_err(Into::into).and_then(|runtime| match self {
-            Self::ChaosReplica(arguments) => runtime.block_on(arguments.run()),
-            Self::ChaosClient(arguments) => runtime.block_on(arguments.run()),
-        });
-        result.map_or_else(|error| failed(&*error), |()| ExitCode::SUCCESS)
     }
 }
 

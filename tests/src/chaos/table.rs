@@ -28,8 +28,19 @@ pub(super) enum Value {
     Text(String),
 }
 
+impl Write {
+    pub(super) fn key(&self) -> &str {
+        match self {
+            Self::Set { key, .. }
+            | Self::CompareAndSet { key, .. }
+            | Self::Increment { key }
+            | Self::Append { key, .. } => key,
+        }
+    }
+}
+
 impl Table {
-    fn write(&mut self, write: Write) -> Value {
+    pub(super) fn write(&mut self, write: Write) -> Value {
         match write {
             Write::Set { key, value } => {
                 self.0.insert(key, value);
