@@ -381,6 +381,27 @@ tests:
         eval_time: 25m
         exp_samples: []
 
+  - name: a release cannot read an actor, loses a thread and fills a type of effect, until its rollback
+    interval: 1m
+    input_series:
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x30 }
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_actor_crash_culprits{job="shop", instance="a", group="0", replica="0"}', values: 0x30 }
+      - { series: 'vsr_actor_unreadable_values{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x10 }
+      - { series: 'vsr_actor_lost_threads{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x10 }
+      - { series: 'vsr_actor_stalled_effect_types{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="VsrUnreadableValues"}', value: 1 }
+          - { labels: '{alertname="VsrCodeSetAside"}', value: 1 }
+          - { labels: '{alertname="VsrEffectsStalled"}', value: 1 }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+
   - name: a deploy leaves workflows stuck until its rollback, and later an undo action fails
     interval: 1m
     input_series:

@@ -250,6 +250,30 @@ groups:
           summary: An index of group {{ $labels.group }} cannot be read
           description: Its code has failed for an actor. The command `actors indexes` shows the index, and `actors find` names the actor.
 
+      - alert: VsrUnreadableValues
+        expr: max by (job, cluster, group) (vsr_actor_unreadable_values * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A replica of group {{ $labels.group }} cannot read a stored value
+          description: Its messages fail, and no new version becomes active. The command `actors list` names it.
+
+      - alert: VsrCodeSetAside
+        expr: max by (job, cluster, group) ((vsr_actor_lost_threads + vsr_actor_crash_culprits) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Code of group {{ $labels.group }} hangs or has ended processes
+          description: The log names the actor. Deploy a fix, and retry what has failed.
+
+      - alert: VsrEffectsStalled
+        expr: max by (job, cluster, group) (vsr_actor_stalled_effect_types * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A type of effect in group {{ $labels.group }} is full, and none ends
+          description: The log names the type. If its function calls an actor that requests the same type, raise effects_max.
+
       - alert: VsrEffectsHeld
         expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m

@@ -67,11 +67,11 @@ pub struct Config {
     /// `false`.
     pub hold_version: bool,
     /// Whether this replica, as the primary, fires no timers and delivers no queued messages of
-    /// [actors](crate::actors). Calls are still handled. It lets a group run although a handler ends the
+    /// [actors](crate::actors). Calls are still handled. It lets a group run although many of them end the
     /// process. In a group of format 1, calls still deliver queued messages. Default: `false`.
     pub hold_deliveries: bool,
     /// How long the handler of an [actor](crate::actors) may run before its message fails. All other messages
-    /// wait meanwhile. Default: 5 s.
+    /// wait meanwhile. It also limits a query, `upgrade`, `Index::keys` and one poll of a workflow. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub handler_timeout: Duration,
     /// The memory for the caches and the latest changes of [actors](crate::actors) on disk, in bytes. The log and the

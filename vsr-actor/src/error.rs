@@ -162,7 +162,8 @@ pub enum RequestError {
         /// The last primary that the client knows. The primary is the first replica to reach that state.
         hint: Option<PrimaryHint>,
     },
-    /// The closure of a read panicked. The replica keeps running, because a read cannot change its state.
+    /// The closure of a read panicked. The replica keeps running, because a read cannot change its state. A remote
+    /// query of an actor also fails with this if its replica has gone away while it ran.
     #[error("the read panicked: {reason}")]
     ReadPanicked {
         /// The panic message.

@@ -28,6 +28,7 @@ mod codec;
 mod config;
 mod cow_map;
 mod error;
+mod guard;
 mod hosting;
 pub mod linearizability;
 pub mod observe;

@@ -267,6 +267,9 @@ pub enum ChangeError {
         /// The requested version.
         version: u32,
     },
+    /// The primary's binary cannot read a stored value, and no older binary could return after the change.
+    #[error("the version cannot become active: {0}")]
+    Unreadable(alloc::string::String),
     /// The change was proposed, but timed out before its outcome was known.
     #[error(
         "the change timed out, and its outcome is unknown: check the current members, and repeat the change if it is still needed"

@@ -88,7 +88,7 @@ impl<M: StateMachine> Hosted for Actor<M> {
         let machine = &mut self.machine;
         let mut reply = Vec::new();
         if let Some(hooks) = M::RESULT_HOOKS.filter(|_| parts.is_result(entry, index)) {
-            let apply = || (hooks.apply)(machine, &commit, &entry.operation(index), false);
+            let apply = || (hooks.apply)(machine, &commit, &entry.operation(index));
             let applied = called(apply, what)?
                 .map_err(|why| Violation::new("results", format!("{}: {why}", what())))?;
             self.has_ignored_result |= matches!(applied, Applied::Ignored(_));

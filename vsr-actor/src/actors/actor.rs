@@ -103,7 +103,8 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
         0
     }
 
-    /// Migrates an actor that was stored under an earlier version, before it handles a message or is read.
+    /// Migrates an actor that was stored under an earlier version: in the background once a version is active,
+    /// or before that when it handles a message or is read. It may run several times, and one result is stored.
     /// `versions` are all the versions that were activated since.
     fn upgrade(&mut self, versions: RangeInclusive<u32>) {
         let _ = versions;

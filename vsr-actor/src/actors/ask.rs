@@ -17,6 +17,11 @@ pub(super) enum Extra {
         changed: Encoded,
         unchanged: Encoded,
     },
+    /// Like `Answer`, if another version has written the value than the reply. Since format 6.
+    LateAnswer {
+        outcome: Result<Encoded, Failure>,
+        asked_by: u32,
+    },
 }
 
 impl Extra {
@@ -25,8 +30,34 @@ impl Extra {
         match self {
             Self::Ask(then) => Some(then),
             Self::AskIfChanged { changed, unchanged } => Some(if has_changed { changed } else { unchanged }),
-            Self::Answer(_) => None,
+            Self::Answer(_) | Self::LateAnswer { .. } => None,
         }
+    }
+
+    /// Returns what this `binary` answers to a question that the version `asked_by` has stored.
+    pub(super) fn answer(
+        outcome: Result<Encoded, Failure>,
+        asked_by: u32,
+        binary: u32,
+        has_format_6: bool,
+    ) -> Self {
+        if asked_by != binary && has_format_6 {
+            Self::LateAnswer { outcome, asked_by }
+        } else {
+            Self::Answer(outcome)
+        }
+    }
+
+    pub(super) fn outcome(&self) -> Option<&Result<Encoded, Failure>> {
+        match self {
+            Self::Answer(outcome) | Self::LateAnswer { outcome, .. } => Some(outcome),
+            Self::Ask(_) | Self::AskIfChanged { .. } => None,
+        }
+    }
+
+    /// Returns the version that wrote the value behind `extra`, in a message that `writer` has queued.
+    pub(super) fn writer_behind(extra: Option<&Self>, writer: u32) -> u32 {
+        if let Some(Self::LateAnswer { asked_by, .. }) = extra { *asked_by } else { writer }
     }
 
     pub(super) fn with(&self, message: &[u8]) -> Encoded {

@@ -1,8 +1,8 @@
 //! Hides whether the group is reached through a local or a remote client, and which types it has.
 
 use super::{
-    ActorError, ActorTypes, Actors,
-    operation::{CheckedCommand, Command},
+    ActorError, ActorTypes, Actors, Failure,
+    operation::{Caller, CheckedCommand, Command},
     read::{Read, ReadAnswer},
     type_list::find,
 };
@@ -17,6 +17,9 @@ use vsr_core::OpNumber;
 pub(super) trait GroupClient: Send + Sync {
     /// Commits a command with its encoded message, and returns the encoded reply.
     async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError>;
+
+    /// Like [`execute`](Self::execute), without running the application's code.
+    async fn submit(&self, request: CheckedCommand) -> Result<Vec<u8>, ActorError>;
 
     /// Runs a linearizable read.
     async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError>;
@@ -33,12 +36,27 @@ pub(super) trait GroupClient: Send + Sync {
 }
 
 macro_rules! connection {
-    ($client:ident, $query:ident) => {
+    ($client:ident, $query:ident, $may_be_older:literal) => {
         #[async_trait]
         impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
             async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError> {
+                let caller = || Caller::with(VERSION, self.active_version());
+                let first = caller();
+                let copy =
+                    ($may_be_older && first != Caller::Older).then(|| (command.clone(), message.clone()));
+
                 // Decoding the message here keeps one that no replica could decode out of the log.
-                let request = CheckedCommand::new(command, message, find::<T>)?;
+                let request = CheckedCommand::new(command, message, find::<T>)?.sent_by(first, find::<T>)?;
+                match (self.request(request.into()).await?.0.result, copy) {
+                    // The client has only now learnt of a version that may have removed a field.
+                    (Err(Failure::Unencodable { .. }), Some((command, message))) if caller() != first => {
+                        self.execute(command, message).await
+                    }
+                    (result, _) => Ok(result?),
+                }
+            }
+
+            async fn submit(&self, request: CheckedCommand) -> Result<Vec<u8>, ActorError> {
                 Ok(self.request(request.into()).await?.0.result?)
             }
 
@@ -65,8 +83,8 @@ macro_rules! connection {
     };
 }
 
-connection!(Client, query_off_task);
-connection!(RemoteClient, query);
+connection!(Client, query_off_task, false);
+connection!(RemoteClient, query, true);
 
 /// Returns whether trying again later can succeed.
 pub(super) fn is_temporary(error: &ActorError) -> bool {

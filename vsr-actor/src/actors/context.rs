@@ -8,11 +8,13 @@ use super::{
     outputs::Output,
     summary::Summary,
     types::{Call, check_active, decode_message},
-    value::{decode, encode_checked},
+    value::{decode, decode_written, encode_checked, rewrite},
 };
+use crate::codec::mark_zeros;
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{
+    cell::OnceCell,
     fmt,
     marker::PhantomData,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -63,12 +65,23 @@ pub struct ActorContext<'a, A> {
     pub(super) is_request: bool,
     /// The outcome of the request that the message follows.
     pub(super) answer: Option<Result<Encoded, Failure>>,
+    /// The version that wrote the reply.
+    pub(super) answered_by: u32,
+    /// Why this binary cannot read the reply.
+    pub(super) unread_reply: OnceCell<Failure>,
     actor: PhantomData<fn(A)>,
 }
 
 impl<'a, A: Actor> ActorContext<'a, A> {
     pub(super) fn new(call: Call<'a>) -> Self {
-        Self { call, is_request: false, answer: None, actor: PhantomData }
+        Self {
+            call,
+            is_request: false,
+            answer: None,
+            answered_by: 0,
+            unread_reply: OnceCell::new(),
+            actor: PhantomData,
+        }
     }
 
     /// Returns this actor's key.
@@ -152,11 +165,18 @@ impl<'a, A: Actor> ActorContext<'a, A> {
 
     /// Returns the outcome of the [request](Self::ask) that this message follows, or `None` unless there was one to a
     /// `B`. The [sender](Self::sender) is the actor that was asked.
+    ///
+    /// A failure means that the other actor has changed nothing. If a deploy has made its reply unreadable, this whole
+    /// message fails instead, and becomes a dead letter.
     #[must_use]
     pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
         let answer =
             self.answer.clone().filter(|_| self.sender().is_some_and(|it| it.type_name == B::NAME))?;
-        Some(answer.and_then(|reply| decode(&reply).map_err(|it| Failure::unencodable::<B::Reply>(it.why))))
+        let binary = self.call.writer.unwrap_or_default();
+        Some(answer.and_then(|reply| match decode_written(&reply, self.answered_by, binary) {
+            Ok((reply, _)) => Ok(reply),
+            Err(failure) => Err(self.unread_reply.get_or_init(|| failure).clone()),
+        }))
     }
 
     /// Sends `message` to this actor after `delay`. Replaces the actor's timer with the same name.
@@ -369,6 +389,9 @@ impl Call<'_> {
         let bytes = &mut self.outputs.bytes;
         encode_checked(value, bytes)?;
         at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
+        if self.writer > Some(self.commit.version) {
+            mark_zeros(bytes, rewrite::<T>);
+        }
         check(bytes).map(|()| Encoded(bytes.as_slice().into()))
     }
 }

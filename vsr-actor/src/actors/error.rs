@@ -1,6 +1,6 @@
 //! The errors of the actor layer.
 
-use crate::{Outcome, PayloadError, RequestError, encoding::results::TimedOut};
+use crate::{Outcome, PayloadError, RequestError};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -37,7 +37,8 @@ impl ActorError {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// The handler panicked. Only the primary's log has the panic's text, because it may hold private data.
+    /// The handler panicked, or is set aside because it has ended processes. Only the primary's log has the details,
+    /// because they may hold private data.
     #[error("the actor panicked, and its changes were dropped: the primary's log has the details")]
     Panicked,
     /// A key, a message, an actor or its output exceeds a [limit](super::ActorLimits).
@@ -183,6 +184,22 @@ pub enum Failure {
         /// The operation and its error.
         reason: String,
     },
+    /// A listing has failed, because its query or `upgrade` has failed for one actor.
+    #[error(
+        "the listing has failed at the actor {key:?}, and the replica's log says why: change that actor, or fix the code"
+    )]
+    #[non_exhaustive]
+    RowFailed {
+        /// The key of that actor.
+        key: String,
+    },
+    /// Deleting workflows as plain actors would leave their work half done.
+    #[error("{count} workflows of this type have not ended: cancel them, or delete them as workflows")]
+    #[non_exhaustive]
+    UnfinishedWorkflows {
+        /// Their number.
+        count: u64,
+    },
 }
 
 fn advice_for(limit: &str) -> &'static str {
@@ -193,15 +210,13 @@ fn advice_for(limit: &str) -> &'static str {
     }
 }
 
-impl From<TimedOut> for Failure {
-    fn from(TimedOut(after): TimedOut) -> Self {
-        Self::TimedOut { after }
-    }
-}
-
 impl Failure {
     pub(super) fn unencodable<T>(reason: String) -> Self {
         Self::Unencodable { type_name: std::any::type_name::<T>().into(), reason }
+    }
+
+    pub(super) fn undecodable(PayloadError { wanted, why }: PayloadError) -> Self {
+        Self::Unencodable { type_name: wanted.into(), reason: why }
     }
 
     pub(super) fn unknown_field<T>(field: &str, writer: u32) -> Self {

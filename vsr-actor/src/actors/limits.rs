@@ -40,10 +40,11 @@ pub struct ActorLimits {
     pub queue_max: u64,
     /// While this many effects of one type are pending, requests that would add one are refused. An actor whose
     /// message or timer would add one waits, and requests that would send more to such actors are refused once
-    /// this many wait. Their bytes are bounded like those of the queue. The default is 100 000.
+    /// this many wait. Their bytes are bounded like those of the queue. Failed effects count apart, with ten times the
+    /// room. The default is 100 000.
     pub effects_max: u64,
-    /// While there are more dead letters than this, each actor that has more than a hundredth of this number
-    /// gets no message and no timer. At ten times as many, no actor does. The default is 10 000.
+    /// While a type has more dead letters than this, each of its actors that has more than a hundredth of this number
+    /// gets no message and no timer. At ten times as many, none of them does. The default is 10 000.
     pub dead_letters_max: u64,
     /// The most queued messages that are delivered after one request. The default is 16.
     pub deliveries_per_request: u64,

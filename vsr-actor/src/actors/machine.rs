@@ -5,25 +5,27 @@ use super::{
     effects::Listeners,
     execution::{Committed, Fork},
     format_1::{Buffers, Engine},
+    loading::Versions,
     on_disk::Disk,
     operation::Command,
     read::Read,
     read_result::ReadResult,
-    reads::catalog::Catalog,
-    state::{State, readable::Binary, record::ActorRecord},
+    reads::{answer::Select, catalog::Catalog, guarded::answer},
+    state::{State, record::ActorRecord},
     type_list::{find, for_each},
-    types::load,
+    types::{Binary, load},
 };
 use crate::{
     Commit, Frozen, Queries, Query, Snapshot, StateMachine,
     encoding::{
-        on_disk::{OnDisk, Reading},
-        results::ResultHooks,
+        on_disk::{Answering, OnDisk, Reading},
+        results::{Findings, ResultHooks},
     },
+    guard::Guard,
 };
 use smol_str::SmolStr;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet},
     fmt, io,
     marker::PhantomData,
     sync::{Arc, OnceLock},
@@ -46,8 +48,10 @@ pub struct Actors<T, const VERSION: u32 = 0> {
     /// The keys of each type that `iter` has read from the disk, until the next write.
     pub(super) listed: OnceLock<BTreeMap<&'static str, OnceLock<Vec<SmolStr>>>>,
     buffers: Buffers,
-    /// The actors that were written while the log was replayed at the start.
-    replayed: HashSet<ActorId>,
+    /// `None` unless a replica hosts this very state machine.
+    pub(super) guard: Option<Arc<Guard>>,
+    /// Those of the replica's last survey.
+    pub(super) findings: Findings,
     types: PhantomData<fn(T)>,
 }
 
@@ -72,7 +76,8 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
             disk: None,
             listed: OnceLock::new(),
             buffers: Buffers::default(),
-            replayed: HashSet::new(),
+            guard: None,
+            findings: Findings::default(),
             types: PhantomData,
         }
     }
@@ -80,6 +85,14 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
 
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     pub(super) const BINARY: Binary = Binary { find: find::<T>, version: VERSION };
+
+    pub(super) fn versions(&self) -> Versions {
+        self.state.head.versions(VERSION, self.state.head.version)
+    }
+
+    fn start_read(&self, read: Read) -> Reading<ReadResult> {
+        read.start(&self.state, &self.catalog, Self::BINARY, &|| self.stats()).map(ReadResult)
+    }
 
     /// Returns a copy of an actor, or `None` if it does not exist.
     ///
@@ -114,7 +127,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Iterates over the queued messages and dead letters for one type, each with its receiver's key.
     pub fn undelivered<A: Actor>(&self) -> impl Iterator<Item = (&str, A::Message)> {
         let messages = self.state.undelivered().filter(|(to, ..)| to.type_name == A::NAME);
-        messages.map(|(to, message, _)| (to.key(), message.decode().expect("the group has this type")))
+        messages.map(|(to, _, message, _)| (to.key(), message.decode().expect("the group has this type")))
     }
 
     /// Iterates over the pending effects of one type, each with its actor's key and its status.
@@ -128,7 +141,16 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Returns the numbers of actors, messages, timers and effects.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        let mut stats = Stats { queries: self.catalog.queries(), ..Stats::of(&self.state) };
+        let (lost_threads, crash_culprits) =
+            self.guard.as_ref().map_or((0, 0), |guard| guard.culprits.counts());
+        let mut stats = Stats {
+            queries: self.catalog.queries(),
+            unreadable_values: self.findings.unreadable,
+            unreadable_reasons: self.findings.reasons.clone(),
+            lost_threads,
+            crash_culprits,
+            ..Stats::of(&self.state)
+        };
         for_each::<T>(|actor_type| {
             stats.actors.entry(actor_type.name.into()).or_default();
             if actor_type.is_workflow {
@@ -153,15 +175,13 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY, &actors.catalog)),
         lend: |actors| Box::new(Committed::of(&actors.state)),
         prefetch: |actors, results| actors.state.prefetch(results),
-        apply: |actors, commit, result, is_replay| {
+        apply: |actors, commit, result| {
             actors.listed.take();
-            let applied = actors.state.apply(commit, result, is_replay.then_some(&mut actors.replayed))?;
+            let applied = actors.state.apply(commit, result)?;
             actors.listeners.wake(&actors.state.head.effects);
             Ok(applied.map(|answer| ActorReply(answer, PhantomData)))
         },
-        check_replayed: |actors| {
-            actors.state.check_actors(std::mem::take(&mut actors.replayed), Self::BINARY)
-        },
+        guarded: Some(|actors| actors),
         enter_version: |actors, version| actors.state.head.version = version,
     });
 
@@ -176,7 +196,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn introduced_in(operation: &ActorOperation<T>) -> u32 {
-        operation.0.message.as_ref().map_or(0, |message| message.introduced_in)
+        operation.0.introduced_in
     }
 
     fn prefetch(&self, operations: &[ActorOperation<T>]) {
@@ -187,7 +207,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn next_tick(&self) -> Option<u64> {
-        self.state.next_tick(&self.catalog.definitions)
+        self.state.next_tick(self.catalog.redefines(&self.state.head))
     }
 
     fn handle_tick(&mut self, commit: &Commit) {
@@ -220,11 +240,16 @@ impl<T: ActorTypes, const VERSION: u32> Query<Read> for Actors<T, VERSION> {
     const NAME: &'static str = "vsr.actors";
 
     fn query(&self, read: Read) -> Self::Answer {
-        self.start_query(read).expect()
+        self.start_read(read).expect()
     }
 
-    fn start_query(&self, read: Read) -> Reading<Self::Answer> {
-        read.start(&self.state, &self.catalog, find::<T>, &|| self.stats()).map(ReadResult)
+    fn start_query(&self, read: Read) -> Answering<Self::Answer> {
+        let subject = read.subject();
+        answer(self.start_read(read), self.guard.clone().zip(subject))
+    }
+
+    fn may_end_process(read: &Read) -> bool {
+        matches!(read, Read::Search(search) if matches!(search.select, Select::Query(..)))
     }
 }
 

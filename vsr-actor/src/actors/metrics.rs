@@ -1,6 +1,11 @@
 //! Copies the numbers of a replica's actors into its metrics. Sampling them costs nothing per message.
 
-use super::{ActorTypes, Actors, Stats, limits::usage, state::effects::EffectTable, type_list::for_each};
+use super::{
+    ActorTypes, Actors, Stats,
+    limits::usage,
+    state::effects::{EffectTable, Kind},
+    type_list::for_each,
+};
 use crate::{Handle, observe::ActorGauges};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
@@ -23,11 +28,18 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     let read = |actors: &Actors<T, VERSION>| {
         let head = &actors.state.head;
         let is_damaged = actors.state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
-        (actors.stats(), head.effects.clone(), head.queue_bytes + head.waiting.bytes, is_damaged)
+        (
+            actors.stats(),
+            head.effects.clone(),
+            head.queue_bytes + head.waiting.bytes,
+            is_damaged,
+            actors.state.limited_dead_letters(),
+        )
     };
+    let mut stalls = Stalls::default();
     loop {
         if let Ok(sample) = client.read_stale(read).await {
-            let (mut stats, table, queue_bytes, is_damaged) = sample.value;
+            let (mut stats, table, queue_bytes, is_damaged, dead_letters) = sample.value;
             stats.deliveries_paused |= replica.holds_deliveries();
             gauges.set(&types, &stats);
             let event_bytes = if stats.is_on_disk { stats.event_bytes } else { 0 };
@@ -35,25 +47,64 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
                 event_bytes as f64 / stats.disk_limits.event_disk_bytes_max.max(1) as f64,
                 is_damaged,
             );
-            gauges.set_usage(usages(&stats, queue_bytes));
+            gauges.set_usage(usages(&stats, &table, queue_bytes, dead_letters));
+            gauges.set_stalled(stalls.sample(&table, stats.limits.effects_max));
             gauges.set_effects(by_name(&table, &names, &stats, replica.replicated_time()), &stats);
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
 }
 
-fn usages(stats: &Stats, queue_bytes: u64) -> [(&'static str, f64); 4] {
+/// A full type of effect is stalled if none has ended for this many samples.
+const STALLED_SAMPLES: u32 = 300;
+
+/// For each full type of effect, how many have ended, and for how many samples that has been so.
+#[derive(Default)]
+struct Stalls(BTreeMap<Kind, (u64, u32)>);
+
+impl Stalls {
+    /// Logs each type that becomes stalled, and returns the number of those that are.
+    fn sample(&mut self, table: &EffectTable, effects_max: u64) -> usize {
+        let before = std::mem::take(&mut self.0);
+        let full = table
+            .loads
+            .iter()
+            .filter(|((_, name), load)| load.is_full(effects_max, 1) && !table.is_held(name));
+        for (kind, load) in full {
+            let unchanged = before.get(kind).filter(|(ended, _)| *ended == load.ended);
+            let samples = unchanged.map_or(0, |(_, samples)| samples + 1);
+            self.0.insert(kind.clone(), (load.ended, samples));
+
+            if samples == STALLED_SAMPLES {
+                let (actor_type, name) = kind;
+                tracing::error!(
+                    target: "vsr::actors", %actor_type, %name,
+                    "these effects have reached effects_max, and none ends. If their function calls an actor that \
+                     requests another, they wait for each other: raise effects_max"
+                );
+            }
+        }
+        self.0.values().filter(|(_, samples)| *samples >= STALLED_SAMPLES).count()
+    }
+}
+
+fn usages(
+    stats: &Stats,
+    table: &EffectTable,
+    queue_bytes: u64,
+    dead_letters: u64,
+) -> [(&'static str, f64); 4] {
     let limits = &stats.limits;
     let (key_limit, key_bytes_max) = if stats.is_on_disk {
         ("idempotency_disk_bytes_max", stats.disk_limits.idempotency_disk_bytes_max)
     } else {
         ("idempotency_bytes_max", limits.idempotency_bytes_max)
     };
-    let effects = stats.effect_types.iter().map(|it| usage(it.pending, it.bytes, limits.effects_max));
+    let effects = table.loads.values().map(|load| load.usage(limits.effects_max));
     [
         ("queue_max", usage(stats.queued_messages, queue_bytes, limits.queue_max)),
         ("effects_max", effects.fold(0.0, f64::max)),
-        ("dead_letters_max", stats.dead_letters as f64 / limits.dead_letters_max.max(1) as f64),
+        ("dead_letters_max", dead_letters as f64 / limits.dead_letters_max.max(1) as f64),
         (key_limit, stats.idempotency_bytes as f64 / key_bytes_max.max(1) as f64),
     ]
 }

@@ -89,6 +89,7 @@ mod format_1;
 #[doc(hidden)]
 pub mod inject;
 mod limits;
+mod loading;
 mod machine;
 mod metrics;
 mod on_disk;
@@ -100,8 +101,10 @@ mod read;
 mod read_result;
 pub mod reads;
 mod results;
+mod sites;
 mod state;
 mod summary;
+mod survey;
 mod system;
 mod test_actor;
 mod type_list;
@@ -120,7 +123,7 @@ pub use machine::Actors;
 pub use operation::{ActorOperation, ActorReply};
 pub use overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer};
 pub use position::{InvalidPosition, Position};
-pub use read::{EffectStats, PAGE_MAX, Stats};
+pub use read::{EffectStats, MigrationStats, PAGE_MAX, Stats};
 pub use state::{
     DeadLetter,
     effects::{EffectProgress, EffectStatus, PendingEffect},

@@ -2,7 +2,7 @@
 
 use super::{ActorTypes, Actors, state::State};
 use crate::{
-    encoding::on_disk::{Check, Failed, OnDisk, Plan, Unsaved},
+    encoding::on_disk::{Failed, OnDisk, Plan, Unsaved},
     util::random::entropy,
 };
 use std::{io::Read, sync::Arc};
@@ -27,24 +27,18 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         let mut state = match &mut self.disk {
             Some(disk) if start == Checkpoint::MAGIC => {
                 let opened = disk.opened.take().map(Ok);
-                let state = State::of_checkpoint(
-                    &*opened.unwrap_or_else(|| Checkpoint::open(&disk.home, from, false))?,
-                )?;
-                state.check_first_actors(Self::BINARY)?;
-                state
+                State::of_checkpoint(&*opened.unwrap_or_else(|| Checkpoint::open(&disk.home, from, false))?)?
             }
             None if start == Checkpoint::MAGIC => return Err(NO_RECORDS.into()),
-            Some(disk) if start == Stream::MAGIC => {
-                State::load(Stream::read(from)?, &disk.home, entropy(), Self::BINARY)?
-            }
+            Some(disk) if start == Stream::MAGIC => State::load(Stream::read(from)?, &disk.home, entropy())?,
             None if start == Stream::MAGIC => State::read_stream(Stream::read(from)?)?,
             _ => State::read(from)?,
         };
         if state.below.is_none() {
-            state.finish_restore(Self::BINARY)?;
+            state.finish_restore()?;
         }
         self.state = State { is_on_disk, ..state };
-        Ok(())
+        self.check_restored()
     }
 }
 
@@ -73,9 +67,5 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
 
     fn unsaved(&self) -> Unsaved {
         self.state.unsaved()
-    }
-
-    fn check(&self) -> Check {
-        |key, value| Self::BINARY.check_stored(key, value)
     }
 }

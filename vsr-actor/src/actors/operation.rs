@@ -5,16 +5,16 @@
 //! Both have format 1 also in a group that logs results, so clients need not know the difference.
 
 use super::{
-    ActorId, ActorLimits, ActorTypes, DiskLimits, Failure, Position,
+    ActorId, ActorLimits, ActorTypes, DiskLimits, Failure, Position, sites,
     type_list::{find, for_each},
-    types::{AnyMessage, Find},
+    types::{AnyMessage, Find, guarded},
     value::{append, decode},
 };
-use crate::{Payload, PayloadError, util::random::mix};
+use crate::{Payload, PayloadError, codec::mark_zeros, guard::Code, util::random::mix};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use std::{fmt, marker::PhantomData, ops::Range};
+use std::{cmp::Ordering, fmt, marker::PhantomData, ops::Range};
 
 /// The first byte of operations and replies.
 const FORMAT: u8 = 1;
@@ -67,6 +67,52 @@ pub(super) enum Command {
         id: Position,
         type_name: SmolStr,
     },
+    /// Deletes one actor, or some of a type. Its count is 0 once nothing is left. Only its steps are logged.
+    Delete {
+        type_name: SmolStr,
+        key: Option<SmolStr>,
+    },
+}
+
+/// How the version of a caller's binary compares with the active one.
+///
+/// It is the width in which a call writes the index of its variant. Earlier releases read every width, and write one byte.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Caller {
+    Older,
+    Current,
+    Newer,
+}
+
+/// In bincode, these bytes start a number of two and of four bytes.
+const TWO_BYTES: u8 = 251;
+const FOUR_BYTES: u8 = 252;
+
+impl Caller {
+    pub(super) fn with(version: u32, active: Option<u32>) -> Self {
+        match version.cmp(&active.unwrap_or(0)) {
+            Ordering::Less => Self::Older,
+            Ordering::Equal => Self::Current,
+            Ordering::Greater => Self::Newer,
+        }
+    }
+
+    pub(super) fn of(operation: &[u8]) -> Self {
+        match operation {
+            [_, TWO_BYTES, ..] => Self::Current,
+            [_, FOUR_BYTES, ..] => Self::Newer,
+            _ => Self::Older,
+        }
+    }
+
+    /// Returns the bytes in front of the index of [`Command::Call`], which is 0.
+    fn padding(self) -> &'static [u8] {
+        match self {
+            Self::Older => &[],
+            Self::Current => &[TWO_BYTES, 0],
+            Self::Newer => &[FOUR_BYTES, 0, 0, 0],
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,6 +127,9 @@ pub(super) struct CheckedCommand {
     pub(super) command: Command,
     pub(super) bytes: Bytes,
     pub(super) message: Option<AnyMessage>,
+    /// The version that the message needs.
+    pub(super) introduced_in: u32,
+    pub(super) caller: Caller,
 }
 
 impl CheckedCommand {
@@ -91,7 +140,24 @@ impl CheckedCommand {
             _ => None,
         };
         let message = receiver.map(|name| (find(name)?.decode_message)(&bytes)).transpose()?;
-        Ok(Self { command, bytes, message })
+        let introduced_in = message.as_ref().map_or(0, |message| message.introduced_in);
+        Ok(Self { message, ..Self::trusted(command, bytes, introduced_in) })
+    }
+
+    /// Creates a command to be sent, whose message was decoded elsewhere.
+    pub(super) fn trusted(command: Command, bytes: Bytes, introduced_in: u32) -> Self {
+        Self { command, bytes, message: None, introduced_in, caller: Caller::Older }
+    }
+
+    /// Tells the primary which fields of a call it may ignore.
+    pub(super) fn sent_by(mut self, caller: Caller, find: Find) -> Result<Self, Failure> {
+        let Command::Call { to, .. } = &self.command else { return Ok(self) };
+        if caller == Caller::Newer {
+            let mut bytes = self.bytes.to_vec();
+            mark_zeros(&mut bytes, find(&to.type_name)?.rewrite_message);
+            self.bytes = bytes.into();
+        }
+        Ok(Self { caller, ..self })
     }
 }
 
@@ -128,6 +194,7 @@ impl<T> From<CheckedCommand> for ActorOperation<T> {
 impl<T: ActorTypes> Payload for ActorOperation<T> {
     fn encode(&self, into: &mut Vec<u8>) {
         into.push(FORMAT);
+        into.extend_from_slice(self.0.caller.padding());
         append(&self.0.command, into);
         into.extend_from_slice(&self.0.bytes);
     }
@@ -139,7 +206,15 @@ impl<T: ActorTypes> Payload for ActorOperation<T> {
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
         let (command, message) = split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
         let message = body.slice(part.end - message.len()..part.end);
-        CheckedCommand::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>)
+        let Command::Call { to, .. } = &command else {
+            return CheckedCommand::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>);
+        };
+
+        let to = to.clone();
+        let site = sites::of_message(Code::Message, &to, &message);
+        let checked = guarded(site, || CheckedCommand::new(command, message, find::<T>));
+        let checked = checked.inspect_err(|failed| failed.warn_of_fault(&to));
+        checked.map(Self::from).map_err(|failed| invalid::<Self>(failed.reason()))
     }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct Outputs {
     pub(super) trace: Option<TraceContext>,
     /// Whether the actor is a workflow that bounds its journal. It must be able to record that it has reached a limit.
     pub(super) limits_own_size: bool,
+    /// Whether an operator has retried or deleted the workflow, so that its code may run even if it has ended processes.
+    pub(super) is_retried: bool,
 }
 
 impl Outputs {
@@ -37,6 +39,7 @@ impl Outputs {
         self.list.clear();
         self.entries.clear();
         self.limits_own_size = false;
+        self.is_retried = false;
         (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
     }
 

@@ -4,17 +4,19 @@ use super::{
     ActorId, ActorLimits, ActorOverview, DeadLetter, DiskLimits, Encoded, Failure, PendingEffect, Position,
     StoredActor, StoredTimer,
     limits::PAGE_BYTES,
+    loading::Versions,
     reads::{
         IndexStats,
-        answer::{Rows, Search},
+        answer::{Rows, Search, Select, Source, current_state, logged},
         catalog::Catalog,
+        guarded::Subject,
     },
     state::{
         State,
         events::{Batch, Filter},
         record::ActorRecord,
     },
-    types::{ActorType, Find},
+    types::{ActorType, Binary},
     workflows::{WorkflowCounts, WorkflowInfo, read_page, read_status},
 };
 use crate::encoding::on_disk::Reading;
@@ -85,6 +87,16 @@ pub struct Stats {
     pub indexes: Vec<IndexStats>,
     /// The queries of the replica that has answered, by the name of their actor type.
     pub queries: BTreeMap<String, Vec<String>>,
+    /// The types whose actors are being stored in the shape of the active version.
+    pub migrations: Vec<MigrationStats>,
+    /// The actors, timers and messages that the replica which has answered could not read at its last check.
+    pub unreadable_values: u64,
+    /// Names the first ten of them, each with its reason.
+    pub unreadable_reasons: Vec<String>,
+    /// The threads of that replica that still hang in the application's code, after their timeout.
+    pub lost_threads: u64,
+    /// The messages, reads, actors, effects and workflows that it knows to have ended processes.
+    pub crash_culprits: u64,
     /// Messages that wait for delivery.
     pub queued_messages: u64,
     /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.
@@ -93,8 +105,8 @@ pub struct Stats {
     pub timers: u64,
     /// Dead letters that wait for an operator.
     pub dead_letters: u64,
-    /// Whether there are more than [`dead_letters_max`](ActorLimits::dead_letters_max) dead letters, so that
-    /// messages and timers wait.
+    /// Whether a type has more than [`dead_letters_max`](ActorLimits::dead_letters_max) dead letters, so that
+    /// its messages and timers wait.
     pub deliveries_paused: bool,
     /// Effects without a result, including failed and held ones.
     pub pending_effects: u64,
@@ -138,6 +150,18 @@ pub struct Stats {
     pub(super) has_results: bool,
 }
 
+/// The progress of the pass that stores the actors of one type in the shape of the active version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MigrationStats {
+    /// The name of the actor type.
+    pub actor_type: String,
+    /// How many of its actors the pass has visited.
+    pub visited: u64,
+    /// How many it has now.
+    pub total: u64,
+}
+
 /// The pending effects of one type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -146,7 +170,7 @@ pub struct EffectStats {
     pub actor_type: String,
     /// The name of the effect.
     pub name: String,
-    /// Their number, which [`effects_max`](ActorLimits::effects_max) limits.
+    /// Their number. [`effects_max`](ActorLimits::effects_max) limits those that are not failed.
     pub pending: u64,
     /// Their size.
     pub bytes: u64,
@@ -159,6 +183,11 @@ impl Stats {
             name: name.to_string(),
             pending: load.count,
             bytes: load.bytes,
+        });
+        let migrations = state.head.indexes.migrating().map(|(name, visited)| MigrationStats {
+            actor_type: name.to_string(),
+            visited,
+            total: state.store.totals.actors.get(name).copied().unwrap_or(0),
         });
         let ((idempotency_keys, idempotency_bytes), (events, event_bytes)) =
             (state.key_usage(), state.event_usage());
@@ -177,12 +206,12 @@ impl Stats {
                 .map(|(name, counts)| (name.to_string(), *counts))
                 .collect(),
             indexes: state.head.indexes.stats(),
-            queries: BTreeMap::new(),
+            migrations: migrations.collect(),
             queued_messages: state.head.queue.len() + state.head.waiting.messages.len(),
             waiting_actors: state.head.waiting.actors.len(),
             timers: state.store.totals.timers,
             dead_letters: state.head.dead_letters.len(),
-            deliveries_paused: state.head.has_too_many_dead_letters(),
+            deliveries_paused: state.limited_dead_letters() > state.head.limits.dead_letters_max,
             pending_effects: state.head.effects.pending.len(),
             failed_effects: state.head.effects.failed,
             effects_held: state.head.effects.holds_all(),
@@ -201,18 +230,43 @@ impl Stats {
             failures_total: state.head.failed,
             limits: state.head.limits,
             position: state.head.history.head(),
+            ..Self::default()
         }
     }
 }
 
 impl Read {
+    /// Returns `None` if the read runs no code of the application.
+    pub(super) fn subject(&self) -> Option<Subject> {
+        match self {
+            Self::Actor(ActorId { key, type_name }) | Self::Overview(ActorId { key, type_name }) => {
+                Some(Subject {
+                    type_name: type_name.clone(),
+                    key: Some(key.clone()),
+                    query: SmolStr::default(),
+                })
+            }
+            Self::Search(search) => {
+                let query = match &search.select {
+                    Select::Key => return None,
+                    Select::State => SmolStr::default(),
+                    Select::Query(name, _) => name.clone(),
+                };
+                let key = if let Source::One(key) = &search.source { Some(key.clone()) } else { None };
+                Some(Subject { type_name: search.type_name.clone(), key, query })
+            }
+            _ => None,
+        }
+    }
+
     pub(super) fn start(
         self,
         state: &State,
         catalog: &Arc<Catalog>,
-        find: Find,
+        binary: Binary,
         stats: &dyn Fn() -> Stats,
     ) -> Reading<Result<ReadAnswer, Failure>> {
+        let find = binary.find;
         let type_name = match &self {
             Self::Actor(actor)
             | Self::Overview(actor)
@@ -236,10 +290,10 @@ impl Read {
         Reading::Now(Ok(match self {
             Self::Nothing => ReadAnswer::Nothing,
             Self::Actor(actor) => {
-                return stored(state, find, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
+                return stored(state, binary, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
             }
             Self::Overview(actor) => {
-                let overview = ActorOverview::of(state, &actor).zip(stored(state, find, &actor));
+                let overview = ActorOverview::of(state, &actor).zip(stored(state, binary, &actor));
                 return overview.map(|(it, actor)| {
                     Ok(ReadAnswer::Overview(Box::new(ActorOverview { actor: actor?, ..it })))
                 });
@@ -252,7 +306,8 @@ impl Read {
                 return read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows));
             }
             Self::Search(search) => {
-                let started = find(&search.type_name).and_then(|it| search.start(state, catalog, it));
+                let started =
+                    find(&search.type_name).and_then(|it| search.start(state, catalog, it, binary.version));
                 return started
                     .unwrap_or_else(|it| Reading::Now(Err(it)))
                     .map(|rows| rows.map(ReadAnswer::Rows));
@@ -282,21 +337,40 @@ impl Read {
     }
 }
 
-fn stored(state: &State, find: Find, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
-    let (actor_type, version) = (find(&actor.type_name), state.head.version);
-    state
-        .record(actor)
-        .map(move |record| record.map(|it| decoded(actor_type?, &ActorRecord::of(&it), version)).transpose())
+fn stored(state: &State, binary: Binary, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
+    let actor_type = (binary.find)(&actor.type_name);
+    let versions = state.head.versions(binary.version, state.head.version);
+    let reading = match (state.record(actor), &actor_type) {
+        // `upgrade` must not run on the replica's task.
+        (Reading::Now(Some(record)), Ok(actor_type))
+            if actor_type.is_outdated(&ActorRecord::of(&record), versions) =>
+        {
+            Reading::later(|| Ok(Some(record)))
+        }
+        (reading, _) => reading,
+    };
+
+    let actor = actor.clone();
+    reading.map(move |record| {
+        record.map(|record| decoded(actor_type?, &actor, &ActorRecord::of(&record), versions)).transpose()
+    })
 }
 
-fn decoded(actor_type: &ActorType, record: &ActorRecord<'_>, version: u32) -> Result<StoredActor, Failure> {
+fn decoded(
+    actor_type: &ActorType,
+    actor: &ActorId,
+    record: &ActorRecord<'_>,
+    versions: Versions,
+) -> Result<StoredActor, Failure> {
+    let state =
+        current_state(actor_type, actor, record, versions).map_err(|failed| logged(failed, actor, ""))?;
     let timers = record.timers.iter().map(|timer| StoredTimer {
         name: timer.name.to_string(),
         due: timer.due,
         message: Encoded(timer.message[..].into()),
         period: (timer.period > 0).then(|| Duration::from_nanos(timer.period)),
     });
-    Ok(StoredActor { state: (actor_type.current_state)(record, version)?, timers: timers.collect() })
+    Ok(StoredActor { state, timers: timers.collect() })
 }
 
 fn page<'a, V: Clone + 'a>(entries: impl Iterator<Item = &'a V>, size: fn(&V) -> usize) -> Vec<V> {

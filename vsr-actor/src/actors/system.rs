@@ -233,6 +233,37 @@ impl ActorSystem {
         Ok(count > 0)
     }
 
+    /// Deletes an actor with its timers and dead letters, without running its code. Returns whether there were any.
+    ///
+    /// This is for an actor that can no longer be read. Its effects and queued messages stay, and a later message creates
+    /// it again. For a workflow, it is the same as [`delete_workflow`](Self::delete_workflow).
+    pub async fn delete_actor(&self, type_name: &str, key: &str) -> Result<bool, ActorError> {
+        check_key(type_name).and(check_key(key))?;
+        if self.stats_in_format_2("deleting an actor").await?.workflows.contains_key(type_name) {
+            match self.delete_workflow(type_name, key).await {
+                // A version has removed the type, so its runs have all ended.
+                Err(ActorError::Failed(Failure::UnknownType { .. })) => {}
+                deleted => return deleted.map(|()| true),
+            }
+        }
+
+        let delete = Command::Delete { type_name: type_name.into(), key: Some(key.into()) };
+        Ok(self.execute(delete).await? > 0)
+    }
+
+    /// Deletes up to about a thousand actors of a type as [`delete_actor`](Self::delete_actor) does. Returns the number of
+    /// those and of their dead letters. Repeat it until that is 0, and a new version can remove the type.
+    ///
+    /// It fails with [`UnfinishedWorkflows`](Failure::UnfinishedWorkflows) for a type of workflow that is still in use.
+    pub async fn delete_actors(&self, type_name: &str) -> Result<u64, ActorError> {
+        check_key(type_name)?;
+        let stats = self.stats_in_format_2("deleting actors").await?;
+        if let Some(count @ 1..) = stats.workflows.get(type_name).map(|counts| counts.unfinished()) {
+            return Err(Failure::UnfinishedWorkflows { count }.into());
+        }
+        self.execute(Command::Delete { type_name: type_name.into(), key: None }).await
+    }
+
     /// Changes the limits of the group. Nothing stored is dropped, except for old events and expired keys.
     pub async fn set_limits(&self, limits: ActorLimits) -> Result<(), ActorError> {
         self.execute(Command::SetLimits(Box::new(limits))).await.map(drop)
@@ -250,12 +281,15 @@ impl ActorSystem {
 
     /// Keeps a command from replicas that cannot decode it.
     async fn execute_in_format_2(&self, feature: &str, command: Command) -> Result<(), ActorError> {
+        self.stats_in_format_2(feature).await?;
+        self.execute(command).await.map(drop)
+    }
+
+    async fn stats_in_format_2(&self, feature: &str) -> Result<Stats, ActorError> {
         // A group shows its format only once it has committed something in it.
         self.execute(Command::Claim).await?;
-        if !self.stats().await?.has_results {
-            return Err(Failure::needs_format_2(feature).into());
-        }
-        self.execute(command).await.map(drop)
+        let stats = self.stats().await?;
+        if stats.has_results { Ok(stats) } else { Err(Failure::needs_format_2(feature).into()) }
     }
 
     async fn execute(&self, command: Command) -> Result<u64, ActorError> {

@@ -5,6 +5,8 @@ use super::{
     ask::Extra,
     execution::handler::handle,
     limits::{at_most, check_key, nanoseconds},
+    loading::Versions,
+    operation::Caller,
     outputs::{Fired, Output, Outputs},
     state::{head::shortened, record::ActorRecord},
     types::{Call, Delivery, Source, check_active, load},
@@ -208,7 +210,7 @@ impl<A: Actor> TestActor<A> {
     /// If the handler panics or exceeds a limit, or the message needs a later version.
     pub fn request(&mut self, message: A::Message) -> Result<A::Reply, Failure> {
         let mut reply = Vec::new();
-        self.run(&self.encode_message(&message)?, Source::Caller(&mut reply), None, None)?;
+        self.run(&self.encode_message(&message)?, Source::Caller(Caller::Current, &mut reply), None, None)?;
         decode(&reply).map_err(|error| Failure::unencodable::<A::Reply>(error.why))
     }
 
@@ -415,7 +417,8 @@ impl<A: Actor> TestActor<A> {
             timer,
             outputs: &mut outputs,
         };
-        handle::<A>(call, &mut record, Delivery { message, version: self.deployed, source, indexes: &[] })
+        let versions = Versions { binary: self.deployed, active: version, ..Versions::default() };
+        handle::<A>(call, &mut record, Delivery { message, versions, source, indexes: &[] })
             .map_err(|failed| failed.failure)?;
         self.store(&if outputs.deletes {
             ActorRecord::default()

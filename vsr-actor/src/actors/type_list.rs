@@ -4,11 +4,12 @@ use super::{
     Actor, Encoded, Failure,
     execution::{handler, repeats},
     format_1,
+    loading::{Versions, check_jump, migrate, read},
     state::record::ActorRecord,
-    types::{ActorType, decode_message, load},
-    value::{decode, encode},
+    types::{ActorType, decode_message, upgraded},
+    value::{decode, encode, rewrite},
 };
-use crate::{Payload, util::panics::caught};
+use crate::Payload;
 
 /// The actor types of a group: one [`Actor`], or a tuple of up to twelve. Tuples can be nested.
 ///
@@ -44,9 +45,15 @@ impl<A: Actor> ActorTypes for A {
                 is_workflow: A::IS_WORKFLOW,
                 retention: A::WORKFLOW_RETENTION,
                 decode_message: decode_message::<A>,
+                rewrite_message: rewrite::<A::Message>,
+                check_reply: |reply| decode::<A::Reply>(reply).map(drop),
                 check_state: |state| decode::<A>(state).map(drop),
                 current_state: current_state::<A>,
-                load: |record, version| Box::new(load::<A>(record, version)),
+                load: |record, versions, to| {
+                    Ok(Box::new(upgraded(read::<A>(record, versions)?, versions.active, to)))
+                },
+                migrate: migrate::<A>,
+                check_jump: check_jump::<A>,
                 reads: || A::reads().0,
                 handle: handler::handle::<A>,
                 compare: repeats::compare::<A::Message>,
@@ -95,11 +102,8 @@ pub(super) fn for_each<T: ActorTypes>(mut visit: impl FnMut(&ActorType)) {
     });
 }
 
-fn current_state<A: Actor>(record: &ActorRecord<'_>, version: u32) -> Result<Encoded, Failure> {
-    if record.version == version {
-        return Ok(Encoded(record.state.into()));
-    }
+fn current_state<A: Actor>(record: &ActorRecord<'_>, versions: Versions) -> Result<Encoded, Failure> {
     let mut bytes = Vec::new();
-    caught(|| encode(&load::<A>(record, version), &mut bytes)).map_err(|_| Failure::Panicked)??;
+    encode(&read::<A>(record, versions)?, &mut bytes)?;
     Ok(Encoded(bytes.into()))
 }

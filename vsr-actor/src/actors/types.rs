@@ -2,17 +2,30 @@
 
 use super::{
     Actor, ActorId, ActorLimits, Encoded, Failure, Position,
+    loading::Versions,
+    operation::Caller,
     outputs::{Fired, Outputs},
     reads::catalog::{Declared, DeclaredIndex},
     state::record::ActorRecord,
     summary::Summary,
     value::decode,
 };
-use crate::{Commit, PayloadError};
+use crate::{
+    Commit, PayloadError,
+    codec::Rewrite,
+    guard::{self, Fault, Site},
+};
 use std::any::Any;
 
 /// Looks up a type by its name.
 pub(super) type Find = fn(&str) -> Result<&'static ActorType, Failure>;
+
+/// The types and the version of this binary.
+#[derive(Clone, Copy)]
+pub(super) struct Binary {
+    pub(super) find: Find,
+    pub(super) version: u32,
+}
 
 /// The functions of one actor type.
 #[doc(hidden)]
@@ -23,16 +36,33 @@ pub struct ActorType {
     pub(super) is_workflow: bool,
     pub(super) retention: Option<super::workflows::Retention>,
     pub(super) decode_message: fn(&[u8]) -> Result<AnyMessage, Failure>,
+    pub(super) rewrite_message: Rewrite,
+    pub(super) check_reply: fn(&[u8]) -> Result<(), PayloadError>,
     pub(super) check_state: fn(&[u8]) -> Result<(), PayloadError>,
-    /// Returns the state as of the given version.
-    pub(super) current_state: fn(&ActorRecord<'_>, u32) -> Result<Encoded, Failure>,
-    pub(super) load: fn(&ActorRecord<'_>, u32) -> Box<dyn Any>,
+    pub(super) check_jump: fn(&ActorRecord<'_>, Versions) -> Result<(), Failure>,
+    /// Returns the state as of the active version.
+    pub(super) current_state: fn(&ActorRecord<'_>, Versions) -> Result<Encoded, Failure>,
+    pub(super) load: Load,
+    pub(super) migrate: Migrate,
     pub(super) reads: fn() -> Declared,
     pub(super) handle: Handle,
     pub(super) compare: Compare,
     pub(super) handle_format_1: HandleFormat1,
     pub(super) reply_schema: fn() -> u64,
 }
+
+impl ActorType {
+    /// Whether a stored actor needs `upgrade`. The library itself evolves the state of a workflow.
+    pub(super) fn is_outdated(&self, record: &ActorRecord<'_>, versions: Versions) -> bool {
+        record.version < versions.active && !self.is_workflow
+    }
+}
+
+/// Returns a stored actor as of the given version, which is the active one or that of this binary.
+pub(super) type Load = fn(&ActorRecord<'_>, Versions, u32) -> Result<Box<dyn Any>, Failure>;
+
+/// See [`migrate`](super::loading::migrate).
+pub(super) type Migrate = fn(&mut ActorRecord<'_>, Versions, &mut Vec<u8>) -> Result<Option<String>, Failure>;
 
 /// The part of a context that does not depend on the actor's type.
 pub(super) struct Call<'a> {
@@ -61,15 +91,14 @@ pub(super) type Handle = fn(Call<'_>, &mut ActorRecord<'_>, Delivery<'_>) -> Res
 /// A message for a handler.
 pub(super) struct Delivery<'a> {
     pub(super) message: &'a [u8],
-    /// The version of this binary.
-    pub(super) version: u32,
+    pub(super) versions: Versions,
     pub(super) source: Source<'a>,
     pub(super) indexes: &'a [DeclaredIndex],
 }
 
 pub(super) enum Source<'a> {
     /// A caller, with the buffer for the reply.
-    Caller(&'a mut Vec<u8>),
+    Caller(Caller, &'a mut Vec<u8>),
     /// A message that the binary with this version has stored.
     Stored(u32),
 }
@@ -104,30 +133,57 @@ impl AnyMessage {
 /// A failure, with the details that only operators may see.
 pub(super) struct Failed {
     pub(super) failure: Failure,
-    pub(super) panic: Option<String>,
+    pub(super) fault: Option<Fault>,
 }
 
 impl Failed {
     pub(super) fn panicked(text: String) -> Self {
-        Self { failure: Failure::Panicked, panic: Some(text) }
+        Fault::Panicked(text).into()
     }
 
-    /// Logs the text of a panic that becomes no dead letter.
-    pub(super) fn warn_of_panic(&self, actor: &ActorId) {
-        if let Some(panic) = &self.panic {
-            tracing::warn!(target: "vsr::actors", %actor, panic, "an actor panicked in a request");
+    /// Whether the code hangs or ends the process.
+    pub(super) fn is_of_culprit(&self) -> bool {
+        matches!(self.fault, Some(Fault::TimedOut(_) | Fault::Crashed))
+    }
+
+    /// Logs a fault that becomes no dead letter.
+    pub(super) fn warn_of_fault(&self, actor: &ActorId) {
+        match &self.fault {
+            Some(Fault::Panicked(panic)) => {
+                tracing::warn!(target: "vsr::actors", %actor, panic, "an actor panicked in a request");
+            }
+            Some(Fault::TimedOut(_)) => {
+                tracing::error!(target: "vsr::actors", %actor, "a handler has timed out")
+            }
+            Some(reason) => tracing::error!(target: "vsr::actors", %actor, %reason, "a request was refused"),
+            None => {}
         }
     }
 
     /// Returns the text for a dead letter.
     pub(super) fn reason(&self) -> String {
-        self.panic.as_ref().map_or_else(|| self.failure.to_string(), |text| format!("panic: {text}"))
+        self.fault.as_ref().map_or_else(|| self.failure.to_string(), Fault::to_string)
     }
+}
+
+impl From<Fault> for Failed {
+    fn from(fault: Fault) -> Self {
+        // Replicas and clients of earlier releases could not decode a new variant for a crash.
+        let failure =
+            if let Fault::TimedOut(after) = fault { Failure::TimedOut { after } } else { Failure::Panicked };
+        Self { failure, fault: Some(fault) }
+    }
+}
+
+/// Runs the application's code through the [guard](crate::guard).
+#[inline]
+pub(super) fn guarded<T>(site: Site, code: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failed> {
+    Ok(guard::run(site, code)??)
 }
 
 impl From<Failure> for Failed {
     fn from(failure: Failure) -> Self {
-        Self { failure, panic: None }
+        Self { failure, fault: None }
     }
 }
 

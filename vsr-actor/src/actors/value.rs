@@ -1,7 +1,11 @@
 //! Encodes the application's values.
 
 use super::{Failure, ask::Extra};
-use crate::{PayloadError, codec};
+use crate::{
+    PayloadError,
+    codec::{self, Ignored, Rewrite},
+    util::panics::caught,
+};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{self, DeserializeOwned},
@@ -26,30 +30,70 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PayloadErro
     codec::decode_unmarked(bytes).map(|(value, _)| value)
 }
 
-/// A stored value has a field that its type does not know, and that is not empty.
-pub(super) struct Loss {
-    pub(super) field: String,
-    /// The encoding of the rest.
-    pub(super) known: Vec<u8>,
-}
-
-/// Decodes a stored value, and finds out whether that has lost anything.
-pub(super) fn decode_whole<T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-) -> Result<(T, Option<Loss>), Failure> {
-    let (value, ignored) = codec::decode_unmarked(bytes).map_err(|error| {
+/// Decodes a stored value, and says whether its type may have ignored a part of it.
+pub(super) fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Ignored), Failure> {
+    codec::decode_unmarked(bytes).map_err(|error| {
         Failure::unencodable::<T>(format!(
             "this binary cannot decode what another has stored: {}. Run that binary again, or give a field \
              that it has removed `#[serde(default)]`",
             error.why
         ))
-    })?;
-    if ignored == codec::Ignored::Nothing {
-        return Ok((value, None));
+    })
+}
+
+/// Decodes a stored value. Also returns a field that is not empty, and that its type does not know.
+pub(super) fn decode_whole<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<String>), Failure> {
+    let (value, ignored) = decode_stored(bytes)?;
+    let lost = lost_in(&value, bytes, ignored)?;
+    Ok((value, lost))
+}
+
+/// Decodes a message, a reply or an effect that the version `writer` has stored. Only a later `binary` may drop one of
+/// its fields, which is then returned.
+pub(super) fn decode_written<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    writer: u32,
+    binary: u32,
+) -> Result<(T, Option<String>), Failure> {
+    match decode_whole(bytes)? {
+        (_, Some(field)) if writer >= binary => Err(Failure::unknown_field::<T>(&field, writer)),
+        decoded => Ok(decoded),
     }
-    let mut known = Vec::new();
-    encode(&value, &mut known)?;
-    Ok((value, codec::lost_field(bytes, &known, ignored).map(|field| Loss { field, known })))
+}
+
+/// Returns a field that was lost when `value` was decoded from `bytes`.
+#[inline]
+pub(super) fn lost_in<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &[u8],
+    ignored: Ignored,
+) -> Result<Option<String>, Failure> {
+    if ignored == Ignored::Nothing {
+        return Ok(None);
+    }
+    Ok(known_part(value, bytes)?.and_then(|known| lost_part(bytes, &known, ignored, rewrite::<T>)))
+}
+
+/// Encodes a value again, unless that gives the `bytes` which it was decoded from.
+pub(super) fn known_part<T: Serialize>(value: &T, bytes: &[u8]) -> Result<Option<Vec<u8>>, Failure> {
+    let mut known = Vec::with_capacity(bytes.len());
+    encode(value, &mut known)?;
+    Ok((!codec::are_permutations(bytes, &known)).then_some(known))
+}
+
+pub(super) fn lost_part(bytes: &[u8], known: &[u8], ignored: Ignored, rewrite: Rewrite) -> Option<String> {
+    codec::lost_field(bytes, known, ignored)
+        .or_else(|| codec::lost_zero(bytes, known))
+        .or_else(|| codec::lost_variant(bytes, known, rewrite))
+}
+
+/// A [`Rewrite`]. The bytes may have been changed on trial, so a panic only means that they are invalid.
+pub(super) fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut rewritten = Vec::new();
+    caught(|| encode(&decode::<T>(bytes).ok()?, &mut rewritten).ok()).ok()??;
+    Some(rewritten)
 }
 
 /// Replaces the contents of `into` with the encoding of `value`.
@@ -75,10 +119,12 @@ pub(super) fn encoded_checked<T: Serialize + DeserializeOwned>(value: &T) -> Res
 
 /// Like [`encode_checked`], and decodes this very value, because a type may refuse some of its own.
 pub(super) fn encode_stored<T: Serialize + DeserializeOwned>(
-    value: &T,
+    value: T,
     into: &mut Vec<u8>,
 ) -> Result<T, Failure> {
-    encode_checked(value, into)?;
+    encode_checked(&value, into)?;
+    // If its `Drop` panicked while the copy exists, unwinding would drop that too, and abort the process.
+    drop(value);
     decode(into).map_err(|error| Failure::unencodable::<T>(error.why))
 }
 

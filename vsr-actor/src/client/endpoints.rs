@@ -1,11 +1,15 @@
 //! The list through which clients find the replicas of a group that run in this process.
 
+use crate::guard::Guard;
 use crate::{
     PrimaryHint, ReplicaError,
     client::{SessionReady, activity::Activity, read_job::ReadJob},
     util::ordered_watch,
 };
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, Weak},
+};
 use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
 
@@ -25,6 +29,8 @@ pub(crate) struct Endpoint {
     pub(crate) failed: Option<Arc<str>>,
     /// Present for an open connection of a remote client.
     pub(crate) activity: Option<Arc<Activity>>,
+    /// That of a local replica of actors.
+    pub(crate) guard: Weak<Guard>,
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
@@ -33,7 +39,16 @@ pub(crate) type EndpointsView = ordered_watch::Receiver<Vec<Endpoint>>;
 
 /// Returns the endpoint of a replica that is not running.
 pub(crate) fn closed(id: ReplicaId) -> Endpoint {
-    Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None, activity: None }
+    Endpoint {
+        id,
+        queue: None,
+        reads: None,
+        started: None,
+        version: None,
+        failed: None,
+        activity: None,
+        guard: Weak::new(),
+    }
 }
 
 pub(crate) fn endpoints(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints {
@@ -101,6 +116,10 @@ impl EndpointGuard {
             self.started = Some((view, primary));
             self.endpoints.send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
         }
+    }
+
+    pub(crate) fn announce_guard(&self, guard: &Arc<Guard>) {
+        self.endpoints.send_modify(|endpoints| endpoints[self.index].guard = Arc::downgrade(guard));
     }
 
     /// Notifies clients of the state machine's active version.

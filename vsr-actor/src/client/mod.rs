@@ -315,6 +315,10 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
+    pub(crate) fn active_version(&self) -> Option<u32> {
+        version(&self.route.endpoints.borrow())
+    }
+
     /// Returns the active version, if an operation that was introduced in `needed` can be encoded now.
     fn usable_version(&self, needed: u32) -> Result<u32, RequestError> {
         Self::usable(needed, if M::VERSION > 0 { version(&self.route.endpoints.borrow()) } else { Some(0) })

@@ -1,7 +1,7 @@
 //! Typed reads, which can travel to another process.
 
 use super::{Client, read_job::ReadJob};
-use crate::{Payload, RequestError, Stale, StateMachine, Token, encoding::on_disk::Reading};
+use crate::{Payload, RequestError, Stale, StateMachine, Token, encoding::on_disk::Answering};
 use std::sync::Arc;
 use vsr_core::{OpNumber, ReadKind};
 
@@ -56,8 +56,14 @@ pub trait Query<Q>: StateMachine {
 
     /// Like [`query`](Self::query), but leaves reading the disk to another thread.
     #[doc(hidden)]
-    fn start_query(&self, query: Q) -> Reading<Self::Answer> {
-        Reading::Now(self.query(query))
+    fn start_query(&self, query: Q) -> Answering<Self::Answer> {
+        Answering::Now(self.query(query))
+    }
+
+    /// Whether a remote client must not repeat the query after its replica has gone away with it.
+    #[doc(hidden)]
+    fn may_end_process(_query: &Q) -> bool {
+        false
     }
 }
 

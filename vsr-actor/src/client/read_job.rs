@@ -1,10 +1,17 @@
 //! The public types of reads, and the job that carries a read to a replica.
 
-use crate::{RequestError, encoding::on_disk::Reading, util::panics::caught};
+use crate::{
+    RequestError,
+    encoding::on_disk::{Answering, ReadError},
+    util::{
+        panics::{caught, caught_future},
+        tasks::Boxed,
+    },
+};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, marker::PhantomData, sync::Arc};
-use tokio::{sync::oneshot, task::spawn_blocking};
+use tokio::sync::oneshot;
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
 /// A position in the log that a client has observed.
@@ -143,7 +150,7 @@ impl<M, T, F> Work for OffTask<M, T, F>
 where
     M: 'static,
     T: Send + 'static,
-    F: Fn(&M) -> Reading<T> + Send + Sync + 'static,
+    F: Fn(&M) -> Answering<T> + Send + Sync + 'static,
 {
     fn is_wanted(&self) -> bool {
         !self.0.to.is_closed()
@@ -151,13 +158,10 @@ where
 
     fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber) {
         let machine = machine.downcast_ref().expect("a client knows replicas of its own type only");
-        let reading = caught(|| (self.0.read)(machine));
-        finish_read(matches!(reading, Ok(Reading::Later(_))), move || {
-            let read =
-                |reading: Reading<T>| caught(|| self.is_wanted().then(|| reading.wait().ok()).flatten());
-            let attempt = match reading.and_then(read) {
-                Ok(Some(value)) => Attempt::Seen(value, at),
-                Ok(None) => Attempt::Refused(Refusal::Overloaded),
+        finish_read(caught(|| (self.0.read)(machine)), move |answer| {
+            let attempt = match answer {
+                Ok(Ok(value)) => Attempt::Seen(value, at),
+                Ok(Err(_)) => Attempt::Refused(Refusal::Overloaded),
                 Err(reason) => Attempt::Failed(RequestError::ReadPanicked { reason }),
             };
             self.0.answer(attempt);
@@ -169,13 +173,19 @@ where
     }
 }
 
-/// Runs the rest of a read: at once, or on the blocking pool if it `reads_disk`.
-pub(crate) fn finish_read(reads_disk: bool, rest: impl FnOnce() + Send + 'static) {
-    if reads_disk {
-        // Boxed, so that tokio's task code is compiled only once.
-        spawn_blocking(Box::new(rest) as Box<dyn FnOnce() + Send>);
-    } else {
-        rest();
+/// Calls `send` with the answer or the text of a panic: at once, or from a task that waits for it.
+pub(crate) fn finish_read<T: Send + 'static>(
+    answering: Result<Answering<T>, String>,
+    send: impl FnOnce(Result<Result<T, ReadError>, String>) + Send + 'static,
+) {
+    match answering {
+        Ok(Answering::Now(answer)) => send(Ok(Ok(answer))),
+        Ok(Answering::Later(answer)) => {
+            // Boxed, so that tokio's task code is compiled only once.
+            let waiting: Boxed<'static, ()> = Box::pin(async move { send(caught_future(answer).await) });
+            tokio::spawn(waiting);
+        }
+        Err(panic) => send(Err(panic)),
     }
 }
 
@@ -187,7 +197,7 @@ impl ReadJob {
     ) -> (Self, oneshot::Receiver<Attempt<T>>)
     where
         T: Send + 'static,
-        F: Fn(&M) -> Reading<T> + Send + Sync + 'static,
+        F: Fn(&M) -> Answering<T> + Send + Sync + 'static,
         M: 'static,
     {
         let (to, outcome) = oneshot::channel();

@@ -1,11 +1,11 @@
 //! Wraps a deserializer to limit nesting and allocation, and to report what a type reads.
 
-use super::{bulk, layout::Kind, nesting::DepthLimit, strings::StringReader};
+use super::{bulk, ignored::VariantName, layout::Kind, nesting::DepthLimit, strings::StringReader};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
-use std::{cell::Cell, fmt, marker::PhantomData};
+use std::{fmt, marker::PhantomData};
 
 /// The names of a type's fields or variants, in their order.
 pub(super) type Names = &'static [&'static str];
@@ -15,6 +15,12 @@ pub(super) type Names = &'static [&'static str];
 pub(super) trait ReadObserver: Copy {
     /// Whether bytes may be read at once, without being reported.
     const ALLOWS_BULK: bool = false;
+
+    /// Whether [`variant`](Self::variant) must be called.
+    const READS_VARIANTS: bool = false;
+
+    /// Reports the variant that the data has for the enum which was entered last.
+    fn variant(self, _name: &str) {}
 
     /// Reports the name of the struct or enum at this position.
     fn named(self, _name: &'static str) -> Self {
@@ -67,25 +73,6 @@ pub(super) trait ReadObserver: Copy {
 
 impl ReadObserver for () {
     const ALLOWS_BULK: bool = true;
-}
-
-/// What a type has ignored of the data that it has read.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Ignored {
-    Nothing,
-    /// It has read something [untyped](ReadObserver::untyped).
-    Unknown,
-    Something,
-}
-
-impl ReadObserver for &Cell<Ignored> {
-    fn untyped(self) {
-        self.set(self.get().max(Ignored::Unknown));
-    }
-
-    fn ignored(self) {
-        self.set(Ignored::Something);
-    }
 }
 
 /// A wrapped seed, deserializer, visitor or accessor. Each wraps the next, so the guards reach every level.
@@ -375,6 +362,10 @@ impl<'de, 'a, A: EnumAccess<'de>, R: StringReader, O: ReadObserver> EnumAccess<'
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
         let Self { inner, depth, strings, observer } = self;
+        if O::READS_VARIANTS {
+            let (which, inner) = inner.variant_seed(VariantName { seed, observer })?;
+            return Ok((which, Guarded { inner, depth, strings, observer }));
+        }
         if !observer.needs_variant_index() {
             let (which, inner) = inner.variant_seed(seed)?;
             return Ok((which, Guarded { inner, depth, strings, observer }));

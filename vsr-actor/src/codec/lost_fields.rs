@@ -6,10 +6,16 @@
 
 use super::{
     Ignored,
-    nesting::{READ_MAX, on_large_stack},
+    nesting::{READ_MAX, with_stack_for},
 };
 use rmpv::{ValueRef, decode::read_value_ref_with_max_depth, encode::write_value_ref};
 use std::{collections::HashSet, fmt::Write};
+
+/// Decodes a value as some type, and encodes it again.
+pub(crate) type Rewrite = fn(&[u8]) -> Option<Vec<u8>>;
+
+/// The most names of one value that are changed on trial. Each trial decodes the whole value.
+pub(super) const TRIALS_MAX: usize = 32;
 
 /// A value without parts: its path, in which all elements of a list are `[]`, and its encoding.
 type Leaf = (String, Vec<u8>);
@@ -21,7 +27,7 @@ pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> O
     if are_permutations(stored, rewritten) {
         return None;
     }
-    on_large_stack(|| {
+    with_stack_for(stored.len().max(rewritten.len()), || {
         let (before, after) = (leaves(stored)?, leaves(rewritten)?);
         let (old_paths, new_paths) = (paths(&before), paths(&after));
         let moved = after
@@ -37,48 +43,115 @@ pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> O
 
 /// Returns the name of a field in `rewritten` that occurs nowhere in `stored`, even if it is empty.
 pub(crate) fn missing_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
-    fn names<'a>(value: &'a ValueRef<'_>, found: &mut HashSet<&'a str>) {
-        match value {
-            ValueRef::Array(elements) => elements.iter().for_each(|element| names(element, found)),
-            ValueRef::Map(entries) => entries.iter().for_each(|(key, value)| {
-                found.extend(if let ValueRef::String(name) = key { name.as_str() } else { None });
-                names(value, found);
-            }),
-            _ => {}
-        }
-    }
-    on_large_stack(|| {
+    with_stack_for(stored.len().max(rewritten.len()), || {
         let (stored, rewritten) = (parse(stored)?, parse(rewritten)?);
         let (mut before, mut after) = (HashSet::new(), HashSet::new());
-        names(&stored, &mut before);
-        names(&rewritten, &mut after);
+        field_names(&stored, &mut before);
+        field_names(&rewritten, &mut after);
         after.difference(&before).min().map(|name| shown(name))
     })
 }
 
-/// Returns the struct `changed` with the fields of `stored` that `known` lacks, or `None` if one of the three
-/// is no struct.
-pub(crate) fn with_unknown_fields(changed: &[u8], stored: &[u8], known: &[u8]) -> Option<Vec<u8>> {
-    on_large_stack(|| {
-        let [Some(ValueRef::Map(mut fields)), Some(ValueRef::Map(stored)), Some(ValueRef::Map(known))] =
-            [changed, stored, known].map(parse)
-        else {
-            return None;
-        };
-        let names: HashSet<_> = known.iter().chain(&fields).map(|(name, _)| encoded(name)).collect();
-        fields.extend(stored.into_iter().filter(|(name, _)| !names.contains(&encoded(name))));
-        Some(encoded(&ValueRef::Map(fields)))
+pub(super) fn field_names<'a>(value: &'a ValueRef<'_>, found: &mut HashSet<&'a str>) {
+    visit_fields(value, &mut |name, _| found.extend(text_of(name)));
+}
+
+fn visit_fields<'a, 'b>(value: &'a ValueRef<'b>, visit: &mut impl FnMut(&'a ValueRef<'b>, &'a ValueRef<'b>)) {
+    match value {
+        ValueRef::Array(elements) => elements.iter().for_each(|element| visit_fields(element, visit)),
+        ValueRef::Map(entries) => entries.iter().for_each(|(key, value)| {
+            visit(key, value);
+            visit_fields(value, visit);
+        }),
+        _ => {}
+    }
+}
+
+pub(super) fn text_of<'a>(value: &'a ValueRef<'_>) -> Option<&'a str> {
+    if let ValueRef::String(text) = value { text.as_str() } else { None }
+}
+
+/// Returns the path of a value in `stored` that `rewritten` has replaced with another.
+pub(crate) fn changed_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
+    changed_leaves(stored, rewritten).first().map(|(path, _)| shown(path))
+}
+
+/// Returns the path of a variant in `stored` that the type reads as its `#[serde(other)]`. Unlike for an alias or a text
+/// that the type corrects, any other name leads to the same value.
+pub(crate) fn lost_variant(stored: &[u8], rewritten: &[u8], rewrite: Rewrite) -> Option<String> {
+    let is_ignored = |(_, value): &&Leaf| {
+        let Some(ValueRef::String(name)) = parse(value) else { return false };
+        let mut places =
+            (0..stored.len()).filter(|start| stored[*start..].starts_with(value)).take(TRIALS_MAX);
+        places.any(|start| {
+            let end = start + value.len();
+            let mut renamed = stored.to_vec();
+            renamed[end - name.as_bytes().len()..end].fill(b'?');
+            rewrite(&renamed).is_some_and(|again| are_permutations(&again, rewritten))
+        })
+    };
+    // A variant can also be the key of a map.
+    let candidates = [
+        changed_leaves(stored, rewritten),
+        missing_keys(stored, rewritten, |value| !is_empty(value)).unwrap_or_default(),
+    ]
+    .concat();
+    candidates.iter().take(TRIALS_MAX).find(is_ignored).map(|(path, _)| shown(path))
+}
+
+/// Returns the name of a field in `stored` that occurs nowhere in `rewritten`, and that may be empty but is not nil.
+pub(crate) fn unknown_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
+    missing_keys(stored, rewritten, |value| *value != ValueRef::Nil)?.first().map(|(name, _)| shown(name))
+}
+
+/// Returns the keys in `stored` whose value `counts`, and that `rewritten` lacks.
+fn missing_keys(stored: &[u8], rewritten: &[u8], counts: fn(&ValueRef<'_>) -> bool) -> Option<Vec<Leaf>> {
+    with_stack_for(stored.len().max(rewritten.len()), || {
+        let stored = parse(stored)?;
+        let rewritten = parse(rewritten)?;
+        let mut seen = HashSet::new();
+        field_names(&rewritten, &mut seen);
+
+        let mut missing = Vec::new();
+        visit_fields(&stored, &mut |key, value| {
+            let name = text_of(key).filter(|name| counts(value) && seen.insert(name));
+            missing.extend(name.map(|name| (name.to_owned(), encoded(key))));
+        });
+        Some(missing)
     })
 }
 
-fn parse(mut bytes: &[u8]) -> Option<ValueRef<'_>> {
+fn changed_leaves(stored: &[u8], rewritten: &[u8]) -> Vec<Leaf> {
+    let [mut before, after] =
+        [stored, rewritten].map(|bytes| with_stack_for(bytes.len(), || leaves(bytes)).unwrap_or_default());
+    let kept_paths = paths(&after);
+    let kept: HashSet<_> = after.iter().collect();
+
+    let is_collection = |value: &[u8]| matches!(value, [] | [0x80 | 0x90]);
+    before.retain(|leaf| {
+        !is_collection(&leaf.1) && kept_paths.contains(leaf.0.as_str()) && !kept.contains(leaf)
+    });
+    before.sort_unstable();
+    before.dedup();
+    before
+}
+
+pub(super) fn parse(mut bytes: &[u8]) -> Option<ValueRef<'_>> {
     read_value_ref_with_max_depth(&mut bytes, READ_MAX as usize).ok()
 }
 
-fn encoded(value: &ValueRef<'_>) -> Vec<u8> {
+pub(super) fn encoded(value: &ValueRef<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_value_ref(&mut bytes, value).expect("a vector takes all bytes");
     bytes
+}
+
+pub(super) fn is_empty(value: &ValueRef<'_>) -> bool {
+    match value {
+        ValueRef::Array(elements) => elements.is_empty(),
+        ValueRef::Map(fields) => fields.is_empty(),
+        value => !is_set(value),
+    }
 }
 
 fn is_set(value: &ValueRef<'_>) -> bool {
@@ -133,12 +206,12 @@ fn paths(leaves: &[Leaf]) -> HashSet<&str> {
 }
 
 /// A path can contain the keys of maps, which may be long.
-fn shown(path: &str) -> String {
+pub(super) fn shown(path: &str) -> String {
     path.trim_start_matches('.').chars().take(200).collect()
 }
 
 /// Returns whether two encodings consist of the same bytes, in any order.
-pub(super) fn are_permutations(one: &[u8], other: &[u8]) -> bool {
+pub(crate) fn are_permutations(one: &[u8], other: &[u8]) -> bool {
     one == other || (one.len() == other.len() && histogram(one) == histogram(other))
 }
 
@@ -151,11 +224,11 @@ fn histogram(bytes: &[u8]) -> [usize; 256] {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn bytes(value: &Value) -> Vec<u8> {
+    pub(in crate::codec) fn bytes(value: &Value) -> Vec<u8> {
         fn convert(value: &Value) -> ValueRef<'_> {
             match value {
                 Value::Null => ValueRef::Nil,
@@ -188,13 +261,5 @@ mod tests {
         assert_eq!(lost(json!({"a": {"b": false}}), json!({"a": {}})), None);
         assert_eq!(lost(json!({"old": "x"}), json!({"newer": "x"})), None);
         assert_eq!(lost(json!({"a": 1}), json!({"a": 1, "added": 5})), None);
-    }
-
-    #[test]
-    fn unknown_fields_are_carried_over() {
-        let [changed, stored, known] = [json!({"a": 2}), json!({"a": 1, "b": "x"}), json!({"a": 1})];
-        let carried = with_unknown_fields(&bytes(&changed), &bytes(&stored), &bytes(&known));
-        assert_eq!(carried, Some(bytes(&json!({"a": 2, "b": "x"}))));
-        assert_eq!(with_unknown_fields(&bytes(&json!([2])), &bytes(&stored), &bytes(&known)), None);
     }
 }

@@ -8,10 +8,12 @@
 //! bytes. That costs several times as much as encoding, so it runs once per case of a type ([`verified`]).
 
 mod bulk;
+mod carried_fields;
 mod description;
 mod deserializer;
 mod error;
 mod formats;
+mod ignored;
 mod layout;
 mod lost_fields;
 mod named;
@@ -27,13 +29,17 @@ mod tests;
 mod type_number;
 mod unnamed;
 mod verified;
+mod zeros;
 
+pub(crate) use carried_fields::with_unknown_fields;
 pub(crate) use description::Description;
-pub(crate) use deserializer::Ignored;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
+pub(crate) use ignored::Ignored;
 pub(crate) use layout::Layout;
-pub(crate) use lost_fields::{lost_field, missing_field, with_unknown_fields};
+pub(crate) use lost_fields::{
+    Rewrite, are_permutations, changed_field, lost_field, lost_variant, missing_field, unknown_field,
+};
 pub(crate) use named::{
     MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
     encode_unmarked_leniently, is_named, named_schema, restore_named, sample,
@@ -41,3 +47,4 @@ pub(crate) use named::{
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
+pub(crate) use zeros::{lost_zero, mark_zeros};

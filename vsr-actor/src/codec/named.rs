@@ -4,9 +4,9 @@
 //! Each value starts with a mark. A value without it was written by bincode, before names were enabled.
 
 use super::{
-    Ignored,
     error::{PayloadError, UnreadableState, invalid_snapshot},
     formats::{Format, Named},
+    ignored::{Ignored, IgnoredParts},
     layout::{Kind, probe::samples},
     nesting::{DepthLimit, NAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
     round_trip::{Decodes, check_named},
@@ -148,15 +148,15 @@ pub(crate) fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
     let before = into.len();
     let unverified = write_unverified(value, into)?;
     let decodes: Decodes =
-        |bytes, depth| Named::read_in_place::<T>(bytes, depth, &Cell::new(Ignored::Nothing)).is_ok();
+        |bytes, depth| Named::read_in_place::<T>(bytes, depth, &IgnoredParts::default()).is_ok();
     unverified.verify(|_| check_named::<T>(&into[before..], decodes).map_err(|why| with_remedy(&why, REMEDY)))
 }
 
 /// Decodes plain MessagePack.
 pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, Ignored), PayloadError> {
-    let ignored = Cell::new(Ignored::Nothing);
-    let value = read_nested(|depth| Named::read_in_place(from, depth, &ignored));
-    Ok((value.map_err(PayloadError::of::<T>)?, ignored.get()))
+    let parts = IgnoredParts::default();
+    let value = read_nested(|depth| Named::read_in_place(from, depth, &parts));
+    Ok((value.map_err(PayloadError::of::<T>)?, parts.ignored.get()))
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {

@@ -50,6 +50,16 @@ meters! {
     actor_indexes_filling: Gauge;
     /// Indexes that cannot be read, because `keys` has failed for an actor.
     actor_indexes_failed: Gauge;
+    /// Actors that the migration to the active version has not visited yet.
+    actor_migration_remaining: Gauge;
+    /// Stored actors, timers and messages that this binary cannot read.
+    actor_unreadable_values: Gauge;
+    /// Threads that still hang in the application's code, after their timeout.
+    actor_lost_threads: Gauge;
+    /// Messages, reads, actors, effects and workflows that are set aside, because their code has ended processes.
+    actor_crash_culprits: Gauge;
+    /// Types of effects that have reached `effects_max`, and of which none has ended for five minutes.
+    actor_stalled_effect_types: Gauge;
     /// Workflows that work or wait, by the name of their type.
     workflows_running: Gauge by "workflow": &'static str;
     /// Workflows whose code cannot continue their journals.
@@ -90,7 +100,13 @@ impl ActorGauges {
                 meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
             }
         }
+        let unvisited =
+            stats.migrations.iter().map(|migration| migration.total.saturating_sub(migration.visited));
         for (gauge, value) in [
+            (&meters.actor_migration_remaining, unvisited.sum()),
+            (&meters.actor_unreadable_values, stats.unreadable_values),
+            (&meters.actor_lost_threads, stats.lost_threads),
+            (&meters.actor_crash_culprits, stats.crash_culprits),
             (&meters.actor_queued_messages, stats.queued_messages),
             (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),
@@ -114,6 +130,10 @@ impl ActorGauges {
     pub(crate) fn set_disk(&mut self, event_usage: f64, is_damaged: bool) {
         self.0.actor_event_disk_usage.take(event_usage);
         self.0.actor_records_damaged.take(f64::from(u8::from(is_damaged)));
+    }
+
+    pub(crate) fn set_stalled(&mut self, effect_types: usize) {
+        self.0.actor_stalled_effect_types.take(effect_types as f64);
     }
 
     pub(crate) fn set_usage(&mut self, usages: [(&'static str, f64); 4]) {

@@ -95,6 +95,7 @@ impl ReplicaTask {
     }
 
     pub(super) fn send(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
+        self.report_crashes(to, &message)?;
         let message = self.exchange.outgoing(to, message, self.user.machine.types());
         self.timed("send_vsr", "Message", |task| task.user.send_vsr(to, message))
     }

@@ -4,6 +4,7 @@
 use super::{
     background::Job,
     checkpoints::{self, Checkpoints},
+    crash_reports::CrashReports,
     outbox::Outbox,
     replay::{
         Replay,
@@ -25,6 +26,7 @@ use crate::{
         read_job::ReadJob,
     },
     codec::Description,
+    guard::Guard,
     observe::{Listeners, Telemetry},
     replica::{
         control::{BackupCheckpoint, Control, Done, Pause},
@@ -91,6 +93,8 @@ struct Opened {
     exchange: Exchange,
     replay: Replay,
     checkpoints: Option<Box<Checkpoints>>,
+    guard: Arc<Guard>,
+    crash_reports: CrashReports,
 }
 
 /// What ends the wait.
@@ -161,20 +165,20 @@ impl JoiningReplica {
             persisted.note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
         }
         let replay = self.plan_replay(&mut restored).await?;
+        let (guard, crash_reports) = self.open_guard().await;
         let mut effects = Vec::new();
         let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
         (config.joins, config.version) = (self.joins, own.version);
         config.can_log_results = own.can_log_results;
-        if let Some(checkpoints) = &checkpoints {
-            let active =
-                restored.record.as_ref().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
-            config.holds_version |= own.version > active && checkpoints.holds_version();
-            // The default protects memory, but these snapshots go to the disk, which stalls when it is full.
-            if checkpoints.is_on_disk()
-                && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
-            {
-                config.limits.snapshot_bytes_max = u64::MAX;
-            }
+        // The survey ends this hold.
+        let active =
+            restored.record.as_ref().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
+        config.holds_version |= own.version > active && self.user.machine.guarded().is_some();
+        // The default protects memory, but these snapshots go to the disk, which stalls when it is full.
+        if checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk())
+            && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
+        {
+            config.limits.snapshot_bytes_max = u64::MAX;
         }
         // Without names, replicas of earlier releases compare the digest of whole replies.
         if own.named_since == Some(0) {
@@ -190,7 +194,17 @@ impl JoiningReplica {
                  group switches to format 2 when that version becomes active"
             ));
         }
-        Ok(Opened { core, persisted, effects, exchange, replay, checkpoints })
+        Ok(Opened { core, persisted, effects, exchange, replay, checkpoints, guard, crash_reports })
+    }
+
+    async fn open_guard(&mut self) -> (Arc<Guard>, CrashReports) {
+        let guard = Arc::new(Guard::new(self.config.handler_timeout));
+        let types_file = self.user.machine.guarded().and_then(|machine| {
+            machine.set_guard(guard.clone());
+            self.storage.types_file()
+        });
+        let crash_reports = CrashReports::open(&guard, types_file, self.user.machine.of_type.name).await;
+        (guard, crash_reports)
     }
 
     async fn open_records(
@@ -260,7 +274,7 @@ impl JoiningReplica {
     }
 
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask {
-        let Opened { core, persisted, effects, exchange, replay, checkpoints } = opened;
+        let Opened { core, persisted, effects, exchange, replay, checkpoints, guard, crash_reports } = opened;
         let Self { config, formed_with, user, outbox, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
@@ -268,12 +282,17 @@ impl JoiningReplica {
         let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
         endpoint
             .announce_version(Some(core.status().version).filter(|_| !joins || core.membership().is_some()));
+        if user.machine.of_type.can_log_results {
+            endpoint.announce_guard(&guard);
+        }
         let writes = Writes::new(storage, persisted);
         ReplicaTask::new(Joined {
             core,
             effects,
             user,
             outbox,
+            guard,
+            crash_reports,
             checkpoints,
             exchange,
             replay,

@@ -178,6 +178,7 @@ impl ReplicaTask {
     }
 
     fn installed(&mut self) -> Result<(), ReplicaError> {
+        self.survey.start_over();
         let answered = self.requests.snapshot_installed(&self.core, &mut self.telemetry);
         answered.and(self.send_replies())
     }

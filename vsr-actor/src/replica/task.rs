@@ -4,6 +4,7 @@
 use super::{
     background::Background,
     checkpoints::Checkpoints,
+    crash_reports::CrashReports,
     executing::Executing,
     inbox::{self, Inbox, yield_once},
     limits::keep_limits,
@@ -15,6 +16,7 @@ use super::{
     replay::Replay,
     requests::Requests,
     shutdown::{CLOSE_TIMEOUT, Shutdown, hangs},
+    survey::Survey,
     types::exchange::Exchange,
     user_code::UserCode,
     writes::Writes,
@@ -23,6 +25,7 @@ use crate::{
     AlreadyRunning, Config, Depths, Dump, ErrorChain, ReplicaError,
     callbacks::Host,
     client::{SessionReady, endpoints::EndpointGuard, read_job::ReadJob},
+    guard::Guard,
     observe::Telemetry,
     replica::{
         control::{Control, MembersCommand, Pause, PeerAddresses},
@@ -43,7 +46,8 @@ use std::{
 };
 use tokio::{task::yield_now, time::timeout};
 use vsr_core::{
-    Body, Effect, Input, Now, Replica, ReplicaId, ReplicatedLimits, Snapshot, StatusName, StopReason, Time,
+    Body, Change, ChangeError, Effect, Input, Now, Replica, ReplicaId, ReplicatedLimits, Snapshot,
+    StatusName, StopReason, Time,
 };
 
 /// Returns how long a turn waits for a larger batch at most. Other tasks of the runtime may be slow, and
@@ -65,6 +69,9 @@ pub(crate) struct ReplicaTask {
     pub(super) background: Background,
     pub(super) exchange: Exchange,
     pub(super) executing: Executing,
+    pub(super) survey: Survey,
+    /// Dropped before the storage, which has the lock of the directory.
+    pub(super) crash_reports: CrashReports,
     /// `None` unless the state machine keeps records.
     pub(super) checkpoints: Option<Box<Checkpoints>>,
     pub(super) replay: Replay,
@@ -101,6 +108,8 @@ pub(super) struct Joined {
     pub(super) effects: Vec<Effect>,
     pub(super) user: UserCode,
     pub(super) outbox: Outbox,
+    pub(super) guard: Arc<Guard>,
+    pub(super) crash_reports: CrashReports,
     pub(super) checkpoints: Option<Box<Checkpoints>>,
     pub(super) exchange: Exchange,
     pub(super) replay: Replay,
@@ -158,10 +167,12 @@ impl ReplicaTask {
             joined;
         if user.machine.of_type.can_log_results {
             user.machine.holds_ticks = config.hold_deliveries;
-            user.machine.replayed_through = Some(core.status().op);
         }
+        let sample_at = user.machine.guarded().map(|_| core.status().op);
         Self {
-            executing: Executing::new(&config),
+            executing: Executing::new(&config, joined.guard.clone()),
+            survey: Survey::new(joined.guard, sample_at),
+            crash_reports: joined.crash_reports,
             has_more_work: false,
             checkpoints,
             replay,
@@ -197,6 +208,10 @@ impl ReplicaTask {
             while let Some(large) = self.restoring.take() {
                 self.restore(large).await?;
                 is_running = self.resume_turn()?;
+            }
+            if is_running && self.survey.owes_sample() && self.check_sample().await? {
+                is_running = self.resume_turn()?;
+                continue;
             }
             self.publish_status(publisher)?;
             self.members.publish(&self.core, &mut *self.user.transport, &mut self.telemetry, publisher)?;
@@ -251,6 +266,7 @@ impl ReplicaTask {
             shutdown.as_ref().map(Shutdown::deadline),
             host.as_ref().and_then(|host| host.deadline()),
             self.replay.deadline(core),
+            self.survey.rests_until,
             checkpoints.as_ref().and_then(|it| it.deadline()),
             (self.reads.has_postponed() && loan.is_none()).then_some(Time(0)),
             if self.has_more_work { Some(Time(0)) } else { executing.deadline() },
@@ -262,6 +278,7 @@ impl ReplicaTask {
             has_callback
                 | is_back
                 | executing.poll(context)
+                | self.survey.poll(context)
                 | checkpoints.as_mut().is_some_and(|it| it.poll(context))
                 | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
@@ -361,6 +378,10 @@ impl ReplicaTask {
                 drop(done.send(Err(AlreadyRunning { what: "the cluster" }.into())))
             }
             Control::Members(MembersCommand::Change(change, result)) => {
+                if let Some(reason) = self.survey.obstacle().filter(|_| self.activates_version(&change)) {
+                    drop(result.send(Err(ChangeError::Unreadable(reason.clone()))));
+                    return Ok(());
+                }
                 let Self { core, user, effects, .. } = self;
                 drop(result.send(propose_change(core, &mut *user.transport, now, &change, effects)?));
             }
@@ -384,6 +405,11 @@ impl ReplicaTask {
         Ok(())
     }
 
+    fn activates_version(&self, change: &Change) -> bool {
+        let Some(members) = self.core.membership() else { return false };
+        change.apply(members, &self.core.outsiders()).is_ok_and(|next| next.version > members.version)
+    }
+
     fn take_storage_progress(&mut self, now: Now) -> Result<(), ReplicaError> {
         if let Some(events) = self.writes.persisted.take_events() {
             self.telemetry.storage(&self.core, &events);
@@ -403,6 +429,9 @@ impl ReplicaTask {
         let Self { core, user, exchange, inbox, telemetry, members, effects, .. } = self;
         let count = inbox.peers.len();
         if count > 0 {
+            if user.machine.of_type.can_log_results {
+                self.crash_reports.receive(&mut inbox.peers, &self.config);
+            }
             inbox.peers.iter().for_each(|message| telemetry.message(core, message));
             exchange.incoming(&mut inbox.peers, core, &mut user.machine, members.ids(), effects)?;
             core.step_all(now, inbox.peers.drain(..).map(Input::Message), effects);
@@ -438,6 +467,13 @@ impl ReplicaTask {
         self.settle(now)?;
         if self.user.machine.of_type.can_log_results && self.restoring.is_none() {
             self.tend_records(now)?;
+            self.enter_version_after(self.core.last_applied());
+            self.tend_survey(now.monotonic);
+            // A new version or the survey may have asked for a migration.
+            if let Some(next) = self.user.machine.next_tick_changed()? {
+                self.follow_ups.push(Input::NextTick(next));
+                self.settle(now)?;
+            }
             self.execute(now)?;
         }
         if self.replay.is_checking() {
@@ -481,11 +517,10 @@ impl ReplicaTask {
     /// Starts the primary's next work, in a group that logs results.
     fn execute(&mut self, now: Now) -> Result<(), ReplicaError> {
         let machine = &mut self.user.machine;
-        machine.check_replayed(self.core.last_applied())?;
         if std::mem::take(&mut machine.applied.has_ignored_result) {
             self.core.start_work_over();
         }
-        let is_free = !self.executing.is_busy() && !machine.is_lent();
+        let is_free = !self.executing.is_busy() && !machine.is_lent() && !self.survey.owes_sample();
         let work = is_free.then(|| self.core.take_work(now, &mut self.effects)).flatten();
         let is_done = match work {
             Some(work) => {

@@ -6,6 +6,7 @@
 pub use crate::storage::BackupReader;
 pub use vsr_disk::{ReadError, Shelf};
 
+use crate::util::tasks::Boxed;
 use std::{error::Error, sync::Arc};
 use vsr_disk::{Checkpoint, Home, Records};
 
@@ -13,9 +14,6 @@ pub type Failed = Box<dyn Error + Send + Sync>;
 
 /// Makes a checkpoint of a frozen state. It may block, and the previous durable checkpoint must be published.
 pub type Plan = Box<dyn FnOnce() -> Result<Arc<Checkpoint>, Failed> + Send>;
-
-/// Checks that this binary can decode a record, given its key and its value.
-pub type Check = fn(&[u8], &[u8]) -> Result<(), String>;
 
 /// None of its methods blocks.
 pub trait OnDisk {
@@ -28,7 +26,6 @@ pub trait OnDisk {
     /// Gives up the changes that a published checkpoint has. Dropping them takes a while.
     fn release(&mut self) -> Option<Box<dyn Send>>;
     fn unsaved(&self) -> Unsaved;
-    fn check(&self) -> Check;
 }
 
 /// The changes that are only in memory and in the log.
@@ -78,6 +75,22 @@ impl<T: 'static> Reading<T> {
         match (self, other) {
             (Self::Now(one), Reading::Now(other)) => Reading::Now((one, other)),
             (one, other) => Reading::later(|| Ok((one.wait()?, other.wait()?))),
+        }
+    }
+}
+
+/// The answer to a query.
+pub enum Answering<T> {
+    Now(T),
+    /// Another thread reads the disk for it, or runs the application's code.
+    Later(Boxed<'static, Result<T, ReadError>>),
+}
+
+impl<T: 'static> Answering<T> {
+    pub(crate) fn map<U: 'static>(self, change: impl FnOnce(T) -> U + Send + 'static) -> Answering<U> {
+        match self {
+            Self::Now(value) => Answering::Now(change(value)),
+            Self::Later(answer) => Answering::Later(Box::pin(async move { answer.await.map(change) })),
         }
     }
 }

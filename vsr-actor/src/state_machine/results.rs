@@ -4,15 +4,13 @@
 #![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
 
 use super::on_disk::{ReadError, Reading};
-use crate::{Commit, StateMachine};
+use crate::{Commit, StateMachine, guard::Guard};
+use smol_str::SmolStr;
 use std::{
     any::Any,
     sync::{
         Arc,
-        atomic::{
-            AtomicBool, AtomicU64,
-            Ordering::{Relaxed, Release},
-        },
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
@@ -26,14 +24,14 @@ pub struct ResultHooks<M: StateMachine> {
     /// Loads the memory that the first `PREFETCH_RESULTS` of these results will write.
     pub prefetch: fn(&M, &mut dyn Iterator<Item = &[u8]>),
     pub apply: Apply<M>,
-    /// Checks that this binary can decode what the replayed results have written.
-    pub check_replayed: fn(&mut M) -> Result<(), String>,
+    /// `None` in the simulation.
+    pub guarded: Option<fn(&mut M) -> &mut dyn Guarded>,
     /// Reports the active version, for reads that come before the next operation.
     pub enter_version: fn(&mut M, u32),
 }
 
-/// Applies a committed result. The flag says that it was in the log when the replica started.
-pub type Apply<M> = fn(&mut M, &Commit, &[u8], bool) -> Result<Applied<<M as StateMachine>::Reply>, String>;
+/// Applies a committed result.
+pub type Apply<M> = fn(&mut M, &Commit, &[u8]) -> Result<Applied<<M as StateMachine>::Reply>, String>;
 
 pub(crate) const PREFETCH_RESULTS: usize = 16;
 
@@ -43,6 +41,36 @@ pub type Lent = Box<dyn Any + Send>;
 pub trait Executor: Send {
     /// Adds the results of at least the first request. After an error, neither the work nor this executor may be used.
     fn execute(&mut self, work: &mut Work, committed: Lent, slice: &Slice) -> Result<(), ReadError>;
+}
+
+/// A state machine that runs the application's code only through a guard. None of its methods blocks.
+pub trait Guarded {
+    /// Comes before the first restore.
+    fn set_guard(&mut self, guard: Arc<Guard>);
+    /// Whether the stored values are being brought into the shape of the active version.
+    fn is_migrating(&self) -> bool;
+    /// Returns a job that decodes some values of each type.
+    fn sample(&self) -> Inspection;
+    /// Returns a job that decodes the next values.
+    fn survey(&self, so_far: Findings) -> Inspection;
+    /// Takes the findings of a whole survey.
+    fn set_findings(&mut self, findings: Findings);
+}
+
+pub type Inspection = Box<dyn FnOnce() -> Result<Findings, ReadError> + Send>;
+
+/// What this binary makes of the stored values.
+#[derive(Clone, Default)]
+pub struct Findings {
+    /// The type and the key behind which a survey continues. `None` at its start and at its end.
+    pub(crate) place: Option<(SmolStr, Option<SmolStr>)>,
+    pub(crate) unreadable: u64,
+    /// Those of the current type that hang or crash.
+    pub(crate) culprits: usize,
+    /// Names the first unreadable values, and says what to do.
+    pub(crate) reasons: Vec<String>,
+    /// Whether it could migrate a value that a pass has left behind.
+    pub(crate) has_outdated: bool,
 }
 
 /// The outcome of applying one logged operation.
@@ -71,30 +99,19 @@ pub struct Slice {
     pub holds_deliveries: bool,
     /// `None` where behaviour must not depend on the speed of the machine.
     pub(crate) began: Option<Instant>,
+    /// See [`Culprits::is_stepwise`](crate::guard::Culprits::is_stepwise).
+    pub(crate) is_stepwise: bool,
     pub(crate) progress: Arc<Progress>,
-    pub(crate) timed_out: Vec<Arc<Overdue>>,
 }
 
-/// Shows the replica's task which handler is running.
+/// Shows the replica's task whether the handlers wait for the disk.
 #[derive(Default)]
 pub(crate) struct Progress {
-    pub(crate) handlers: AtomicU64,
-    pub(crate) message: AtomicU64,
-    /// Whether the thread waits for the disk instead.
-    pub(crate) is_reading: AtomicBool,
-    /// The moving average of its latest reads of single records, in nanoseconds.
+    /// Counts the starts and the ends of reads, so it is odd during one.
+    pub(crate) read_edges: AtomicU64,
+    /// The moving average of the latest reads of single records, in nanoseconds.
     read_nanos: AtomicU64,
 }
-
-/// A message whose handler has timed out, and which must fail instead of running again.
-pub(crate) struct Overdue {
-    pub(crate) message: u64,
-    pub(crate) timeout: Duration,
-    pub(crate) has_failed: AtomicBool,
-}
-
-/// The timeout that a handler has exceeded.
-pub struct TimedOut(pub Duration);
 
 impl Slice {
     /// A work should end after this long, because replies and reads wait for that.
@@ -110,14 +127,11 @@ impl Slice {
         move || began.is_some_and(|began| began.elapsed() >= time)
     }
 
-    /// Runs code that may wait for the disk, which no handler must be blamed for.
+    /// Runs code that may wait for the disk.
     pub(crate) fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
-        let next = || self.progress.handlers.store(self.progress.handlers.load(Relaxed) + 1, Relaxed);
-        next();
-        self.progress.is_reading.store(true, Relaxed);
+        self.progress.read_edges.fetch_add(1, Relaxed);
         let value = read();
-        next();
-        self.progress.is_reading.store(false, Release);
+        self.progress.read_edges.fetch_add(1, Relaxed);
         value
     }
 
@@ -137,16 +151,5 @@ impl Slice {
 
     pub(crate) fn mean_read(&self) -> Duration {
         Duration::from_nanos(self.progress.read_nanos.load(Relaxed))
-    }
-
-    /// Announces that code of the application is about to run for the message with this identity.
-    pub fn enter(&self, message: u64) -> Result<(), TimedOut> {
-        if let Some(overdue) = self.timed_out.iter().find(|it| it.message == message) {
-            overdue.has_failed.store(true, Relaxed);
-            return Err(TimedOut(overdue.timeout));
-        }
-        self.progress.message.store(message, Relaxed);
-        self.progress.handlers.store(self.progress.handlers.load(Relaxed) + 1, Relaxed);
-        Ok(())
     }
 }

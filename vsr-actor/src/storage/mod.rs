@@ -26,6 +26,12 @@ use vsr_core::{Restored, Write, WriteId};
 /// The file beside [`LogStorage::types_file`] in which a replica notes its digests, to check its next replay.
 pub(crate) const APPLIED_FILE: &str = "applied";
 
+/// The file that tells a start of a crash, and which code of the application was running.
+pub(crate) const RUNNING_FILE: &str = "running";
+
+/// The version that has last served before it was active.
+pub(crate) const SERVED_FILE: &str = "served";
+
 /// Stores the log, the snapshot and the record (identity and view numbers) of one replica.
 ///
 /// The replica's task calls these methods, so [`append`](Self::append) must not block. A storage on disk

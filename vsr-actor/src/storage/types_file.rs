@@ -53,3 +53,12 @@ mod tests {
         }
     }
 }
+
+/// Returns the path of another file of the same replica.
+pub(crate) fn beside(types_file: &Path, name: &str) -> std::path::PathBuf {
+    match types_file.file_name().filter(|own| *own != "types") {
+        None => types_file.with_file_name(name),
+        // A custom storage may keep the files of several replicas in one directory.
+        Some(own) => types_file.with_file_name(format!("{}.{name}", own.to_string_lossy())),
+    }
+}

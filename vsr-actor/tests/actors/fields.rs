@@ -238,7 +238,7 @@ async fn an_alias_keeps_a_renamed_field() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_binary_that_cannot_decode_an_actor_of_the_log_does_not_start() {
+async fn a_new_version_that_cannot_decode_an_actor_of_the_log_does_not_start() {
     let directory = Directory::new();
     let cluster = Cluster::builder(1, Actors::<Cell<Short>>::default).data_dir(&directory.0);
     let cluster = cluster.start().await.unwrap();
@@ -246,7 +246,7 @@ async fn a_binary_that_cannot_decode_an_actor_of_the_log_does_not_start() {
     cluster.crash(ReplicaId(0)).await.unwrap();
     drop(cluster);
 
-    let cluster = Cluster::builder(1, Actors::<Cell<String>>::default).data_dir(&directory.0);
+    let cluster = Cluster::builder(1, Actors::<Cell<String>, 1>::default).data_dir(&directory.0);
     let error = match cluster.start().await {
         Ok(cluster) => cluster.handle(ReplicaId(0)).unwrap().join().await.unwrap_err().to_string(),
         Err(error) => vsr_actor::ErrorChain(&error).to_string(),

@@ -6,7 +6,10 @@ use std::{
     sync::{Condvar, Mutex},
 };
 use tokio::sync::Notify;
-use vsr_actor::Outcome;
+use vsr_actor::{
+    Outcome,
+    actors::reads::{ActorQuery, Reads},
+};
 
 /// A place at which handlers block until the test lets them go.
 struct Gate {
@@ -27,9 +30,9 @@ impl Drop for Visitor {
 
 thread_local!(static VISITS: RefCell<Vec<Visitor>> = const { RefCell::new(Vec::new()) });
 
-static GATES: [Gate; 7] = [const {
+static GATES: [Gate; 8] = [const {
     Gate { state: Mutex::new((0, false)), opened: Condvar::new(), thread_ended: Notify::const_new() }
-}; 7];
+}; 8];
 
 impl Gate {
     fn pass(&'static self) {
@@ -72,6 +75,21 @@ impl Actor for Slow {
             Ask::PassLater(gate) => cx.set_timer("later", Duration::ZERO, Ask::Pass(gate)),
         }
         self.0
+    }
+
+    fn reads() -> Reads<Self> {
+        Reads::new().query::<usize>()
+    }
+}
+
+impl ActorQuery<usize> for Slow {
+    const QUERY: &str = "pass-unless-new";
+    type Answer = ();
+
+    fn query(&self, gate: usize) {
+        if self.0 > 0 {
+            GATES[gate].pass();
+        }
     }
 }
 
@@ -157,16 +175,36 @@ async fn a_message_runs_again_once_its_overdue_thread_has_ended() {
 }
 
 #[tokio::test]
-async fn a_replica_with_eight_lost_threads_stops_with_an_error_that_a_restart_cures() {
+async fn a_replica_with_128_lost_threads_stops_with_an_error_that_a_restart_cures() {
     let mut config = Config::default();
-    config.handler_timeout = SECOND / 10;
+    config.handler_timeout = SECOND / 50;
     let cluster = Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
     let (replica, system) = (cluster.handle(cluster.ids()[0]).unwrap(), ActorSystem::new(cluster.client()));
-    for key in 0..8 {
-        let actor = system.actor::<Slow>(key.to_string());
+    for key in 0..256 {
+        let actor = system.with_deadline(600 * SECOND).actor::<Slow>(key.to_string());
         tokio::spawn(async move { actor.request(Ask::Pass(6)).await });
     }
     let error = replica.join().await.unwrap_err();
     assert!(matches!(error, vsr_actor::ReplicaError::Handlers { .. }), "{error}");
     GATES[6].set_open(true);
+}
+
+#[tokio::test]
+async fn many_callers_of_a_query_that_hangs_take_four_threads_and_a_listing_names_its_actor() {
+    let mut config = Config::default();
+    config.handler_timeout = SECOND;
+    let cluster = Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let system = ActorSystem::new(cluster.client()).with_deadline(120 * SECOND);
+    let ada = system.actor::<Slow>("ada");
+    ada.request(Ask::Count).await.unwrap();
+
+    for answer in futures_util::future::join_all((0..200).map(|_| ada.query(7))).await {
+        assert_eq!(answer, Err(Failure::TimedOut { after: SECOND }.into()));
+    }
+    assert!(GATES[7].arrivals() <= 4);
+    assert_eq!(system.actor::<Slow>("bob").query(7).await, Ok(()));
+
+    let error = system.find_all::<Slow>().query(7).await.unwrap_err();
+    assert!(matches!(&error, ActorError::Failed(Failure::RowFailed { key, .. }) if key == "ada"), "{error}");
+    GATES[7].set_open(true);
 }

@@ -188,12 +188,12 @@ async fn upgrade<const VERSION: u32>(directory: &Directory, wakes: bool) -> Vec<
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_actor_that_sleeps_through_three_upgrades_is_migrated_once() {
+async fn an_actor_that_sleeps_through_three_upgrades_is_migrated_once_for_each() {
     let directory = directory_with_an_old_note().await;
     assert_eq!(upgrade::<1>(&directory, false).await, [(1, 1)]);
-    assert_eq!(upgrade::<2>(&directory, false).await, [(1, 2)]);
-    assert_eq!(upgrade::<3>(&directory, true).await, [(1, 3)]);
-    assert_eq!(upgrade::<4>(&directory, true).await, [(1, 3), (4, 4)]);
+    assert_eq!(upgrade::<2>(&directory, false).await, [(1, 1), (2, 2)]);
+    assert_eq!(upgrade::<3>(&directory, true).await, [(1, 1), (2, 2), (3, 3)]);
+    assert_eq!(upgrade::<4>(&directory, true).await, [(1, 1), (2, 2), (3, 3), (4, 4)]);
 }
 
 /// Adds a field without a default.

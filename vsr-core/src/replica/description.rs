@@ -1,5 +1,5 @@
-//! Messages in which hosts exchange a description of their state machine's types. The protocol never reads
-//! them.
+//! Messages in which hosts exchange a description of their state machine's types, or a report of crashes. The
+//! protocol never reads them.
 //!
 //! They are a `GetState` and a `NewState` with a reserved nonce, so every transport carries them. A host that
 //! does not know them passes them to its replica, which ignores a description and answers a request with its
@@ -7,7 +7,7 @@
 
 use super::{
     Replica,
-    nonces::{DESCRIPTION, RESERVED_NONCES},
+    nonces::{CRASH_REPORT, DESCRIPTION, RESERVED_NONCES},
 };
 use crate::{
     id::{Hash, Nonce, OpNumber},
@@ -30,6 +30,19 @@ pub enum DescriptionMessage {
 }
 
 impl Message {
+    /// Returns the report if this is a [`Replica::crash_report_message`].
+    #[must_use]
+    #[inline]
+    pub fn as_crash_report(&self) -> Option<&[u8]> {
+        let Body::NewState(body) = &self.body else { return None };
+        match &body.part {
+            Part::Snapshot(piece) if body.nonce == CRASH_REPORT && piece.header.protocol_bytes == 0 => {
+                Some(piece.bytes.here())
+            }
+            _ => None,
+        }
+    }
+
     /// If this message asks for log entries or a snapshot, returns the nonce of that transfer and a request
     /// for the receiver's description. Every replica that would answer this message also answers the request.
     #[must_use]
@@ -69,11 +82,21 @@ impl Replica {
     /// Returns a message that carries the host's `description` to another replica.
     #[must_use]
     pub fn description_message(&self, description: Bytes) -> Message {
-        let (op, view, state_bytes) = (OpNumber(0), self.durability.view(), description.len() as u64);
+        self.carrying(DESCRIPTION, description)
+    }
+
+    /// Returns a message that tells another host of crashes. A replica that receives it ignores it.
+    #[must_use]
+    pub fn crash_report_message(&self, report: Bytes) -> Message {
+        self.carrying(CRASH_REPORT, report)
+    }
+
+    fn carrying(&self, nonce: Nonce, bytes: Bytes) -> Message {
+        let (op, view, state_bytes) = (OpNumber(0), self.durability.view(), bytes.len() as u64);
         let header =
             SnapshotHeader { op, hash: Hash(0), timestamp: 0, protocol_bytes: 0, state_bytes, digest: 0 };
-        let part = Part::Snapshot(Piece { header, offset: 0, bytes: description.into() });
-        let body = NewState { view, nonce: DESCRIPTION, normal: false, start_op: op, commit: op, part };
+        let part = Part::Snapshot(Piece { header, offset: 0, bytes: bytes.into() });
+        let body = NewState { view, nonce, normal: false, start_op: op, commit: op, part };
         self.host_message(Body::NewState(Box::new(body)))
     }
 

@@ -9,6 +9,9 @@ pub(super) const REMINDER: Nonce = Nonce(0);
 pub(super) const QUESTION: Nonce = Nonce(1);
 pub(super) const ANSWER: Nonce = Nonce(2);
 
+/// Marks a `NewState` as a host's report of crashes. No transfer has this nonce.
+pub(super) const CRASH_REPORT: Nonce = Nonce(0);
+
 /// Random nonces are at least this large.
 pub(super) const RESERVED_NONCES: u64 = 3;
 

@@ -41,6 +41,8 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
         2
     );
     shop.await_output("workflows list order --version 0", "reason\nc running 0 2");
+    let (has_succeeded, output) = shop.run("actors delete order --all");
+    assert!(!has_succeeded && output.contains("have not ended"), "{output}");
     assert_eq!(shop.ok("workflows delete order c"), "deleted order c\n");
     for (line, message) in [
         ("workflows show order c", "no workflow has this key"),
@@ -52,10 +54,18 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
         ),
         ("workflows list order --status broken", "possible values: running, stuck"),
         (r#"actors send order b {"Internal":"Wake"}"#, "callers may only start"),
+        ("actors delete order", "<KEY>"),
+        ("actors delete ordr --all", "there is no actor type"),
+        ("actors delete product sofa", "does not exist"),
     ] {
         let (has_succeeded, output) = shop.run(line);
         assert!(!has_succeeded && output.contains(message), "{line}: {output}");
     }
+
+    assert_eq!(shop.ok("actors delete product desk"), "deleted actor desk\n");
+    // The deleted order has left a record that counts the uses of its key.
+    assert_eq!(shop.ok("actors delete order --all"), "deleted 3 actors and dead letters\n");
+    shop.await_output("workflows list", "order 0 0 0 0 0 0\n");
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn large_actors_pass() {
 #[test]
 fn mistakes_of_actors_on_disk_are_found() {
     assert_found(Bug::ReadErrorIsNewActor, "results", "differs from the copy in memory");
-    assert_found(Bug::ForgetStoredTimers, "snapshot", "but a timer is due");
+    assert_found(Bug::ForgetStoredTimers, "results", "but a timer is due");
     assert_found(Bug::SkipStoredEvents, "watch", "skipped the event");
     assert_found(Bug::ForgetDeletion, "results", "differs from the copy in memory");
 }

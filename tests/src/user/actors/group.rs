@@ -256,7 +256,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 Applied::Result(Reply::default())
             });
         }
-        let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes, false)?.map(inject::result_of);
+        let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes)?.map(inject::result_of);
         self.follow(&commit, &bytes)?;
         if self.is_former {
             inject::check_indexes(&self.actors, true)?;
@@ -289,7 +289,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 self.restore(&mut &backup[..])?;
                 for result in Tail::decode(self.backup.clone()).map_err(io::Error::other)?.0 {
                     let applied =
-                        (Self::ACTORS.apply)(&mut self.actors, &result.context(commit), &result.bytes, false);
+                        (Self::ACTORS.apply)(&mut self.actors, &result.context(commit), &result.bytes);
                     if let Applied::Result(_) = applied.map_err(io::Error::other)? {
                         self.last.handlings.extend(result.handlings);
                     }
@@ -322,8 +322,8 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
         },
         lend: |group| (Self::ACTORS.lend)(group.on_disk()),
         prefetch: |group, results| (Self::ACTORS.prefetch)(&group.actors, results),
-        apply: |group, commit, logged, _| group.apply(commit, logged),
-        check_replayed: |_| Ok(()),
+        apply: |group, commit, logged| group.apply(commit, logged),
+        guarded: None,
         enter_version: |_, _| (),
     });
 

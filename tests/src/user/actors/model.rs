@@ -304,6 +304,7 @@ impl Model {
         let route = (from.clone(), to.clone());
         match source {
             Source::Request => {}
+            Source::Migration => self.count("actor migrated", true),
             Source::Timer(message) => self.on_timer(to, message)?,
             Source::Queue(message) => {
                 let next = self.ledger.queues.get_mut(&route).and_then(VecDeque::pop_front);

@@ -310,6 +310,20 @@ impl Records {
         Ok((current.ledger.clone(), Box::new(resuming)))
     }
 
+    /// Like [`scan`](Self::scan), for work in the background. An error is not retried, and is no [`fault`](Self::fault).
+    ///
+    /// # Errors
+    /// If the view is outdated.
+    pub fn try_scan(
+        self: &Arc<Self>,
+        from: &[u8],
+        end: &[u8],
+        view: u64,
+    ) -> Result<Changes<'static, ReadError>, ReadError> {
+        let (_, scan) = self.open_scan(from, Some(end), view)?;
+        Ok(Box::new(scan.map(|record| record.map_err(|_| ReadError::Failed))))
+    }
+
     /// Returns the checkpoint's number, its ledger, and all its records. They end with an error unless they add up
     /// to the ledger. Damage is noted as [`damage`](Self::damage), and stops nothing. It reads nothing yet.
     ///

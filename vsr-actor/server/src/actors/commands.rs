@@ -16,7 +16,7 @@ use std::{
 };
 use vsr_actor::actors::Position;
 
-/// Lists, finds, shows or calls the actors of a running group, or changes their limits.
+/// Lists, finds, shows, calls or deletes the actors of a running group, or changes their limits.
 ///
 /// Any replica answers. It must be on this machine, unless its admin port has TLS and a token. If it requires
 /// an admin token, set VSR_ADMIN_TOKEN.
@@ -75,6 +75,24 @@ enum ActorsAction {
         #[arg(long)]
         quoted: bool,
     },
+    /// Deletes one actor or all of a type permanently, with their timers and dead letters.
+    ///
+    /// It runs none of their code, so it also removes an actor that cannot be read. Effects and queued messages stay, and
+    /// a later message creates its actor again.
+    Delete {
+        /// The name of the actor type.
+        #[arg(value_name = "TYPE")]
+        type_name: String,
+        /// The actor's key. Put -- before a key that starts with a hyphen.
+        #[arg(required_unless_present = "all")]
+        key: Option<String>,
+        /// Deletes all actors of the type, so that the next version can remove it.
+        #[arg(long, conflicts_with_all = ["key", "quoted"])]
+        all: bool,
+        /// Reads KEY as a JSON string, such as '"line\nbreak"'.
+        #[arg(long)]
+        quoted: bool,
+    },
     /// Prints the limits of the group's actors, after changing those that are given.
     Limits {
         /// A new value, such as queue_max=200000 or idempotency_retention=12h.
@@ -109,6 +127,11 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
         ActorsAction::Send { type_name, key, message, idempotency_key, quoted } => {
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Send(Call { type_name, key, message, idempotency_key })
+        }
+        ActorsAction::Delete { type_name, key: None, .. } => Request::DeleteType { type_name, count: 0 },
+        ActorsAction::Delete { type_name, key: Some(key), quoted, .. } => {
+            let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
+            Request::DeleteActor { type_name, key }
         }
         ActorsAction::Indexes(Format { json }) => Request::Indexes { json },
         ActorsAction::Find(search) => Request::Find(search),

@@ -9,8 +9,9 @@ use vsr_actor::actors::{Stats, workflows::WorkflowCounts};
 /// A paused or busy replica must not hold up the other figures of the page.
 const READ_TIMEOUT: Duration = Duration::from_millis(200);
 
-pub(super) const PAUSED: &str = "There are more than dead_letters_max dead letters, so no queued message is \
-    delivered and no timer fires for the actors that have many. Check `dead-letters list`, then retry or discard them.";
+pub(super) const PAUSED: &str = "There are more than dead_letters_max dead letters of a type, so no queued \
+    message is delivered and no timer fires for the actors of that type that have many. Check `dead-letters list`, \
+    then retry or discard them.";
 
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
@@ -72,7 +73,7 @@ impl Monitor {
         let stuck = (sum(|it| it.stuck + it.undo_failed) > 0)
             .then(|| "`workflows list` shows which need an operator.".into());
         let mut panels = vec![
-            panel("Actors", &types, None),
+            panel("Actors", &types, stored_values(stats)),
             panel("Messages", &messages, paused(stats).or(dead)),
             panel("Effects", &effects, held(stats).or(failed)),
         ];
@@ -83,6 +84,18 @@ impl Monitor {
 
 fn paused(stats: &Stats) -> Option<String> {
     stats.deliveries_paused.then(|| PAUSED.into())
+}
+
+/// Describes the progress of a migration, and the values that this replica cannot read.
+pub(super) fn stored_values(stats: &Stats) -> Option<String> {
+    let migrations = stats.migrations.iter().map(|migration| {
+        let name = json::word(&migration.actor_type);
+        format!("The migration of {name} has visited {} of {} actors.", migration.visited, migration.total)
+    });
+    let unreadable = stats.unreadable_reasons.first().map(|reason| {
+        format!("Unreadable values: {}. The first: {}.", stats.unreadable_values, json::harmless(reason))
+    });
+    migrations.chain(unreadable).reduce(|first, second| format!("{first} {second}"))
 }
 
 /// Says which effects are held and why, if any are.

@@ -3,7 +3,7 @@
 use super::{
     effects::check_name,
     find, json,
-    monitor::{PAUSED, held, held_effects},
+    monitor::{PAUSED, held, held_effects, stored_values},
     send::{Call, Sending},
     table::{self, Row},
     workflows,
@@ -66,6 +66,15 @@ pub(super) enum Request {
         count: u64,
     },
     Send(Call),
+    DeleteActor {
+        type_name: String,
+        key: String,
+    },
+    /// Deletes one page at a time. `count` is that of the earlier pages.
+    DeleteType {
+        type_name: String,
+        count: u64,
+    },
     Indexes {
         json: bool,
     },
@@ -114,15 +123,15 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
     let request: Request = serde_json::from_str(&body).map_err(|error| {
         format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
     })?;
-    let (audit, is_of_workflow) = (request.audit(), matches!(request, Request::Workflows(_)));
+    let audit = request.audit();
+    let subject = match request {
+        Request::Workflows(_) => "workflows",
+        Request::DeleteActor { .. } | Request::DeleteType { .. } => "actors",
+        _ => "effects or dead letters",
+    };
     let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
     if let Some(command) = audit.filter(|_| answer.next.is_none()) {
-        tracing::info!(
-            command,
-            outcome = answer.output.lines().last(),
-            "an operator has changed {}",
-            if is_of_workflow { "workflows" } else { "effects or dead letters" }
-        );
+        tracing::info!(command, outcome = answer.output.lines().last(), "an operator has changed {subject}");
     }
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
@@ -162,6 +171,22 @@ async fn execute(group: &Group, request: Request) -> Outcome {
             check_type(&stats, &call.type_name)?;
             let sending = (group.send)(system, &call).ok_or("this binary does not have that actor type")?;
             (json::harmless(&sending.await?), None)
+        }
+        Request::DeleteActor { type_name, key } => {
+            let count = system.delete_actor(&type_name, &key).await?.into();
+            (
+                changed(
+                    "deleted",
+                    "actor",
+                    Some(json::word(&key)),
+                    count,
+                    "does not exist: see `actors list`",
+                )?,
+                None,
+            )
+        }
+        Request::DeleteType { type_name, count } => {
+            return delete_page(system, &stats, type_name, count).await;
         }
         Request::Limits(changes) => (limits(system, (stats.limits, stats.disk_limits), changes).await?, None),
         Request::RetryDeadLetters(id) => {
@@ -239,6 +264,24 @@ async fn execute(group: &Group, request: Request) -> Outcome {
     Ok(Answer { output, note, next: None })
 }
 
+/// Deletes the next actors of a type, after `before` others.
+async fn delete_page(system: &ActorSystem, stats: &Stats, type_name: String, before: u64) -> Outcome {
+    /// A line shows the progress after this many.
+    const REPORTED: u64 = 100_000;
+
+    let count = before + system.delete_actors(&type_name).await?;
+    if count == 0 {
+        check_type(stats, &type_name)?;
+    }
+
+    let is_reported = count == before || count / REPORTED > before / REPORTED;
+    let output =
+        if is_reported { format!("deleted {count} actors and dead letters\n") } else { String::new() };
+    let has_effects = stats.effect_types.iter().any(|effects| effects.actor_type == type_name);
+    let note = has_effects.then(|| "Their pending effects may create them again: see `effects list`.".into());
+    Ok(Answer { output, note, next: (count > before).then_some(Request::DeleteType { type_name, count }) })
+}
+
 /// Changes the effects of one type on the page behind `after`. Returns them, and the end of the page unless
 /// it has reached `head`: a busy group always has another page.
 async fn change_page(
@@ -289,9 +332,13 @@ pub(super) fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
 async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
     let system = &group.system;
     let (is_first, header, rows, next, warning): (_, _, Vec<Row>, _, _) = match list {
-        List::Types => {
-            (true, table::TYPE_HEADER, stats.actors.iter().map(table::actor_type).collect(), None, None)
-        }
+        List::Types => (
+            true,
+            table::TYPE_HEADER,
+            stats.actors.iter().map(table::actor_type).collect(),
+            None,
+            stored_values(stats),
+        ),
         List::Keys { type_name, after } => {
             check_type(stats, &type_name)?;
             let mut keys = system.list_by_name(&type_name, after.as_deref()).await?;

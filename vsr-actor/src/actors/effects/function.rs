@@ -3,10 +3,10 @@
 use super::{Attempt, EffectError, job::Shared, scheduler::Job};
 use crate::{
     actors::{
-        Effect, Encoded, Failure, GaveUp, PendingEffect,
-        value::{Loss, decode_whole, encode_checked},
+        Effect, Failure, GaveUp, PendingEffect, sites,
+        value::{decode_whole, decode_written, encode_checked},
     },
-    util::panics::caught,
+    guard::{self, Code, Fault},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -33,10 +33,15 @@ pub(in crate::actors) trait Function: Send + Sync {
         attempt: Attempt,
     ) -> Result<Outcome, Unfinished>;
 
-    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> Outcome;
+    fn give_up(&self, effect: &PendingEffect, version: u32, gave_up: GaveUp) -> Outcome;
 
     /// Returns the message for a step that was cancelled before its first attempt.
     fn withdrawn(&self, _: &PendingEffect) -> Option<Bytes> {
+        None
+    }
+
+    /// Returns the message that makes a workflow stuck, because its own code has timed out.
+    fn stuck(&self, _: &Shared, _: &Job, _reason: &str) -> Option<Bytes> {
         None
     }
 
@@ -66,7 +71,7 @@ where
         let writer = job.effect.writer;
         let effect = &job.effect.effect;
         let running = match decode_whole(effect) {
-            Ok((_, Some(Loss { field, .. }))) if writer >= version => {
+            Ok((_, Some(field))) if writer >= version => {
                 return Err(Unfinished::Unable(Failure::unknown_field::<E>(&field, writer).to_string()));
             }
             Ok((effect, _)) => (self.0)(effect, attempt),
@@ -74,21 +79,29 @@ where
             Err(failure) => return Err(Unfinished::Failed(failure.into())),
         };
         let output = running.await.map_err(|error| Unfinished::Failed(error.into()))?;
-        Ok(outcome::<E>(effect, Ok(output)))
+        Ok(outcome::<E>(&job.effect, version, Ok(output)))
     }
 
-    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> Outcome {
-        outcome::<E>(&effect.effect, Err(gave_up))
+    fn give_up(&self, effect: &PendingEffect, version: u32, gave_up: GaveUp) -> Outcome {
+        outcome::<E>(effect, version, Err(gave_up))
     }
 }
 
-fn outcome<E: Effect>(effect: &Encoded, result: Result<E::Output, GaveUp>) -> Outcome {
+fn outcome<E: Effect>(effect: &PendingEffect, version: u32, result: Result<E::Output, GaveUp>) -> Outcome {
     let encode = || -> Result<_, EffectError> {
-        let Some(message) = effect.decode::<E>()?.into_message(result) else { return Ok(None) };
+        let (effect, _) = decode_written::<E>(&effect.effect, effect.writer, version)?;
+        let Some(message) = effect.into_message(result) else { return Ok(None) };
         let mut bytes = Vec::new();
         encode_checked(&message, &mut bytes)?;
         Ok(Some(bytes.into()))
     };
-    let encoded = caught(encode).map_err(|panic| format!("`into_message` has panicked: {panic}"))?;
+    let encoded = guard::run(sites::of_effect(Code::Outcome, effect), encode).map_err(outcome_failed)?;
     encoded.map_err(|error| error.to_string())
+}
+
+pub(super) fn outcome_failed(fault: Fault) -> String {
+    match fault {
+        Fault::Panicked(panic) => format!("`into_message` has panicked: {panic}"),
+        fault => format!("`into_message` has failed: {fault}"),
+    }
 }

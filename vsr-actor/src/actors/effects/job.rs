@@ -3,30 +3,32 @@
 use super::{
     Attempt,
     config::Advice,
-    function::{Function, Outcome, Unfinished},
+    function::{Function, Outcome, Unfinished, outcome_failed},
     scheduler::{Job, Setback, Work},
     threads::runtime_for,
 };
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, Failure, GaveUp,
+        Failure, GaveUp, PendingEffect,
         connection::{GroupClient, RETRY_DELAY, is_temporary},
         limits::nanoseconds,
-        operation::Command,
+        operation::{CheckedCommand, Command},
+        sites,
         state::head::shortened,
+        types::{Find, guarded},
         value::decode,
         workflows::Replays,
     },
+    guard::{Code, Fault, Guard, Site, Stopped},
     observe::{AttemptCounters, effect_span},
-    util::panics::{self, caught_future},
+    util::tasks::Boxed,
 };
 use bytes::Bytes;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     select,
     sync::oneshot,
-    task::JoinSet,
     time::{sleep, timeout},
 };
 use tracing::{Instrument, instrument::WithSubscriber};
@@ -44,6 +46,7 @@ pub(in crate::actors) struct Shared {
     pub(in crate::actors) connection: Arc<dyn GroupClient>,
     pub(in crate::actors) replays: Replays,
     pub(super) counters: AttemptCounters,
+    pub(super) find: Find,
 }
 
 pub(super) struct Worker {
@@ -52,7 +55,33 @@ pub(super) struct Worker {
     /// The version of this binary, or `None` if the group has format 1.
     pub(super) version: Option<u32>,
     pub(super) shared: Arc<Shared>,
+    pub(super) guard: Arc<Guard>,
 }
+
+/// The message for an effect's actor, which that can decode. It is empty if there is none.
+#[derive(Default)]
+pub(super) struct Message {
+    bytes: Bytes,
+    introduced_in: u32,
+}
+
+impl Message {
+    fn of_library(bytes: Bytes) -> Self {
+        Self { bytes, introduced_in: 0 }
+    }
+
+    /// Runs the application's code.
+    fn checked(outcome: Outcome, effect: &PendingEffect, find: Find) -> Result<Self, String> {
+        let Some(bytes) = outcome? else { return Ok(Self::default()) };
+        let decode = || Ok((find(&effect.actor.type_name)?.decode_message)(&bytes)?.introduced_in);
+        let introduced_in =
+            guarded(sites::of_effect(Code::Outcome, effect), decode).map_err(|failed| failed.reason())?;
+        Ok(Self { bytes, introduced_in })
+    }
+}
+
+/// An attempt that has succeeded may still have no message.
+type Attempted = Result<Result<Message, String>, Problem>;
 
 /// Why a job has no outcome.
 enum Problem {
@@ -60,6 +89,8 @@ enum Problem {
     /// This binary cannot do the job, which does not count as an attempt.
     Unable(String),
     Aborted,
+    /// Its function has ended processes.
+    Crashes,
 }
 
 impl Worker {
@@ -70,6 +101,8 @@ impl Worker {
             Work::Notify if self.job.is_withdrawn() => self.withdraw().await,
             Work::Attempt | Work::AnnouncedAttempt => self.attempt_and_finish(abort).await,
             Work::Notify => self.notify().await,
+            // The effect was only in flight beside the cause of the crashes.
+            Work::SetAside if self.guard.culprits.explains_crashes() => self.attempt_and_finish(abort).await,
             Work::SetAside => self.fail(SET_ASIDE).await,
         };
         let uncounted = |delay| Setback { attempts: attempt - 1, delay };
@@ -84,6 +117,7 @@ impl Worker {
                 return Some((uncounted(backoff), error));
             }
             Problem::Unable(error) => (uncounted(backoff), Duration::ZERO, error),
+            Problem::Crashes => (uncounted(backoff), backoff, SET_ASIDE.into()),
             Problem::Aborted if self.job.config.at_most_once => {
                 (Setback { attempts: attempt, delay: Duration::ZERO }, Duration::ZERO, CUT_OFF.into())
             }
@@ -101,7 +135,7 @@ impl Worker {
 
         let attempted = if self.job.has_used_only_attempt() {
             Err(Problem::Failed(CUT_OFF.into(), None))
-        } else if self.job.work == Work::AnnouncedAttempt && !self.announce().await? {
+        } else if self.job.work != Work::Attempt && !self.announce().await? {
             // The next reading shows what has become of the effect.
             return Ok(());
         } else {
@@ -121,7 +155,7 @@ impl Worker {
             },
             Err(Problem::Failed(error, advice)) if self.job.is_last() || advice == Some(Advice::Never) => {
                 let reason = match self.give_up(&error).await {
-                    Ok(None) => error,
+                    Ok(message) if message.bytes.is_empty() => error,
                     outcome => match self.finish(outcome).await {
                         Ok(()) => return Ok(()),
                         Err(why) => format!("its actor cannot be told ({why}) that it was given up: {error}"),
@@ -130,6 +164,7 @@ impl Worker {
                 self.report(self.job.attempt, &reason, Duration::ZERO).await;
                 self.fail(&reason).await
             }
+            Err(Problem::Crashes) => self.fail(SET_ASIDE).await,
             Err(problem) => Err(problem),
         }
     }
@@ -139,7 +174,7 @@ impl Worker {
         let effect = &self.job.effect;
         let announce = Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
         let outdated =
-            commit(&*self.shared.connection, announce, Bytes::new()).await.map_err(Problem::Unable)?;
+            commit(&*self.shared.connection, announce, Message::default()).await.map_err(Problem::Unable)?;
         Ok(outdated == 0)
     }
 
@@ -149,44 +184,85 @@ impl Worker {
             return self.notify().await;
         };
         let finish = Command::FinishUntried { id: effect.id, type_name: effect.actor.type_name.clone() };
-        self.commit(finish, message).await.map_err(Problem::Unable)
+        self.commit(finish, Message::of_library(message)).await.map_err(Problem::Unable)
     }
 
-    /// Runs the function in a task of its own, which also catches a panic in a destructor after a timeout.
-    async fn attempt(&self, function: Arc<dyn Function>) -> Result<Outcome, Problem> {
-        let job = self.job.clone();
-        let effect = &self.job.effect;
-        let limit = job.config.timeout;
+    async fn attempt(&self, function: Arc<dyn Function>) -> Attempted {
+        // The next attempt may succeed while this one still blocks its thread.
+        let site =
+            Site { input: self.job.attempt.into(), ..sites::of_effect(Code::Effect, &self.job.effect) };
+        let limit = self.job.config.timeout;
+        let ended = self.run_guarded(site, limit, self.timed_attempt(function)).await;
+
         let counters = &self.shared.counters;
-        let (key, trace, number) = (effect.id.to_string(), effect.progress.trace, self.job.attempt);
-        let span =
-            trace.map_or_else(tracing::Span::none, |trace| effect_span(trace, effect.name(), &key, number));
-        let attempt = Attempt { key, actor: effect.actor.clone(), number, trace };
-        let runtime = runtime_for(effect.kind())
-            .map_err(|error| Problem::Unable(format!("cannot start its threads: {error}")))?;
-        // Format 1 does not say who wrote an effect, so all count as older than this binary.
-        let (version, shared) = (self.version.unwrap_or(u32::MAX), self.shared.clone());
-        let run = async move { timeout(limit, function.run(&shared, &job, version, attempt)).await };
-        let mut task = JoinSet::new();
-        task.spawn_on(run.instrument(span).with_current_subscriber(), &runtime);
         let failed = |error| Err(Problem::Failed(error, None));
-        let (counter, attempted) = match task.join_next().await.expect("one task was spawned") {
-            Ok(Ok(Ok(outcome))) => (&counters.succeeded, Ok(outcome)),
-            Ok(Ok(Err(Unfinished::Unable(reason)))) => (&counters.failed, Err(Problem::Unable(reason))),
-            Ok(Ok(Err(Unfinished::Failed(error)))) => {
-                let problem = panics::caught(move || {
-                    Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error))
-                });
-                (&counters.failed, problem.map_or_else(failed, Err))
+        let (counter, attempted) = match ended {
+            Ok(Some(Ok(message))) => (&counters.succeeded, Ok(message)),
+            Ok(Some(Err(problem))) => (&counters.failed, Err(problem)),
+            Ok(None) => (&counters.timed_out, failed(format!("no result within {limit:?}"))),
+            Err(Stopped::At(Code::Outcome, fault)) => (&counters.succeeded, Ok(Err(outcome_failed(fault)))),
+            Err(Stopped::At(Code::Effect, Fault::Crashed)) => (&counters.failed, Err(Problem::Crashes)),
+            Err(Stopped::At(Code::Effect, _)) => {
+                (&counters.timed_out, failed(format!("no result within {limit:?}, and it blocks its thread")))
             }
-            Ok(Err(_)) => (&counters.timed_out, failed(format!("no result within {limit:?}"))),
-            Err(error) => match error.try_into_panic() {
-                Ok(panic) => (&counters.panicked, failed(format!("panic: {}", panics::message(panic)))),
-                Err(_) => return Err(Problem::Aborted),
-            },
+            Err(Stopped::At(_, fault)) => {
+                let stuck = self.function()?.stuck(&self.shared, &self.job, &fault.to_string());
+                (
+                    &counters.timed_out,
+                    stuck.map(Message::of_library).map(Ok).ok_or(Problem::Unable(fault.to_string())),
+                )
+            }
+            Err(panic @ Stopped::Panicked(_)) => (&counters.panicked, failed(panic.to_string())),
+            Err(Stopped::NoThread(reason)) => (&counters.failed, Err(Problem::Unable(reason))),
         };
         counter.take(1);
         attempted
+    }
+
+    /// Returns all of an attempt that runs the application's code. Its output is `None` after a timeout.
+    fn timed_attempt(&self, function: Arc<dyn Function>) -> Boxed<'static, Option<Attempted>> {
+        let job = self.job.clone();
+        let effect = &self.job.effect;
+        let trace = effect.progress.trace;
+        let attempt =
+            Attempt { key: effect.id.to_string(), actor: effect.actor.clone(), number: job.attempt, trace };
+        let span = trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
+
+        let version = self.binary_version();
+        let shared = self.shared.clone();
+        let run = async move {
+            Some(
+                match timeout(job.config.timeout, function.run(&shared, &job, version, attempt)).await.ok()? {
+                    Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
+                    Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
+                    Err(Unfinished::Failed(error)) => {
+                        Err(Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error)))
+                    }
+                },
+            )
+        };
+        Box::pin(run.instrument(span.unwrap_or_else(tracing::Span::none)).with_current_subscriber())
+    }
+
+    async fn run_guarded<T: Send + 'static>(
+        &self,
+        site: Site,
+        limit: Duration,
+        code: Boxed<'static, T>,
+    ) -> Result<T, Stopped> {
+        let runtime = runtime_for(self.job.effect.kind());
+        let runtime =
+            runtime.map_err(|error| Stopped::NoThread(format!("cannot start its threads: {error}")))?;
+        let running = {
+            let _context = runtime.enter();
+            self.guard.spawn_at(site, limit, code)
+        };
+        running.await
+    }
+
+    /// Format 1 does not say who wrote an effect, so all count as older than this binary.
+    fn binary_version(&self) -> u32 {
+        self.version.unwrap_or(u32::MAX)
     }
 
     /// The effect stays until its actor has the message for a failure, because that may be a refund.
@@ -196,37 +272,41 @@ impl Worker {
         told.map_err(|why| Problem::Unable(format!("its actor cannot be told that it is discarded: {why}")))
     }
 
-    /// Makes the actor's message on the effect's threads, because that runs code of the application.
-    async fn give_up(&self, reason: &str) -> Outcome {
-        let (function, effect) = (self.function.clone().ok_or(NO_FUNCTION)?, self.job.effect.clone());
-        let runtime =
-            runtime_for(effect.kind()).map_err(|error| format!("cannot start its threads: {error}"))?;
+    async fn give_up(&self, reason: &str) -> Result<Message, String> {
+        let function = self.function.clone().ok_or(NO_FUNCTION)?;
+        let effect = self.job.effect.clone();
         let gave_up = GaveUp { reason: shortened(reason).into() };
-        let making = runtime.spawn(async move { function.give_up(&effect, gave_up) });
-        making.await.map_err(|error| error.to_string())?
+        let version = self.binary_version();
+        let find = self.shared.find;
+
+        let site = sites::of_effect(Code::Outcome, &effect);
+        let making =
+            async move { Message::checked(function.give_up(&effect, version, gave_up), &effect, find) };
+        let made = self.run_guarded(site, self.guard.culprits.timeout, Box::pin(making)).await;
+        made.map_err(|stopped| stopped.to_string())?
     }
 
     fn function(&self) -> Result<&Arc<dyn Function>, Problem> {
         self.function.as_ref().ok_or_else(|| Problem::Unable(NO_FUNCTION.into()))
     }
 
-    async fn finish(&self, outcome: Outcome) -> Result<(), String> {
+    async fn finish(&self, message: Result<Message, String>) -> Result<(), String> {
         let effect = &self.job.effect;
         let finish = Command::FinishEffect { id: effect.id, type_name: effect.actor.type_name.clone() };
-        self.commit(finish, outcome?.unwrap_or_default()).await
+        self.commit(finish, message?).await
     }
 
     /// Leaves the effect to an operator.
     async fn fail(&self, reason: &str) -> Result<(), Problem> {
         let (effect, reason) = (&self.job.effect, shortened(reason));
         if let Some(message) = self.function.as_ref().and_then(|function| function.parked(effect, reason))
-            && self.finish(Ok(Some(message))).await.is_ok()
+            && self.finish(Ok(Message::of_library(message))).await.is_ok()
         {
             return Ok(());
         }
 
-        tracing::warn!(target: "vsr::actors", name = effect.name(), key = %effect.id, reason, "an effect waits for an operator");
-        self.commit(Command::FailEffect { id: effect.id, reason: reason.into() }, Bytes::new())
+        tracing::warn!(target: "vsr::actors", name = effect.name(), key = %effect.id, actor = %effect.actor, reason, "an effect waits for an operator");
+        self.commit(Command::FailEffect { id: effect.id, reason: reason.into() }, Message::default())
             .await
             .map_err(Problem::Unable)
     }
@@ -235,11 +315,12 @@ impl Worker {
         if self.version.is_some() {
             let (id, error, delay) = (self.job.effect.id, shortened(error).into(), nanoseconds(delay));
             // The runner has its own count, so a lost report only delays what operators see.
-            let _ = self.commit(Command::ReportAttempt { id, attempts, error, delay }, Bytes::new()).await;
+            let _ =
+                self.commit(Command::ReportAttempt { id, attempts, error, delay }, Message::default()).await;
         }
     }
 
-    async fn commit(&self, command: Command, message: Bytes) -> Result<(), String> {
+    async fn commit(&self, command: Command, message: Message) -> Result<(), String> {
         commit(&*self.shared.connection, command, message).await.map(drop)
     }
 }
@@ -249,12 +330,11 @@ impl Worker {
 pub(super) async fn commit(
     connection: &dyn GroupClient,
     command: Command,
-    message: Bytes,
+    message: Message,
 ) -> Result<u64, String> {
     loop {
-        let result: Result<_, ActorError> =
-            caught_future(connection.execute(command.clone(), message.clone())).await?;
-        match result {
+        let request = CheckedCommand::trusted(command.clone(), message.bytes.clone(), message.introduced_in);
+        match connection.submit(request).await {
             Err(error) if is_temporary(&error) => sleep(RETRY_DELAY).await,
             result => return result.and_then(|count| Ok(decode(&count)?)).map_err(|error| error.to_string()),
         }

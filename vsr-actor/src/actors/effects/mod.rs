@@ -60,8 +60,8 @@ impl Attempt {
 /// result reaches the actor. After a restore or a force, no effect runs until an operator
 /// [resumes](super::ActorSystem::resume_effects) them.
 ///
-/// Each type of effect has its own tokio runtime, so an attempt that blocks stalls neither the replica nor other
-/// types. Under a paused clock, attempts run on the caller's runtime.
+/// Each type of effect has its own threads and tokio runtime. An attempt that blocks times out, and stalls neither the
+/// replica nor other effects. Under a paused clock, attempts run on the caller's runtime.
 ///
 /// ```
 /// use vsr_actor::actors::{Attempt, EffectConfig, EffectError, doc_example::{Account, Mail, Message}, prelude::*};

@@ -2,7 +2,7 @@
 
 use super::{
     Effects,
-    job::{Shared, Worker, commit},
+    job::{Message, Shared, Worker, commit},
     scheduler::{Job, Pending, Scheduler, Setback},
 };
 use crate::{
@@ -14,10 +14,10 @@ use crate::{
         state::effects::{EffectTable, Kind},
         workflows::TURN,
     },
+    guard::Guard,
     observe::AttemptCounters,
     util::timers::after,
 };
-use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
@@ -96,6 +96,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             connection: Arc::new(client.clone()),
             replays: crate::actors::workflows::Replays::new(VERSION),
             counters: AttemptCounters::new(),
+            find: Actors::<T, VERSION>::BINARY.find,
         });
         let scheduler = Scheduler::new(
             effects
@@ -128,18 +129,19 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
         let Self { client, jobs } = self;
         // A replica that is replaying its log still has effects whose results follow later. The reads below are
         // at or after the claim, which is also the operation that detects a restore.
-        if commit(&*jobs.shared.connection, Command::Claim, Bytes::new()).await.is_err() {
+        if commit(&*jobs.shared.connection, Command::Claim, Message::default()).await.is_err() {
             return;
         }
         jobs.scheduler.begin_term();
         let mut commits = Commits::new(jobs.shared.connection.clone());
         let read = |actors: &Actors<T, VERSION>| {
-            (Pending::of(&actors.state), actors.listeners.listen(&actors.state.head.effects))
+            let guard = actors.guard.clone().expect("a client reads the actors of a replica");
+            (Pending::of(&actors.state), guard, actors.listeners.listen(&actors.state.head.effects))
         };
         loop {
             match client.read_after(client.token(), read).await {
-                Ok((pending, news)) => {
-                    jobs.start(pending, VERSION);
+                Ok((pending, guard, news)) => {
+                    jobs.start(pending, &guard, VERSION);
                     jobs.wait(news, &mut commits).await;
                 }
                 Err(RequestError::Stopped { .. }) => return,
@@ -151,7 +153,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 
 impl Jobs {
     /// Consumes the reading, so that the replica need not copy the parts of the table that it changes next.
-    fn start(&mut self, pending: Pending, version: u32) {
+    fn start(&mut self, pending: Pending, guard: &Arc<Guard>, version: u32) {
         let is_stopping = *self.is_stopping.borrow();
         self.scheduler.stopping = is_stopping.then(|| self.effects.workflows.keys().copied().collect());
 
@@ -162,7 +164,7 @@ impl Jobs {
             self.aborts.insert(job.effect.id, sender);
             let function = self.effects.function_for(job.effect.kind());
             let version = pending.has_results.then_some(version);
-            let worker = Worker { job, function, version, shared: self.shared.clone() };
+            let worker = Worker { job, function, version, shared: self.shared.clone(), guard: guard.clone() };
             self.unused_settings.remove(&worker.job.effect.kind());
             let delays_stop = (!is_stopping).then(|| self.is_stopping.subscribe());
             self.tasks.spawn(async move {

@@ -1,6 +1,7 @@
-//! The threads on which attempts run. One that blocks then stalls neither a replica nor effects of other types.
+//! The runtimes for the timers, sockets and spawned tasks of attempts. A task that blocks then stalls neither a replica
+//! nor effects of other types. The attempts themselves run on the threads of the [guard](crate::guard).
 
-use crate::{actors::state::effects::Kind, util::clock::is_paused};
+use crate::{actors::state::effects::Kind, guard::STACK_BYTES, util::clock::is_paused};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     io,
@@ -8,9 +9,6 @@ use std::{
     thread::available_parallelism,
 };
 use tokio::runtime::{Builder, Handle, Runtime};
-
-/// As large as a main thread's stack, because an overflow ends the process.
-const STACK_BYTES: usize = 8 << 20;
 
 /// They last as long as the process, because a connection pool may keep tasks on them.
 static RUNTIMES: Mutex<BTreeMap<Kind, Runtime>> = Mutex::new(BTreeMap::new());
@@ -27,6 +25,8 @@ pub(super) fn runtime_for(kind: Kind) -> io::Result<Handle> {
         Entry::Vacant(entry) => {
             let mut builder = Builder::new_multi_thread();
             builder.worker_threads(available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8)));
+            // The guard of each replica bounds the threads that it takes.
+            builder.max_blocking_threads(1 << 14);
             entry.insert(
                 builder.thread_name("vsr-effects").thread_stack_size(STACK_BYTES).enable_all().build()?,
             )

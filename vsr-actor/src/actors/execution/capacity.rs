@@ -3,16 +3,19 @@
 //! New work is refused before accepted work waits, and accepted work fails only if messages keep multiplying.
 
 use crate::actors::{
-    ActorId, Failure,
+    ActorId, EffectStatus, Failure,
     limits::{OVERFLOW_FACTOR, is_full},
     outputs::Output,
-    state::{Head, waiting::Cause},
+    state::{Head, effects::Kind, waiting::Cause},
     types::Failed,
     workflows::TURN,
 };
 
-/// No call may send a message once the queued and parked ones fill the queue this many times over.
+/// No call may send a message once the queued ones, and those parked for its type, fill the queue this many times over.
 const PARKED_FACTOR: u64 = 4;
+
+/// The room for active and for failed effects, and twice the limit for those that were replaced.
+const REPLACED_FACTOR: u64 = OVERFLOW_FACTOR + 3;
 
 /// The messages that wait for one actor may take this share of the limit, before calls that add one are refused.
 const MAILBOX_SHARE: u64 = 10;
@@ -40,8 +43,12 @@ pub(super) fn check_call(
             }
             let kind = (actor.type_name.clone(), name.clone());
             let is_refused = head.effects.is_full(&kind, head.limits.effects_max)
-                || delivers && head.waiting.has_line(&Cause::Effects(kind));
-            if is_refused { Err(Failure::overloaded("effects_max")) } else { Ok(()) }
+                || delivers && head.waiting.has_line(&Cause::Effects(kind.clone()));
+            if is_refused && !only_replaces(head, actor, &kind, outputs) {
+                Err(Failure::overloaded("effects_max"))
+            } else {
+                Ok(())
+            }
         }
         _ => Ok(()),
     })
@@ -50,7 +57,7 @@ pub(super) fn check_call(
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.
 fn check_receiver(head: &Head, to: &ActorId) -> Result<(), Failure> {
     let Head { queue, queue_bytes, waiting, limits, .. } = head;
-    if is_full(queue.len(), *queue_bytes, limits.queue_max, 1) || is_overfull(head, 0, PARKED_FACTOR) {
+    if is_full(queue.len(), *queue_bytes, limits.queue_max, 1) || is_overfull(head, to, 0, PARKED_FACTOR) {
         return Err(Failure::overloaded("queue_max"));
     }
     let max = limits.queue_max.min(limits.effects_max);
@@ -73,23 +80,45 @@ pub(super) fn check_delivery(
         sends += u64::from(matches!(output, Output::Send(..)));
         if let Output::Effect(name, _) = output {
             let kind = (actor.type_name.clone(), name.clone());
-            if head.effects.is_full(&kind, head.limits.effects_max) {
+            if head.effects.is_full(&kind, head.limits.effects_max)
+                && !only_replaces(head, actor, &kind, outputs)
+            {
                 return Err(Stopped::Waits(Cause::Effects(kind)));
             }
         }
     }
     // A delivered message makes room for one more, but a timer does not.
-    if sends > taken && is_overfull(head, taken, OVERFLOW_FACTOR) {
+    let has_no_room = |output: &Output| matches!(output, Output::Send(to, _) if is_overfull(head, to, taken, OVERFLOW_FACTOR));
+    if sends > taken && outputs.iter().any(has_no_room) {
         return Err(Stopped::Failed(Failure::overloaded("queue_max").into()));
     }
     Ok(())
 }
 
-fn is_overfull(Head { queue, queue_bytes, waiting, limits, .. }: &Head, taken: u64, factor: u64) -> bool {
-    is_full(
-        queue.len() + waiting.messages.len() - taken,
-        queue_bytes + waiting.bytes,
-        limits.queue_max,
-        factor,
-    )
+/// Whether a handler cancels as many effects of a kind as it requests. It must not wait for the room that only it can
+/// make. A cancelled effect stays until its actor is told, so there is a bound even then.
+fn only_replaces(head: &Head, actor: &ActorId, kind: &Kind, outputs: &[Output]) -> bool {
+    let frees_place = |id| {
+        let effect = head.effects.pending.get(id);
+        effect.is_some_and(|effect| {
+            effect.actor == *actor && effect.name == kind.1 && effect.status != EffectStatus::Discarded
+        })
+    };
+    let requested =
+        outputs.iter().filter(|output| matches!(output, Output::Effect(name, _) if *name == kind.1));
+    let cancelled =
+        outputs.iter().filter(|output| matches!(output, Output::CancelEffect(id) if frees_place(id)));
+
+    let has_room = head
+        .effects
+        .loads
+        .get(kind)
+        .is_none_or(|load| !is_full(load.count, load.bytes, head.limits.effects_max, REPLACED_FACTOR));
+    has_room && requested.count() <= cancelled.count()
+}
+
+fn is_overfull(head: &Head, to: &ActorId, taken: u64, factor: u64) -> bool {
+    let (parked, parked_bytes) = head.waiting.parked_for(&to.type_name);
+    let count = (head.queue.len() + parked).saturating_sub(taken);
+    is_full(count, head.queue_bytes + parked_bytes, head.limits.queue_max, factor)
 }

@@ -1,7 +1,7 @@
 //! Delivers the messages for which no caller waits: those of timers, of the queue, and of waiting actors.
 
 use super::{
-    RESULT_BYTES,
+    Fork, RESULT_BYTES,
     capacity::Stopped,
     engine::{Engine, Message},
 };
@@ -9,17 +9,19 @@ use super::{
 use crate::actors::inject;
 use crate::{
     actors::{
-        ActorId, Encoded,
+        ActorId, DeadLetter, Encoded,
         ask::Extra,
         bugs::Bug,
         limits::is_full,
         operation::Command,
         outputs::{Fired, Output},
         results::Step,
+        sites,
         state::{Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause},
         types::Source,
         workflows,
     },
+    guard::{self, Code},
     observe::commit_span,
 };
 use std::collections::BTreeSet;
@@ -37,7 +39,7 @@ impl Engine<'_> {
     /// Whether another message may be delivered after `done` others. The first always is, unless all wait.
     fn may_deliver(&self, done: u64, is_over: &impl Fn() -> bool) -> bool {
         !self.slice.holds_deliveries
-            && !self.fork.head.is_paused()
+            && !self.fork.has_met_culprit
             && (done == 0 || self.fork.buffers.result.len() < RESULT_BYTES && !is_over())
     }
 
@@ -90,7 +92,7 @@ impl Engine<'_> {
                 self.write(&to, Some(&old), Some(&record));
                 continue;
             }
-            if self.fire(&to, None)? != Delivered::Waits {
+            if self.fire(&to, None)? != Delivered::Waits && !self.slice.is_stepwise {
                 due.extend(due_by(self.record(&to)?.as_ref(), now).map(|due| (due, to)));
             }
         }
@@ -100,6 +102,10 @@ impl Engine<'_> {
     /// Fires an actor's first timer.
     fn fire(&mut self, to: &ActorId, take: Option<&Step<'_>>) -> Result<Delivered, ReadError> {
         let old = self.record(to)?.expect("an actor with a timer exists");
+        if self.is_retired_workflow(to, &old) {
+            self.delete_actor(to, &old);
+            return Ok(Delivered::Handled);
+        }
         let mut record = ActorRecord::of(&old);
         let (timer, missed) = record.take_timer(self.commit.timestamp);
         let (writer, fired) =
@@ -127,6 +133,10 @@ impl Engine<'_> {
         for done in 0..count {
             let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
             let Some((_, envelope)) = next.cloned() else { break };
+            let is_committed = self.fork.head.enqueued - self.fork.head.queue.len() < self.committed.enqueued;
+            if self.slice.is_stepwise && !is_committed {
+                break;
+            }
             let is_behind_others =
                 self.fork.head.waiting.get(&envelope.to).is_some() && !Bug::OvertakeWaiting.is_planted();
             if self.fork.head.queue.len() == 1 && Bug::DoubleDelivery.is_planted() {
@@ -142,13 +152,8 @@ impl Engine<'_> {
 
     /// Delivers a dead letter again, or all, if a workflow would otherwise wait for it forever.
     pub(super) fn rescue_dead_letters(&mut self, id: Option<u64>) -> Result<(), ReadError> {
-        let letters = self.fork.head.dead_letters.clone();
-        let chosen: Vec<_> = match id {
-            Some(id) => letters.get(&id).into_iter().collect(),
-            None => letters.iter().map(|(_, letter)| letter).collect(),
-        };
-
-        for letter in chosen {
+        let head = self.fork.head.clone();
+        for letter in chosen_letters(&head, id) {
             if (self.fork.binary.find)(&letter.to.type_name).is_ok_and(|receiver| receiver.is_workflow)
                 && let Some(workflow) = workflows::waiting_workflow(letter)
                 && self.record(workflow)?.is_some_and(|record| workflows::awaits(&record))
@@ -157,6 +162,15 @@ impl Engine<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Lets dead letters run again even if they have ended processes, because an operator may have removed the cause.
+    pub(super) fn pardon_dead_letters(&self, id: Option<u64>) {
+        guard::pardon(chosen_letters(&self.fork.head, id).into_iter().flat_map(
+            |DeadLetter { to, message, .. }| {
+                [sites::of_message(Code::Handler, to, message), sites::of_actor(Code::Load, to)]
+            },
+        ));
     }
 
     fn deliver_message(
@@ -194,11 +208,15 @@ impl Engine<'_> {
                 Delivered::Waits
             }
             Err(Stopped::Failed(failed)) => {
+                self.fork.has_met_culprit |= failed.is_of_culprit();
                 if let (Some(question), Some(asker)) = (Extra::split(message).0, from)
                     && let Some(then) = question.then(false)
                 {
-                    failed.warn_of_panic(to);
-                    let answer = Extra::Answer(Err(failed.failure)).with(then);
+                    failed.warn_of_fault(to);
+                    let Fork { binary, head, .. } = &*self.fork;
+                    let answer =
+                        Extra::answer(Err(failed.failure), *writer, binary.version, head.has_format_6)
+                            .with(then);
                     #[cfg(feature = "inject")]
                     inject::answers(&answer);
                     self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);
@@ -217,4 +235,12 @@ impl Engine<'_> {
 /// Returns the time of an actor's first timer, unless that is after `time`.
 fn due_by(record: Option<&Encoded>, time: u64) -> Option<u64> {
     ActorRecord::of(record?).first_due().filter(|due| *due <= time)
+}
+
+/// Returns one dead letter, or all.
+fn chosen_letters(head: &Head, id: Option<u64>) -> Vec<&DeadLetter> {
+    match id {
+        Some(id) => head.dead_letters.get(&id).into_iter().collect(),
+        None => head.dead_letters.iter().map(|(_, letter)| letter).collect(),
+    }
 }

@@ -12,9 +12,10 @@ use crate::{
         ActorId, Encoded, Failure,
         bugs::Bug,
         limits::{at_most, check_idempotency_key, check_key, nanoseconds},
-        operation::{Command, Idempotency, split_request},
+        operation::{Caller, Command, Idempotency, split_request},
         outputs::{Fired, Output},
         results::{Before, Change, Cursor, Header, Step, patch},
+        sites,
         state::{
             Head,
             idempotency::{Stored, scoped},
@@ -23,12 +24,13 @@ use crate::{
             store::Timers,
             waiting::Cause,
         },
-        types::{Call, Delivery, Source},
+        types::{Call, Delivery, Failed, Source, guarded},
         value::{append, encode},
     },
     encoding::results::Slice,
+    guard::{self, Code},
     observe::commit_span,
-    util::{panics::caught, random::mix},
+    util::random::mix,
 };
 use smol_str::SmolStr;
 use std::time::Duration;
@@ -82,6 +84,10 @@ impl<'a> Engine<'a> {
         result.push(0);
         append(&Header { distance, writer }, result);
         let begins_format_6 = fork.may_begin_format_6(commit.version);
+        if fork.versions.active != commit.version {
+            fork.versions = fork.head.versions(writer, commit.version);
+        }
+        fork.has_met_culprit = false;
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
         let mut engine = Self { fork, committed, commit, slice, cursor };
@@ -91,8 +97,8 @@ impl<'a> Engine<'a> {
         if begins_format_6 {
             engine.emit(&Step::BeginFormat6);
         }
-        if engine.fork.head.indexes.definitions.fingerprint != engine.fork.catalog.definitions.fingerprint {
-            engine.define_indexes();
+        if engine.fork.catalog.redefines(&engine.fork.head) {
+            engine.define();
         }
         engine
     }
@@ -177,7 +183,14 @@ impl<'a> Engine<'a> {
             at_most("message_bytes_max", message.len() as u64, bytes_max)?;
         }
         match command {
-            Command::Call { to, idempotency } => return self.call(&to, idempotency, (message, trace), reply),
+            Command::Call { to, idempotency } => {
+                return self.call(&to, idempotency, (message, trace, Caller::of(operation)), reply);
+            }
+            Command::Delete { type_name, key } => {
+                let count = self.delete(&type_name, key).map_err(Unanswered::Unread)?;
+                return Ok(encode(&count, reply)?);
+            }
+            Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
             Command::SetLimits(ref limits) => limits.check()?,
             Command::DiscardDeadLetters(id) => self.rescue_dead_letters(id).map_err(Unanswered::Unread)?,
             // The message is stored as this binary's, although a newer one may have sent it.
@@ -185,7 +198,10 @@ impl<'a> Engine<'a> {
                 if !message.is_empty() =>
             {
                 let decode = (self.fork.binary.find)(type_name)?.decode_message;
-                caught(|| decode(message).map(drop)).map_err(|_| Failure::Panicked)??;
+                let any = ActorId { key: SmolStr::default(), type_name: type_name.clone() };
+                let decoded =
+                    guarded(sites::of_message(Code::Message, &any, message), || decode(message).map(drop));
+                decoded.map_err(|failed| self.refusal(failed, &any))?;
             }
             _ => {}
         }
@@ -196,7 +212,7 @@ impl<'a> Engine<'a> {
         &mut self,
         to: &ActorId,
         idempotency: Option<Idempotency>,
-        (message, trace): (&[u8], Option<TraceContext>),
+        (message, trace, caller): (&[u8], Option<TraceContext>, Caller),
         reply: &mut Vec<u8>,
     ) -> Result<(), Unanswered> {
         check_key(to.key())?;
@@ -208,10 +224,9 @@ impl<'a> Engine<'a> {
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
         let message = Message { to, from: None, bytes: message, trace, timer: None, take: None };
-        if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(reply)) {
+        if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(caller, reply)) {
             let Stopped::Failed(failed) = stopped else { unreachable!("a call never waits") };
-            failed.warn_of_panic(to);
-            return Err(failed.failure.into());
+            return Err(self.refusal(failed, to).into());
         }
         if self.fork.head.waiting.get(to).is_some_and(|it| matches!(it.cause, Cause::Effects(_))) {
             // The call may have removed the need for the effect, as by cancelling a timer.
@@ -223,6 +238,12 @@ impl<'a> Engine<'a> {
             self.fork.overlay.put_key(self.commit.op.0, key, stored);
         }
         Ok(())
+    }
+
+    fn refusal(&mut self, failed: Failed, actor: &ActorId) -> Failure {
+        self.fork.has_met_culprit |= failed.is_of_culprit();
+        failed.warn_of_fault(actor);
+        failed.failure
     }
 
     /// Returns the scoped key and the fingerprint of a new call. For a repeat, writes the first reply
@@ -240,9 +261,10 @@ impl<'a> Engine<'a> {
         let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
         let first = self.fork.overlay.key(self.committed, &key, self.slice).map_err(Unanswered::Unread)?;
         let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
-        // With the handler's identity, a repeat would fail while an equal message is overdue.
-        self.slice.enter(!identity(to, message))?;
-        let compared = caught(|| compare(message, first.map(|it| it.hash))).map_err(|_| Failure::Panicked)?;
+        // At the handler's site, a repeat would fail while an equal message is overdue.
+        let site = sites::of_message(Code::Message, to, message);
+        let compared = guarded(site, || compare(message, first.map(|first| first.hash)));
+        let compared = compared.map_err(|failed| self.refusal(failed, to));
         match (first, compared?) {
             // Format 1 has stored the caller's hash.
             (Some(first), (_, is_repeat)) if is_repeat || first.hash == *hash => {
@@ -284,14 +306,10 @@ impl<'a> Engine<'a> {
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
         outputs.trace = trace;
-        let (Fork { head, binary, catalog, warned, .. }, commit) = (&mut *self.fork, self.commit);
-        let is_request = matches!(source, Source::Caller(_));
+        let (Fork { head, binary, catalog, versions, .. }, commit) = (&mut *self.fork, self.commit);
+        let is_request = matches!(source, Source::Caller(..));
         let handled = (|| {
             let actor_type = (binary.find)(&to.type_name)?;
-            self.slice.enter(identity(to, message)).map_err(|timed_out| {
-                tracing::error!(target: "vsr::actors", actor = %to, "a handler has timed out");
-                Failure::from(timed_out)
-            })?;
             let call = Call {
                 commit,
                 actor: to,
@@ -306,23 +324,11 @@ impl<'a> Engine<'a> {
                 outputs: &mut outputs,
             };
             let indexes = catalog.indexes_of(actor_type.name);
-            (actor_type.handle)(
-                call,
-                &mut record,
-                Delivery { message, version: binary.version, source, indexes },
-            )?;
-            if let Some(field) = outputs.dropped_field.as_ref().filter(|_| warned.insert(actor_type.name)) {
-                tracing::warn!(
-                    target: "vsr::actors", actor = %to, field,
-                    "this version does not know a stored field, and drops it once the version is active: if it \
-                     was renamed, give it a serde alias"
-                );
-            }
-            Ok(())
+            (actor_type.handle)(call, &mut record, Delivery { message, versions: *versions, source, indexes })
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
             if is_request {
-                check_call(head, to, &outputs.list, !self.slice.holds_deliveries && !head.is_paused())
+                check_call(head, to, &outputs.list, !self.slice.holds_deliveries)
                     .map_err(|failure| Stopped::Failed(failure.into()))
             } else {
                 check_delivery(head, to, &outputs.list, timer.is_none().into())
@@ -340,6 +346,10 @@ impl<'a> Engine<'a> {
             self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
         }
         if handled.is_ok() {
+            self.fork.warn_of_dropped(to, outputs.dropped_field.as_deref());
+            if outputs.is_retried {
+                guard::pardon([sites::of_actor(Code::Workflow, to)]);
+            }
             let record = ActorRecord {
                 version: commit.version,
                 state: &outputs.bytes,
@@ -419,9 +429,4 @@ impl<'a> Engine<'a> {
 fn emit(step: &Step<'_>, cursor: &mut Cursor, head: &mut Head, result: &mut Vec<u8>) -> u64 {
     append(step, result);
     cursor.step(head, step)
-}
-
-/// Identifies a message to an actor, so that it is recognised after its handler has timed out.
-fn identity(to: &ActorId, message: &[u8]) -> u64 {
-    mix(to.stable_hash()) ^ vsr_core::checksum(message)
 }

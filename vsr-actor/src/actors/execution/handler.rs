@@ -1,154 +1,180 @@
-//! Runs one handler, and checks that nothing is lost when its actor is read and written.
+//! Runs one handler, and checks that nothing is lost when its message and its actor are read.
 
 use crate::{
     actors::{
-        Actor, ActorContext, Failure,
+        Actor, ActorContext, Encoded, Failure,
         ask::Extra,
         limits::at_most,
-        outputs::Output,
+        loading::{Difference, Versions, load},
+        operation::Caller,
+        outputs::{Output, Outputs},
         reads::catalog::list_entries,
+        sites,
         state::record::ActorRecord,
         summary::content_hash,
-        types::{Call, Delivery, Failed, Source, check_active, upgraded},
-        value::{Loss, decode, decode_whole, encode_checked, encode_stored, encoded_checked},
+        types::{Call, Delivery, Failed, Source, check_active, guarded, upgraded},
+        value::{decode_written, encode_checked, encode_stored, lost_in, rewrite},
     },
-    codec::{Ignored, lost_field, with_unknown_fields},
-    util::panics::caught,
+    codec::{decode_unmarked, mark_zeros},
+    guard::{self, Code},
 };
 
 pub(in crate::actors) fn handle<A: Actor>(
     call: Call<'_>,
     record: &mut ActorRecord<'_>,
-    Delivery { message, version, source, indexes }: Delivery<'_>,
+    delivery: Delivery<'_>,
 ) -> Result<(), Failed> {
-    let (active, limits) = (call.commit.version, call.limits);
-    let is_request = matches!(source, Source::Caller(_));
-    let (extra, message) = if is_request { (None, message) } else { Extra::split(message) };
-    let handled = caught(|| {
-        let message = match source {
-            Source::Caller(_) => {
-                let message = decode_call::<A>(message)?;
-                check_active(A::introduced_in(&message).max(A::SINCE), active)?;
-                message
-            }
-            Source::Stored(writer) => {
-                let (message, loss) = decode_whole::<A::Message>(message)?;
-                if let Some(Loss { field, .. }) = loss {
-                    if writer >= version {
-                        return Err(Failure::unknown_field::<A::Message>(&field, writer));
-                    }
-                    call.outputs.dropped_field = Some(field);
-                }
-                message
-            }
-        };
-        let (stored, writer, size_before) = (record.state, record.writer(), record.bytes());
-        let (mut actor, known) = match record.exists().then(|| decode_whole::<A>(stored)).transpose()? {
-            Some((actor, loss)) => {
-                if let Some(loss) = loss.as_ref().filter(|_| writer <= version) {
-                    call.outputs.dropped_field = Some(loss.field.clone());
-                }
-                let known = loss.map(|it| judge::<A>(it, record, active, version)).transpose()?;
-                (upgraded(actor, record.version, active), known.flatten())
-            }
-            None => (A::default(), None),
-        };
-        let mut cx = ActorContext::new(call);
-        cx.is_request = is_request;
-        if let Some(Extra::Answer(answer)) = &extra {
-            cx.answer = Some(answer.clone());
-        }
-        let content_before =
-            matches!(extra, Some(Extra::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
-        let replied = actor.handle_commit(&mut cx, message);
-        #[cfg(feature = "inject")]
-        crate::actors::inject::may_panic();
-        let Call { outputs, timer, commit, sender, actor: id, .. } = cx.call;
-        outputs.failure.take().map_or(Ok(()), Err)?;
-        let has_changed = || {
-            content_before.is_none()
-                || content_before != content_hash(&actor)
-                || outputs.deletes
-                || !outputs.list.is_empty()
-        };
-        if let Source::Caller(reply) = source {
+    let site = sites::of_message(Code::Handler, call.actor, delivery.message);
+    guard::run(site, || run::<A>(call, record, delivery))?
+}
+
+#[inline]
+fn run<A: Actor>(
+    call: Call<'_>,
+    record: &mut ActorRecord<'_>,
+    mut delivery: Delivery<'_>,
+) -> Result<(), Failed> {
+    let versions = delivery.versions;
+    let (extra, message) = decode_message::<A>(&delivery, call.outputs)?;
+    // An actor that cannot be loaded is blamed once, and not for each of its messages.
+    let (mut actor, difference) = match record.exists() {
+        true => guarded(sites::of_load(call.actor, record), || {
+            load::<A>(record, versions, &mut call.outputs.dropped_field)
+        })?,
+        false => (A::default(), Difference::default()),
+    };
+
+    let mut cx = ActorContext::new(call);
+    cx.answer = extra.as_ref().and_then(Extra::outcome).cloned();
+    match delivery.source {
+        Source::Caller(..) => cx.is_request = true,
+        Source::Stored(writer) => cx.answered_by = writer,
+    }
+    let content_before =
+        matches!(extra, Some(Extra::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
+    let replied = actor.handle_commit(&mut cx, message);
+    #[cfg(feature = "inject")]
+    crate::actors::inject::may_panic();
+
+    let ActorContext { mut call, unread_reply, .. } = cx;
+    if let Some(failure) = unread_reply.into_inner().or_else(|| call.outputs.failure.take()) {
+        return Err(failure.into());
+    }
+
+    match &mut delivery.source {
+        Source::Caller(_, reply) => {
             encode_checked(&replied, reply)?;
-            at_most("state_bytes_max", reply.len() as u64, limits.state_bytes_max)?;
-        } else if let (Some(then), Some(asker)) =
-            (extra.as_ref().and_then(|extra| extra.then(has_changed())), sender)
-        {
-            let reply = encoded_checked(&replied)?;
-            at_most("message_bytes_max", reply.len() as u64, limits.message_bytes_max)?;
-            outputs.list.push(Output::Send(asker.clone(), Extra::Answer(Ok(reply)).with(then)));
+            at_most("state_bytes_max", reply.len() as u64, call.limits.state_bytes_max)?;
         }
-        if outputs.deletes {
-            return Ok(());
+        Source::Stored(writer) => {
+            let has_emitted = call.outputs.deletes || !call.outputs.list.is_empty();
+            let has_changed =
+                has_emitted || content_before.is_none() || content_before != content_hash(&actor);
+            if let Some(then) = extra.as_ref().and_then(|extra| extra.then(has_changed)) {
+                answer::<A>(&mut call, &replied, then, *writer, versions)?;
+            }
         }
-        record.carried_from = known.as_ref().map(|_| record.carried_from.unwrap_or(writer));
-        record.set_writer(version);
-        timer.into_iter().for_each(|fired| outputs.defer_timers(fired, commit.timestamp));
-        record.change_timers(&outputs.list);
-        at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
-        let copy = encode_stored(&actor, &mut outputs.bytes)?;
-        if !indexes.is_empty() {
-            // The entries must still be right once this binary's version is active, which writes nothing.
-            let copy = caught(|| upgraded(copy, active, version));
-            list_entries(
-                indexes,
-                id,
-                copy.as_ref().map(|it| it as _).map_err(String::as_str),
-                &mut outputs.entries,
-            );
-        }
-        if let Some(carried) = known.and_then(|known| with_unknown_fields(&outputs.bytes, stored, &known)) {
-            outputs.bytes = carried;
-        }
-        // An actor that is already above the limit may stay as it is, and shrink.
-        let size = record.bytes() - stored.len() as u64 + outputs.bytes.len() as u64;
-        if size > size_before && !outputs.limits_own_size {
-            at_most("state_bytes_max", size, limits.state_bytes_max)
-        } else {
-            Ok(())
-        }
-    });
-    Ok(handled.map_err(Failed::panicked)??)
+    }
+
+    if !call.outputs.deletes {
+        store(actor, &difference, record, call, &delivery)?;
+    }
+    Ok(())
 }
 
-/// A workflow stores its input and its signals, so it refuses those that it would not store whole.
-fn decode_call<A: Actor>(bytes: &[u8]) -> Result<A::Message, Failure> {
-    match A::IS_WORKFLOW.then(|| decode_whole(bytes)) {
-        Some(Ok((message, None))) => Ok(message),
-        Some(Ok((_, Some(Loss { field, .. })))) => Err(Failure::unencodable::<A::Message>(format!(
+#[inline]
+fn decode_message<A: Actor>(
+    delivery: &Delivery<'_>,
+    outputs: &mut Outputs,
+) -> Result<(Option<Extra>, A::Message), Failure> {
+    let writer = match delivery.source {
+        Source::Caller(caller, _) => {
+            return Ok((None, decode_call::<A>(delivery.message, caller, delivery.versions)?));
+        }
+        Source::Stored(writer) => writer,
+    };
+
+    let (extra, bytes) = Extra::split(delivery.message);
+    let writer = Extra::writer_behind(extra.as_ref(), writer);
+    let (message, dropped_field) = decode_written(bytes, writer, delivery.versions.binary)?;
+    outputs.dropped_field = dropped_field;
+    Ok((extra, message))
+}
+
+/// Only a caller with an older binary may set a field that this one does not know.
+#[inline]
+fn decode_call<A: Actor>(bytes: &[u8], caller: Caller, versions: Versions) -> Result<A::Message, Failure> {
+    let (message, ignored) =
+        decode_unmarked(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
+    check_active(A::introduced_in(&message).max(A::SINCE), versions.active)?;
+
+    let is_older = caller == Caller::Older || caller == Caller::Current && versions.binary > versions.active;
+    if !is_older && let Some(field) = lost_in(&message, bytes, ignored)? {
+        let implemented = if A::IS_WORKFLOW { "Workflow" } else { "Actor" };
+        return Err(Failure::unencodable::<A::Message>(format!(
             "the primary does not know its field `{field}`, and would lose it. Repeat the call after the deploy, or let it \
-             wait with `Workflow::introduced_in`"
-        ))),
-        _ => decode(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why)),
+             wait with `{implemented}::introduced_in`"
+        )));
     }
+    Ok(message)
 }
 
-/// Decides about a stored field that this binary does not know. Returns the known part of the actor if the
-/// other fields must stay in the record.
-///
-/// Only a higher version than the one that wrote the field may drop it, and only once there is no way back.
-fn judge<A: Actor>(
-    Loss { field, known }: Loss,
-    record: &ActorRecord<'_>,
-    active: u32,
-    version: u32,
-) -> Result<Option<Vec<u8>>, Failure> {
-    let (stored, writer) = (record.state, record.writer());
-    let source = record.carried_from.filter(|_| writer <= version).unwrap_or(writer);
-    if source < version {
-        // Until then, the active version may know the field, however long ago it was written.
-        if version == active {
-            return Ok(None);
-        }
-        let is_whole = |carried: Vec<u8>| {
-            lost_field(stored, &carried, Ignored::Something).is_none() && decode::<A>(&carried).is_ok()
-        };
-        if with_unknown_fields(&known, stored, &known).is_some_and(is_whole) {
-            return Ok(Some(known));
-        }
+/// Sends the reply to the actor that has asked.
+fn answer<A: Actor>(
+    call: &mut Call<'_>,
+    reply: &A::Reply,
+    then: &[u8],
+    asked_by: u32,
+    versions: Versions,
+) -> Result<(), Failure> {
+    let Some(asker) = call.sender else { return Ok(()) };
+    let bytes = &mut call.outputs.bytes;
+    encode_checked(reply, bytes)?;
+    at_most("message_bytes_max", bytes.len() as u64, call.limits.message_bytes_max)?;
+    if versions.binary > versions.active {
+        mark_zeros(bytes, rewrite::<A::Reply>);
     }
-    Err(Failure::unknown_field::<A>(&field, source))
+
+    let answer = Extra::answer(Ok(Encoded(bytes[..].into())), asked_by, versions.binary, call.has_format_6);
+    call.outputs.list.push(Output::Send(asker.clone(), answer.with(then)));
+    Ok(())
+}
+
+/// Updates the timers of the record, and leaves the new state and its index entries in the outputs.
+#[inline]
+fn store<A: Actor>(
+    actor: A,
+    difference: &Difference,
+    record: &mut ActorRecord<'_>,
+    Call { outputs, timer, commit, actor: id, limits, .. }: Call<'_>,
+    &Delivery { versions, indexes, .. }: &Delivery<'_>,
+) -> Result<(), Failure> {
+    let size_before = record.bytes();
+    let copy = encode_stored(actor, &mut outputs.bytes)?;
+    difference.carry::<A>(&mut outputs.bytes, record, versions.binary)?;
+
+    if let Some(fired) = timer {
+        outputs.defer_timers(fired, commit.timestamp);
+    }
+    record.change_timers(&outputs.list);
+    at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
+
+    if !indexes.is_empty() {
+        // The entries must already be right when this binary's version becomes active.
+        let upgrade = || Ok(upgraded(copy, versions.active, versions.binary));
+        let copy = guarded(sites::of_actor(Code::Index, id), upgrade);
+        list_entries(
+            indexes,
+            id,
+            copy.as_ref().map(|copy| (copy as _, &outputs.bytes[..])),
+            &mut outputs.entries,
+        );
+    }
+
+    // An actor that is already above the limit may stay as it is, and shrink.
+    let size = record.bytes() - record.state.len() as u64 + outputs.bytes.len() as u64;
+    if size > size_before && !outputs.limits_own_size {
+        at_most("state_bytes_max", size, limits.state_bytes_max)?;
+    }
+    Ok(())
 }

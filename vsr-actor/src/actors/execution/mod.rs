@@ -4,21 +4,25 @@
 //! handler may run again after a failover, and only one of its runs counts.
 
 mod capacity;
+mod deletion;
 mod deliveries;
 mod engine;
 pub(super) mod handler;
-mod indexing;
 mod loader;
 mod overlay;
+mod pass;
 pub(super) mod repeats;
 
 pub(super) use overlay::Committed;
 
 use super::{
+    ActorId,
+    loading::Versions,
     outputs::Outputs,
     reads::catalog::Catalog,
     results,
-    state::{Head, State, readable::Binary},
+    state::{Head, State},
+    types::Binary,
 };
 use crate::{
     Commit, TraceContext,
@@ -27,6 +31,7 @@ use crate::{
 use engine::Engine;
 use loader::Loader;
 use overlay::Overlay;
+use smol_str::SmolStr;
 use std::{collections::BTreeSet, sync::Arc};
 use vsr_core::Work;
 use vsr_disk::ReadError;
@@ -37,18 +42,21 @@ const RESULT_BYTES: usize = 256 << 10;
 /// The state that the results of one view lead to.
 pub(super) struct Fork {
     binary: Binary,
+    versions: Versions,
     catalog: Arc<Catalog>,
     head: Head,
     overlay: Overlay,
     buffers: Buffers,
     /// The types for which a dropped field was logged.
-    warned: BTreeSet<&'static str>,
+    warned: BTreeSet<SmolStr>,
     /// Whether its first result has begun an era.
     pub(super) has_era: bool,
     /// When a pass over the actors may continue.
     pass_due: u64,
     /// Whether a member has reported a release that cannot read format 6.
     has_older_member: bool,
+    /// Whether this result fails a message that hangs or crashes. It then ends its work, or the next culprit would undo it.
+    has_met_culprit: bool,
 }
 
 /// Memory that is reused from one message to the next.
@@ -74,6 +82,8 @@ impl Fork {
             has_era: false,
             pass_due: 0,
             has_older_member: false,
+            has_met_culprit: false,
+            versions: state.head.versions(binary.version, state.head.version),
         }
     }
 
@@ -83,6 +93,17 @@ impl Fork {
         !self.head.has_format_6
             && !self.has_older_member
             && self.head.result_version.is_none_or(is_new_version)
+    }
+
+    #[inline]
+    fn warn_of_dropped(&mut self, actor: &ActorId, field: Option<&str>) {
+        if let Some(field) = field.filter(|_| self.warned.insert(actor.type_name.clone())) {
+            tracing::warn!(
+                target: "vsr::actors", %actor, field,
+                "this version does not know a stored field, and drops it once the version is active: if it \
+                 was renamed, give it a serde alias"
+            );
+        }
     }
 
     /// Returns a copy that continues from the same results.
@@ -131,7 +152,7 @@ impl Executor for Fork {
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });
-            if work.result_bytes() >= RESULT_BYTES || slice.is_over() {
+            if work.result_bytes() >= RESULT_BYTES || slice.is_over() || self.has_met_culprit {
                 break;
             }
         }

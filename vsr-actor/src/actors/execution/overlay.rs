@@ -3,7 +3,6 @@
 use crate::{
     actors::{
         ActorId, Encoded,
-        limits::PAGE_BYTES,
         state::{
             State,
             idempotency::{IdempotencyKeys, Stored},
@@ -30,6 +29,8 @@ pub(in crate::actors) struct Committed {
     pub(super) keys: Arc<IdempotencyKeys>,
     pub(super) below: Option<Arc<Below>>,
     pub(super) is_on_disk: bool,
+    /// See [`Head::enqueued`](crate::actors::state::Head::enqueued).
+    pub(super) enqueued: u64,
     /// The op-number of the last result in them.
     op: u64,
 }
@@ -41,6 +42,7 @@ impl Committed {
             keys: state.idempotency_keys.clone(),
             below: state.below.clone(),
             is_on_disk: state.is_on_disk,
+            enqueued: state.head.enqueued,
             op: state.head.history.head().op,
         }
     }
@@ -53,13 +55,14 @@ impl Committed {
         self.store.totals.actors.contains_key(type_name)
     }
 
-    pub(super) fn actor_keys(
+    /// See [`scans::actors`].
+    pub(super) fn actors(
         &self,
-        type_name: SmolStr,
-        after: Option<SmolStr>,
+        type_name: &str,
+        after: Option<&str>,
         count: usize,
-    ) -> Reading<(Vec<SmolStr>, bool)> {
-        scans::actor_keys(&self.store, self.below.as_ref(), (type_name, after), (count, PAGE_BYTES))
+    ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
+        scans::actors(&self.store, self.below.as_ref(), (type_name, after), count, scans::Need::Required)
     }
 
     pub(super) fn key(&self, key: &str) -> Reading<Option<Stored>> {
@@ -108,6 +111,11 @@ impl Overlay {
             Some((_, record)) => Ok(record.clone()),
             None => slice.wait_for(committed.record(actor)),
         }
+    }
+
+    /// Like [`record`](Self::record), for an actor whose committed record is at hand.
+    pub(super) fn over(&self, actor: &ActorId, committed: Encoded) -> Option<Encoded> {
+        self.records.get(actor).map_or(Some(committed), |(_, record)| record.clone())
     }
 
     pub(super) fn put(&mut self, op: u64, actor: &ActorId, record: Option<&[u8]>) {

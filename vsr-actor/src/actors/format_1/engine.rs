@@ -82,7 +82,7 @@ impl<'a> Engine<'a> {
 
     fn execute(
         &mut self,
-        CheckedCommand { command, bytes, message }: CheckedCommand,
+        CheckedCommand { command, bytes, message, .. }: CheckedCommand,
     ) -> Result<CommandResult, Failure> {
         let limits = &self.state.head.limits;
         match command {
@@ -141,11 +141,9 @@ impl<'a> Engine<'a> {
             }
         }
         let mut reply = Format1Reply::default();
-        self.handle(to, None, message, Some(&mut reply)).map_err(|Failed { failure, panic }| {
-            if let Some(panic) = panic {
-                tracing::warn!(target: "vsr::actors", actor = %to, panic, "an actor panicked in a request");
-            }
-            failure
+        self.handle(to, None, message, Some(&mut reply)).map_err(|failed| {
+            failed.warn_of_fault(to);
+            failed.failure
         })?;
         if let Some((key, hash)) = new_key {
             let stored = Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);

@@ -4,14 +4,16 @@ use crate::{
     actors::{
         ActorId, ActorTypes, Actors,
         reads::catalog::list_entries,
+        sites,
         state::{
             indexes::{FAILED, entries_in},
             keys,
             record::ActorRecord,
         },
         type_list::find,
+        types::guarded,
     },
-    util::panics::caught,
+    guard::Code,
 };
 
 /// Checks actors that are all in memory. Returns the name of the indexes' situation, if there are any.
@@ -26,7 +28,8 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
     if catalog.definitions.types.is_empty() && state.store.entries.len() == 0 {
         return Ok(None);
     }
-    let is_own = indexes.definitions.fingerprint == catalog.definitions.fingerprint;
+    let is_own = indexes.definitions.fingerprint == catalog.fingerprint(state.head.version);
+    let versions = state.head.versions(VERSION, state.head.version);
     for (type_name, actors) in &state.store.types {
         let (declared, load) =
             (catalog.indexes_of(type_name), find::<T>(type_name).map_err(|it| it.to_string())?.load);
@@ -39,8 +42,14 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
                 continue;
             }
             if !declared.is_empty() {
-                let loaded = caught(|| load(&record, VERSION));
-                list_entries(declared, &actor, loaded.as_deref().map_err(String::as_str), &mut expected);
+                let loaded =
+                    guarded(sites::of_actor(Code::Load, &actor), || load(&record, versions, VERSION));
+                list_entries(
+                    declared,
+                    &actor,
+                    loaded.as_deref().map(|state| (state, record.state)),
+                    &mut expected,
+                );
             }
             for index in ready.clone() {
                 let (name, id) = (&index.name, index.id.to_be_bytes());

@@ -68,8 +68,7 @@ impl Input {
     fn encode(&self) -> Vec<u8> {
         let ((command, message), mut encoded) = (self.clone().into_command(), Vec::new());
         let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
-        ActorOperation::<Account>::from(CheckedCommand { command, bytes, message: None })
-            .encode(&mut encoded);
+        ActorOperation::<Account>::from(CheckedCommand::trusted(command, bytes, 0)).encode(&mut encoded);
         encoded
     }
 

@@ -6,6 +6,7 @@ use crate::{
         outputs::{Output, Outputs},
         types::Failed,
     },
+    guard::Fault,
     util::random::mix,
 };
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ pub enum Source {
     Request,
     Timer(Encoded),
     Queue(Encoded),
+    /// No message: the pass has stored the actor in the shape of the active version.
+    Migration,
 }
 
 /// One output of a handler.
@@ -86,6 +89,33 @@ pub(in crate::actors) fn delivers(message: &Encoded, is_timer: bool) {
 /// Notes the answer to the last handling, which has failed.
 pub(in crate::actors) fn answers(answer: &Encoded) {
     with_journal(|journal| journal.handlings.last_mut().map(|last| last.refusal = Some(answer.clone())));
+}
+
+/// Notes an actor's states before and after its migration, or how that has failed.
+pub(in crate::actors) fn migrated(
+    to: &ActorId,
+    states: [&[u8]; 2],
+    outcome: &Result<Option<String>, Failed>,
+) {
+    with_journal(|journal| {
+        journal.handlings.push(Handling {
+            to: to.clone(),
+            from: None,
+            source: Source::Migration,
+            emitted: None,
+            refusal: None,
+            panic: outcome.as_ref().err().and_then(panic_of),
+            lost_field: outcome.as_ref().ok().cloned().flatten(),
+            states: outcome.is_ok().then(|| states.map(|state| Some(vsr_core::checksum(state)))),
+        });
+    });
+}
+
+fn panic_of(failed: &Failed) -> Option<String> {
+    match &failed.fault {
+        Some(Fault::Panicked(text)) if text != SIMULATED => Some(text.clone()),
+        _ => None,
+    }
 }
 
 /// Unwinds without calling the panic hook, which would flood the output of a test.
@@ -136,7 +166,7 @@ pub(in crate::actors) fn handled(
                 .is_none()
                 .then(|| outputs.list.iter().filter_map(&mut copy).chain(deleted).collect()),
             refusal: None,
-            panic: failed.and_then(|it| it.panic.clone()).filter(|text| text != SIMULATED),
+            panic: failed.and_then(panic_of),
             lost_field: outputs.dropped_field.clone(),
             states: stored.filter(|_| failed.is_none()).map(states),
         });

@@ -66,7 +66,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         original: &Actors<T, VERSION>,
     ) -> Result<Option<&'static str>, Failed> {
         self.actors.listed.take();
-        self.actors.state.apply(commit, result, None)?;
+        self.actors.state.apply(commit, result)?;
         self.log.push((*commit, result.to_vec()));
         let (own, other) = (&self.actors.state, &original.state);
         let [first, other_first] = [own, other].map(|it| it.store.first_due());
@@ -109,7 +109,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         self.actors.attach(self.home.clone(), self.durable.clone());
         self.actors.restore(&mut &self.snapshot[..])?;
         for (commit, result) in &self.log {
-            self.actors.state.apply(commit, result, None)?;
+            self.actors.state.apply(commit, result)?;
         }
         self.faults.run_max.store(SURVIVED_FAILURES, Relaxed);
         Ok(())

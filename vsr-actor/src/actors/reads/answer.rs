@@ -5,6 +5,8 @@ use crate::{
     actors::{
         ActorId, Encoded, Failure, PAGE_MAX, Position,
         limits::{PAGE_BYTES, at_most},
+        loading::Versions,
+        sites,
         state::{
             State,
             indexes::{FAILED, LISTED},
@@ -12,12 +14,14 @@ use crate::{
             record::ActorRecord,
             scans,
         },
-        types::ActorType,
+        types::{ActorType, Failed, guarded},
     },
     encoding::on_disk::Reading,
+    guard::{self, Code, Fault, Site},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
+use vsr_core::checksum;
 use vsr_disk::Bytes;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,22 +66,35 @@ impl Search {
         state: &State,
         catalog: &Catalog,
         actor_type: &'static ActorType,
+        binary: u32,
     ) -> Result<Reading<Result<Rows, Failure>>, Failure> {
         if !(1..=PAGE_MAX).contains(&self.limit) {
             return Err(Failure::InvalidRead { reason: format!("the limit must be from 1 to {PAGE_MAX}") });
         }
-        let (version, position, limits) = (state.head.version, state.head.history.head(), state.head.limits);
+        let versions = state.head.versions(binary, state.head.version);
+        let position = state.head.history.head();
+        let limits = state.head.limits;
         let query = match &self.select {
             Select::Query(name, query) => {
                 at_most("message_bytes_max", query.len() as u64, limits.message_bytes_max)?;
                 let run = catalog.types.get(actor_type.name).and_then(|it| it.queries.get(name.as_str()));
-                Some((*run.ok_or_else(|| Failure::UnknownQuery { name: name.to_string() })?, query.clone()))
+                Some((
+                    *run.ok_or_else(|| Failure::UnknownQuery { name: name.to_string() })?,
+                    name.clone(),
+                    query.clone(),
+                ))
             }
             Select::Key | Select::State => None,
         };
-        let value_of = move |record: &ActorRecord<'_>| {
-            let Some((run, query)) = &query else { return (actor_type.current_state)(record, version) };
-            let answer = run(record, version, query)?;
+        let value_of = move |actor: &ActorId, record: &ActorRecord<'_>| {
+            let Some((run, name, query)) = &query else {
+                return current_state(actor_type, actor, record, versions)
+                    .map_err(|failed| logged(failed, actor, ""));
+            };
+            let site = sites::of_key(sites::named_class(Code::Query, actor_type.name, name), actor.key());
+            let site = Site { input: checksum(query) ^ checksum(record.state).rotate_left(1), ..site };
+            let answered = guard::run(site, || run(actor, record, versions, query)).map_err(Failed::from);
+            let answer = answered.flatten().map_err(|failed| logged(failed, actor, name))?;
             at_most("state_bytes_max", answer.len() as u64, limits.state_bytes_max).map(|()| answer)
         };
         let (candidates, store, below) =
@@ -97,8 +114,13 @@ impl Search {
                 if !matches!(self.select, Select::Key) {
                     let stored = layers::record(&store, below.as_ref(), &actor).wait()?;
                     let record = stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-                    value = match value_of(&record) {
+                    value = match value_of(&actor, &record) {
                         Ok(value) => value,
+                        Err(Failure::Panicked | Failure::TimedOut { .. } | Failure::Unencodable { .. })
+                            if !matches!(self.source, Source::One(_)) =>
+                        {
+                            return Ok(Err(Failure::RowFailed { key: actor.key.into() }));
+                        }
                         Err(failure) => return Ok(Err(failure)),
                     };
                     bytes += actor.key.len() + record.state.len().max(value.len());
@@ -165,6 +187,33 @@ impl Search {
             Ok(state.index_entries(start..end, self.limit + 1).map(|found| Ok((found, false))))
         }
     }
+}
+
+/// Returns an actor's state as of the active version.
+pub(in crate::actors) fn current_state(
+    actor_type: &ActorType,
+    actor: &ActorId,
+    record: &ActorRecord<'_>,
+    versions: Versions,
+) -> Result<Encoded, Failed> {
+    if !actor_type.is_outdated(record, versions) {
+        return Ok(Encoded(record.state.into()));
+    }
+    guarded(sites::of_load(actor, record), || (actor_type.current_state)(record, versions))
+}
+
+/// Logs why a read has failed, unless that is the caller's mistake, and returns what the caller may see of it.
+pub(in crate::actors) fn logged(failed: Failed, actor: &ActorId, query: &str) -> Failure {
+    match (&failed.fault, &failed.failure) {
+        (Some(Fault::Panicked(panic)), _) if !query.is_empty() => {
+            tracing::warn!(target: "vsr::actors", %actor, query, panic, "a query panicked");
+        }
+        (_, Failure::InvalidRead { .. }) => {}
+        _ => {
+            tracing::warn!(target: "vsr::actors", %actor, query, reason = failed.reason(), "a read has failed")
+        }
+    }
+    failed.failure
 }
 
 fn foreign_cursor() -> Failure {

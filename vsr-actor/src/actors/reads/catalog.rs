@@ -1,20 +1,30 @@
 //! The indexes and queries that this binary declares.
 
-use super::{ActorQuery, Index, KEYS_MAX, key::sealed::Encode};
+use super::{ActorQuery, Index, KEYS_BYTES_MAX, KEYS_MAX, key::sealed::Encode};
 use crate::{
     actors::{
         Actor, ActorId, Encoded, Failure,
+        loading::{Versions, read},
+        sites,
         state::{
-            indexes::{Definition, Definitions, FAILED, LISTED, TypeDefinition, id_of, put_entry},
+            Head,
+            indexes::{Definition, Definitions, FAILED, LISTED, Migration, TypeDefinition, id_of, put_entry},
             record::ActorRecord,
         },
-        types::{ActorType, load},
+        types::{ActorType, Failed, guarded},
         value::{append, decode, encoded_checked},
     },
-    util::panics::caught,
+    guard::{self, Class, Code, Site},
+    util::random::mix,
 };
 use serde::de::DeserializeOwned;
-use std::{any::Any, collections::BTreeMap, fmt, marker::PhantomData};
+use std::{
+    any::Any,
+    collections::BTreeMap,
+    fmt,
+    marker::PhantomData,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 /// The indexes and queries of an actor type, as [`Actor::reads`] returns them.
 #[must_use]
@@ -33,8 +43,8 @@ pub(in crate::actors) struct DeclaredIndex {
     keys: fn(&str, &dyn Any) -> Vec<Vec<u8>>,
 }
 
-/// Answers an encoded query for an actor as of a version.
-pub(super) type RunQuery = fn(&ActorRecord<'_>, u32, &[u8]) -> Result<Encoded, Failure>;
+/// Answers an encoded query for an actor as of the active version.
+pub(super) type RunQuery = fn(&ActorId, &ActorRecord<'_>, Versions, &[u8]) -> Result<Encoded, Failed>;
 
 impl<A: Actor> Reads<A> {
     /// Creates an empty list.
@@ -109,43 +119,74 @@ fn keys<I: Index>(key: &str, actor: &dyn Any) -> Vec<Vec<u8>> {
 }
 
 fn run_query<A: ActorQuery<Q>, Q: DeserializeOwned>(
+    id: &ActorId,
     record: &ActorRecord<'_>,
-    version: u32,
+    versions: Versions,
     query: &[u8],
-) -> Result<Encoded, Failure> {
-    let answered = caught(|| {
-        let query = decode(query).map_err(|error| Failure::InvalidRead {
-            reason: format!("the query {:?} takes another argument: {}", A::QUERY, error.why),
-        })?;
-        let actor = if record.exists() { load(record, version) } else { A::default() };
-        encoded_checked(&actor.query(query))
-    });
-    answered.unwrap_or_else(|panic| {
-        tracing::warn!(target: "vsr::actors", actor_type = A::NAME, query = A::QUERY, panic, "a query panicked");
-        Err(Failure::Panicked)
-    })
+) -> Result<Encoded, Failed> {
+    let query = decode(query).map_err(|error| Failure::InvalidRead {
+        reason: format!("the query {:?} takes another argument: {}", A::QUERY, error.why),
+    })?;
+    let actor = match record.exists() {
+        true => guarded(sites::of_load(id, record), || read(record, versions))?,
+        false => A::default(),
+    };
+    Ok(encoded_checked(&actor.query(query))?)
 }
+
+/// An actor, and its encoding.
+type Loaded<'a> = (&'a dyn Any, &'a [u8]);
 
 /// Appends an actor's entries in their order. `state` has the reason if the actor cannot be loaded.
 pub(in crate::actors) fn list_entries(
     indexes: &[DeclaredIndex],
     actor: &ActorId,
-    state: Result<&dyn Any, &str>,
+    state: Result<Loaded<'_>, &Failed>,
     into: &mut Vec<u8>,
 ) {
-    for DeclaredIndex { definition: Definition { id, name, .. }, keys } in indexes {
-        match state.map_err(String::from).and_then(|state| caught(|| keys(actor.key(), state))) {
-            Ok(mut keys) if keys.len() <= KEYS_MAX => {
-                keys.sort_unstable();
-                keys.dedup();
-                keys.iter().for_each(|key| put_entry(*id, LISTED, key, into));
-            }
-            failed => {
-                let reason = failed.err().unwrap_or_else(|| format!("it has more than {KEYS_MAX} keys"));
-                tracing::error!(target: "vsr::actors", %actor, index = %name, reason, "an actor cannot be indexed");
-                put_entry(*id, FAILED, &[], into);
+    for index in indexes {
+        index.list(actor, state, into);
+    }
+}
+
+impl DeclaredIndex {
+    pub(in crate::actors) fn class(&self) -> Class {
+        Class { code: Code::Index, name: self.definition.id }
+    }
+
+    pub(in crate::actors) fn list(
+        &self,
+        actor: &ActorId,
+        state: Result<Loaded<'_>, &Failed>,
+        into: &mut Vec<u8>,
+    ) {
+        match state.map_err(Failed::reason).and_then(|state| self.sorted_keys(actor, state)) {
+            Ok(keys) => keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into)),
+            Err(reason) => {
+                let index = &self.definition.name;
+                tracing::error!(target: "vsr::actors", %actor, %index, reason, "an actor cannot be indexed");
+                self.list_as_failed(into);
             }
         }
+    }
+
+    pub(in crate::actors) fn list_as_failed(&self, into: &mut Vec<u8>) {
+        put_entry(self.definition.id, FAILED, &[], into);
+    }
+
+    fn sorted_keys(&self, actor: &ActorId, (state, bytes): Loaded<'_>) -> Result<Vec<Vec<u8>>, String> {
+        let site = Site { input: vsr_core::checksum(bytes), ..sites::of_key(self.class(), actor.key()) };
+        let mut keys =
+            guard::run(site, || (self.keys)(actor.key(), state)).map_err(|fault| fault.to_string())?;
+        if keys.len() > KEYS_MAX || keys.iter().map(Vec::len).sum::<usize>() > KEYS_BYTES_MAX {
+            return Err(format!(
+                "it has more than {KEYS_MAX} keys, or more than {KEYS_BYTES_MAX} bytes of keys"
+            ));
+        }
+
+        keys.sort_unstable();
+        keys.dedup();
+        Ok(keys)
     }
 }
 
@@ -153,11 +194,21 @@ pub(in crate::actors) fn list_entries(
 #[derive(Default)]
 pub(in crate::actors) struct Catalog {
     pub(in crate::actors) types: BTreeMap<&'static str, Declared>,
+    /// Those of the indexes, without a migration.
     pub(in crate::actors) definitions: Definitions,
+    /// The version of this binary.
+    version: u32,
+    /// The types that are not workflows.
+    migrated: Vec<&'static str>,
+    /// Set once this binary can migrate an actor that the last pass has left behind.
+    pub(in crate::actors) repeats_migration: AtomicBool,
 }
 
 impl Catalog {
     pub(in crate::actors) fn add(&mut self, actor_type: &ActorType, version: u32) {
+        self.version = version;
+        self.migrated.extend((!actor_type.is_workflow).then_some(actor_type.name));
+
         let declared = (actor_type.reads)();
         if !declared.indexes.is_empty() || actor_type.retention.is_some() {
             let edition = version ^ actor_type.retention.map_or(0, |retention| retention.fingerprint());
@@ -170,6 +221,28 @@ impl Catalog {
         if !(declared.indexes.is_empty() && declared.queries.is_empty()) {
             self.types.insert(actor_type.name, declared);
         }
+    }
+
+    /// Changes when this binary's version becomes active, which begins its migration.
+    #[inline]
+    pub(in crate::actors) fn fingerprint(&self, active: u32) -> u64 {
+        let migrates = active == self.version && active > 0;
+        self.definitions.fingerprint ^ if migrates { mix(active.into()) } else { 0 }
+    }
+
+    /// Whether this binary has definitions to announce.
+    #[inline]
+    pub(in crate::actors) fn redefines(&self, head: &Head) -> bool {
+        head.indexes.definitions.fingerprint != self.fingerprint(head.version)
+            || self.repeats_migration.load(Relaxed)
+    }
+
+    pub(in crate::actors) fn definitions_with(&self, migration: Migration, active: u32) -> Definitions {
+        let mut types = self.definitions.types.clone();
+        for name in self.migrated.iter().filter(|_| migration.to > 0) {
+            types.entry((*name).into()).or_default().indexes.extend(migration.as_indexes());
+        }
+        Definitions { fingerprint: self.fingerprint(active), types }
     }
 
     pub(in crate::actors) fn indexes_of(&self, type_name: &str) -> &[DeclaredIndex] {

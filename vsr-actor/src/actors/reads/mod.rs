@@ -60,6 +60,7 @@
 pub(super) mod answer;
 pub(super) mod catalog;
 mod client;
+pub(super) mod guarded;
 pub(super) mod key;
 pub(super) mod range;
 
@@ -71,8 +72,10 @@ pub use range::{Cursor, InvalidCursor, TextRange};
 use super::Actor;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// The most keys that one actor may have in one index.
-pub const KEYS_MAX: usize = 64;
+/// The most keys that one actor may have in one index. Together they may take 1 MiB.
+pub const KEYS_MAX: usize = 10_000;
+
+const KEYS_BYTES_MAX: usize = 1 << 20;
 
 /// A sorted list of the actors of one type. Declare it in [`Actor::reads`].
 ///
@@ -95,7 +98,7 @@ pub trait Index: 'static {
     /// Returns the values under which an actor is listed: none, one, or up to [`KEYS_MAX`]. They must depend only on
     /// the arguments.
     ///
-    /// If this panics or returns too many, the actor's message still commits. Reads of the index then fail with
+    /// If this panics, hangs or returns too many, the actor's message still commits. Reads of the index then fail with
     /// [`IndexFailed`](super::Failure::IndexFailed), until that actor changes or the index is filled again.
     fn keys(key: &str, actor: &Self::Actor) -> impl IntoIterator<Item = Self::Key>;
 }
@@ -109,7 +112,7 @@ pub trait ActorQuery<Q>: Actor {
     /// The result. Neither it nor `Q` is stored.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Answers the query. A panic fails only this read.
+    /// Answers the query. A panic or a [timeout](crate::Config::handler_timeout) fails only this read.
     fn query(&self, query: Q) -> Self::Answer;
 }
 

@@ -17,7 +17,7 @@ use crate::{
     util::random::mix,
 };
 use serde::Deserialize;
-use std::{collections::HashSet, sync::Arc};
+use std::sync::Arc;
 
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
 pub(in crate::actors) struct Cursor {
@@ -104,7 +104,7 @@ impl State {
         self.store.prefetch(ids.into_iter().flatten());
     }
 
-    /// Applies one logged operation, and adds the actors that it writes to `written`.
+    /// Applies one logged operation.
     ///
     /// # Errors
     /// If it is no result, or if a patch does not fit. The state must not be used then.
@@ -112,7 +112,6 @@ impl State {
         &mut self,
         commit: &Commit,
         operation: &[u8],
-        written: Option<&mut HashSet<ActorId>>,
     ) -> Result<Applied<CommandResult>, String> {
         self.has_results = true;
         let (&frame, bytes) = operation.split_first().unwrap_or((&0, &[]));
@@ -120,7 +119,7 @@ impl State {
         let parts = self.parts.take();
         let is = |wanted: Frame| frame == wanted as u8;
         let mut parts = match parts {
-            _ if is(Frame::Whole) => return self.apply_whole(commit, bytes, written),
+            _ if is(Frame::Whole) => return self.apply_whole(commit, bytes),
             _ if is(Frame::FirstPart) => {
                 Parts { first: (commit.op.0, commit.timestamp, commit.seed), bytes: Vec::new() }
             }
@@ -134,15 +133,10 @@ impl State {
         }
         let (op, timestamp, seed) = parts.first;
         let whole = parts.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat();
-        self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole, written)
+        self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole)
     }
 
-    fn apply_whole(
-        &mut self,
-        commit: &Commit,
-        mut bytes: &[u8],
-        mut written: Option<&mut HashSet<ActorId>>,
-    ) -> Result<Applied<CommandResult>, String> {
+    fn apply_whole(&mut self, commit: &Commit, mut bytes: &[u8]) -> Result<Applied<CommandResult>, String> {
         let checksum = vsr_core::checksum(bytes);
         let Header { distance, writer } = take(&mut bytes)?;
         if commit.op.0.wrapping_sub(distance) != self.head.history.head().op {
@@ -157,7 +151,6 @@ impl State {
             match step {
                 Step::Write { before, change } => {
                     self.write_record(&cursor.actor, before, &change)?;
-                    written.iter_mut().for_each(|all| _ = all.insert(cursor.actor.clone()));
                 }
                 Step::Index(entry, is_added) => {
                     Arc::make_mut(&mut self.store)

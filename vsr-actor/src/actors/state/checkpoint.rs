@@ -7,7 +7,7 @@ use super::{
     idempotency::Stored,
     keys::{self, EVENT_CLASS, KEY_CLASS},
     layers::{Below, Layer},
-    readable::{Binary, advice},
+    record::ActorRecord,
     store::Store,
 };
 use crate::{
@@ -171,19 +171,19 @@ impl State {
         Ok(Self { below: Some(Arc::new(Below::of(records))), ..state })
     }
 
-    /// Loads a stream into a new engine, and decodes every actor in it.
-    pub(in crate::actors) fn load(
-        mut stream: Stream<'_>,
-        home: &Home,
-        name: u64,
-        binary: Binary,
-    ) -> Result<Self, Failed> {
+    /// Loads a stream into a new engine.
+    pub(in crate::actors) fn load(mut stream: Stream<'_>, home: &Home, name: u64) -> Result<Self, Failed> {
         let head = std::mem::take(&mut stream.head);
-        let records =
-            stream.load(home, name, |key, value| binary.check_stored(key, value).map_err(Failed::from))?;
-        let state = Self::on_records(&head, records)?;
-        state.check_messages(binary).map_err(advice)?;
-        Ok(state)
+        let records = stream.load(home, name, |key, value| {
+            let is_valid =
+                key[0] != keys::ACTORS || keys::actor_in(key).is_some() && ActorRecord::parse(value).is_ok();
+            if is_valid {
+                Ok(())
+            } else {
+                Err(Failed::from(format!("the record {} cannot be decoded", key.escape_ascii())))
+            }
+        })?;
+        Self::on_records(&head, records)
     }
 
     /// Reads a stream into the tables. The index of the timers is still missing.

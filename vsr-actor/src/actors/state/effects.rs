@@ -3,7 +3,10 @@
 use super::sorted::SortedMap;
 use crate::{
     TraceContext,
-    actors::{ActorId, Encoded, Position, limits::is_full},
+    actors::{
+        ActorId, Encoded, Position,
+        limits::{OVERFLOW_FACTOR, is_full, usage},
+    },
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -111,6 +114,34 @@ pub enum EffectStatus {
 pub(in crate::actors) struct Load {
     pub(in crate::actors) count: u64,
     pub(in crate::actors) bytes: u64,
+    /// The part of both that waits for an operator.
+    failed_count: u64,
+    failed_bytes: u64,
+    /// Counts those that have ended here. It is not stored.
+    pub(in crate::actors) ended: u64,
+}
+
+impl Load {
+    fn add(&mut self, effect: &PendingEffect, sign: i64) {
+        let bytes = sign * effect.effect.len() as i64;
+        self.count = self.count.wrapping_add_signed(sign);
+        self.bytes = self.bytes.wrapping_add_signed(bytes);
+        if effect.is_failed() {
+            self.failed_count = self.failed_count.wrapping_add_signed(sign);
+            self.failed_bytes = self.failed_bytes.wrapping_add_signed(bytes);
+        }
+    }
+
+    /// Whether it has reached `factor` times the limit. Failed effects have their own room, like dead letters.
+    pub(in crate::actors) fn is_full(&self, effects_max: u64, factor: u64) -> bool {
+        is_full(self.count - self.failed_count, self.bytes - self.failed_bytes, effects_max, factor)
+            || is_full(self.failed_count, self.failed_bytes, effects_max, OVERFLOW_FACTOR)
+    }
+
+    pub(in crate::actors) fn usage(&self, effects_max: u64) -> f64 {
+        let failed = usage(self.failed_count, self.failed_bytes, effects_max) / OVERFLOW_FACTOR as f64;
+        usage(self.count - self.failed_count, self.bytes - self.failed_bytes, effects_max).max(failed)
+    }
 }
 
 /// The effects that an operator has held.
@@ -154,7 +185,7 @@ impl EffectTable {
     }
 
     pub(in crate::actors) fn is_full(&self, kind: &Kind, effects_max: u64) -> bool {
-        self.loads.get(kind).is_some_and(|load| is_full(load.count, load.bytes, effects_max, 1))
+        self.loads.get(kind).is_some_and(|load| load.is_full(effects_max, 1))
     }
 
     /// Returns a value that changes whenever a runner has something new to look at.
@@ -197,8 +228,7 @@ impl EffectTable {
 
     pub(super) fn insert(&mut self, effect: PendingEffect) {
         let load = self.loads.entry(effect.kind()).or_default();
-        load.count += 1;
-        load.bytes += effect.effect.len() as u64;
+        load.add(&effect, 1);
         self.failed += u64::from(effect.is_failed());
         self.pending.insert(effect.id, Arc::new(effect));
     }
@@ -206,8 +236,8 @@ impl EffectTable {
     pub(super) fn remove(&mut self, id: Position) -> Option<Arc<PendingEffect>> {
         let removed = self.pending.remove(&id)?;
         let load = self.loads.entry(removed.kind()).or_default();
-        load.count -= 1;
-        load.bytes -= removed.effect.len() as u64;
+        load.add(&removed, -1);
+        load.ended += 1;
         if load.count == 0 {
             self.loads.remove(&removed.kind());
         }
@@ -224,7 +254,10 @@ impl EffectTable {
     ) -> bool {
         let Some(effect) = self.pending.get_mut(&id).filter(|it| wanted(it)) else { return false };
         self.failed -= u64::from(effect.is_failed());
+        let load = self.loads.entry(effect.kind()).or_default();
+        load.add(effect, -1);
         change(Arc::make_mut(effect));
+        load.add(effect, 1);
         self.failed += u64::from(effect.is_failed());
         true
     }

@@ -4,7 +4,7 @@ use super::{
     DeadLetter, Envelope,
     effects::{EffectProgress, EffectStatus, EffectTable, PendingEffect},
     history::History,
-    indexes::Indexes,
+    indexes::{Indexes, Migration},
     sorted::SortedMap,
     waiting::{Cause, Waiting},
 };
@@ -12,7 +12,7 @@ use crate::{
     Commit, TraceContext,
     actors::{
         ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug, limits::OVERFLOW_FACTOR,
-        operation::Command, workflows::WorkflowCounts,
+        loading::Versions, operation::Command, workflows::WorkflowCounts,
     },
 };
 use smol_str::SmolStr;
@@ -44,10 +44,13 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) queue: SortedMap<u64, Envelope>,
     /// The size of the queued messages.
     pub(in crate::actors) queue_bytes: u64,
+    /// Counts the messages that were ever queued here. It is not stored.
+    pub(in crate::actors) enqueued: u64,
     pub(in crate::actors) waiting: Waiting,
     pub(in crate::actors) dead_letters: SortedMap<u64, DeadLetter>,
     /// Their number for each receiver.
     pub(super) letters_of: SortedMap<ActorId, u64>,
+    letters_of_type: BTreeMap<SmolStr, u64>,
     pub(in crate::actors) effects: EffectTable,
     /// By the name of each type of workflow that was ever started.
     pub(in crate::actors) workflows: BTreeMap<SmolStr, WorkflowCounts>,
@@ -69,15 +72,32 @@ impl Head {
         self.dead_letters.len() > self.limits.dead_letters_max
     }
 
-    /// Whether all deliveries wait for an operator, because another dead letter would not fit.
-    pub(in crate::actors) fn is_paused(&self) -> bool {
-        self.dead_letters.len() > self.limits.dead_letters_max.saturating_mul(OVERFLOW_FACTOR)
+    /// Returns the number of dead letters of the type that has the most.
+    pub(in crate::actors) fn most_letters_of_a_type(&self) -> u64 {
+        self.letters_of_type.values().copied().max().unwrap_or(0)
     }
 
     /// Whether the deliveries to one actor wait for an operator.
     pub(in crate::actors) fn pauses(&self, actor: &ActorId) -> bool {
-        let share = self.limits.dead_letters_max / DEAD_LETTER_SHARE;
-        self.has_too_many_dead_letters() && self.letters_of.get(actor).is_some_and(|count| *count > share)
+        let max = self.limits.dead_letters_max;
+        let of_type = self.letters_of_type.get(&actor.type_name).copied().unwrap_or(0);
+        let has_many = || self.letters_of.get(actor).is_some_and(|count| *count > max / DEAD_LETTER_SHARE);
+        of_type > max.saturating_mul(OVERFLOW_FACTOR) || of_type > max && has_many()
+    }
+
+    /// Returns the versions for a `binary`, before its next result.
+    pub(in crate::actors) fn versions(&self, binary: u32, active: u32) -> Versions {
+        let migration = match self.indexes.migration() {
+            Some(begun) if begun.to == active => begun,
+            begun if binary > active => begun.unwrap_or_default(),
+            begun => {
+                // `7e24123` has not recorded which version came before.
+                let before =
+                    self.result_version.filter(|last| *last < active).or(begun.map(|begun| begun.to));
+                Migration { from: before.unwrap_or(active.saturating_sub(1)), to: active }
+            }
+        };
+        Versions { binary, active, migration }
     }
 
     /// Returns the waiting actor whose turn it is.
@@ -96,6 +116,7 @@ impl Head {
     }
 
     pub(in crate::actors) fn enqueue(&mut self, envelope: Envelope) {
+        self.enqueued += 1;
         self.queue_bytes += envelope.message.len() as u64;
         self.queue.insert(self.queue.last().map_or(0, |(number, _)| number + 1), envelope);
     }
@@ -116,6 +137,7 @@ impl Head {
     pub(super) fn insert_dead_letter(&mut self, letter: DeadLetter) {
         self.letters_of
             .insert(letter.to.clone(), self.letters_of.get(&letter.to).map_or(1, |count| count + 1));
+        *self.letters_of_type.entry(letter.to.type_name.clone()).or_default() += 1;
         self.dead_letters.insert(letter.id, letter);
     }
 
@@ -140,7 +162,7 @@ impl Head {
         writer: Option<u32>,
     ) -> u64 {
         match command {
-            Command::Call { .. } | Command::Claim => {}
+            Command::Call { .. } | Command::Claim | Command::Delete { .. } => {}
             Command::FinishEffect { id, type_name } => {
                 return self.finish_effect(*id, type_name, message, writer.unwrap_or(0));
             }
@@ -207,6 +229,7 @@ impl Head {
             if let Some(count @ 2..) = self.letters_of.remove(&to) {
                 self.letters_of.insert(to.clone(), count - 1);
             }
+            *self.letters_of_type.entry(to.type_name.clone()).or_default() -= 1;
             then(self, Envelope { to, from, message, writer, trace: None });
         }
         self.waiting.release_paused();

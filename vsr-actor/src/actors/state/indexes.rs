@@ -2,7 +2,7 @@
 //!
 //! Each actor's record lists its entries, and the table of entries has exactly those. So any binary can remove them,
 //! whichever code has computed them. After the definitions have changed, one *pass* over the actors of a type fills new
-//! indexes, corrects changed ones and empties removed ones.
+//! indexes, corrects changed ones and empties removed ones. The same pass carries out a [`Migration`].
 
 use crate::actors::reads::{IndexStats, KeyPart};
 use serde::{Deserialize, Serialize};
@@ -24,17 +24,37 @@ pub(in crate::actors) struct Definition {
     pub(in crate::actors) key: Vec<KeyPart>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::actors) struct TypeDefinition {
     /// Changes with the version to which the actors are upgraded before they are indexed, and with a workflow's retention.
     pub(in crate::actors) edition: u32,
     pub(in crate::actors) indexes: Vec<Definition>,
 }
 
+/// Stores every actor in the shape of a version that has become active.
+///
+/// Each type lists it as two indexes without entries, so that `7e24123` can still read the definitions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::actors) struct Migration {
+    /// The version that was active before.
+    pub(in crate::actors) from: u32,
+    pub(in crate::actors) to: u32,
+}
+
+impl Migration {
+    const FROM: u64 = 0;
+    const TO: u64 = 1;
+
+    pub(in crate::actors) fn as_indexes(self) -> [Definition; 2] {
+        [(Self::FROM, "(migration from)", self.from), (Self::TO, "(migration to)", self.to)]
+            .map(|(id, name, revision)| Definition { id, name: name.into(), revision, key: Vec::new() })
+    }
+}
+
 /// The indexes of one binary.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct Definitions {
-    /// A hash of `types`, or 0 if there are none.
+    /// Differs between binaries that would define others, and is 0 if there are none.
     pub(in crate::actors) fingerprint: u64,
     pub(in crate::actors) types: BTreeMap<SmolStr, TypeDefinition>,
 }
@@ -103,20 +123,37 @@ impl Indexes {
             && self.passes.get(type_name).is_none_or(|pass| !pass.unfilled.contains(&index.id))
     }
 
+    /// Returns the latest migration that has begun.
+    pub(in crate::actors) fn migration(&self) -> Option<Migration> {
+        self.definitions.types.values().find_map(|definition| match &definition.indexes[..] {
+            [.., from, to] if to.id == Migration::TO => {
+                Some(Migration { from: from.revision, to: to.revision })
+            }
+            _ => None,
+        })
+    }
+
+    /// Iterates over the types that are being migrated, each with the number of visited actors.
+    pub(in crate::actors) fn migrating(&self) -> impl Iterator<Item = (&SmolStr, u64)> {
+        let passes = self.passes.iter().filter(|(_, pass)| pass.unfilled.contains(&Migration::TO));
+        passes.map(|(name, pass)| (name, pass.visited))
+    }
+
     pub(in crate::actors) fn stats(&self) -> Vec<IndexStats> {
         let all = self.definitions.types.iter().flat_map(|(name, it)| iter::repeat(name).zip(&it.indexes));
-        let mut stats = Vec::from_iter(all.map(|(type_name, index)| {
-            let [failed_actors, entries] = self.counts(index.id);
-            IndexStats {
-                actor_type: type_name.to_string(),
-                name: index.name.to_string(),
-                key: index.key.clone(),
-                is_ready: self.is_ready(type_name, index),
-                visited: self.passes.get(type_name).map(|pass| pass.visited),
-                entries,
-                failed_actors,
-            }
-        }));
+        let mut stats =
+            Vec::from_iter(all.filter(|(_, index)| index.id > Migration::TO).map(|(type_name, index)| {
+                let [failed_actors, entries] = self.counts(index.id);
+                IndexStats {
+                    actor_type: type_name.to_string(),
+                    name: index.name.to_string(),
+                    key: index.key.clone(),
+                    is_ready: self.is_ready(type_name, index),
+                    visited: self.passes.get(type_name).map(|pass| pass.visited),
+                    entries,
+                    failed_actors,
+                }
+            }));
         stats.sort_by(|one, other| (&one.actor_type, &one.name).cmp(&(&other.actor_type, &other.name)));
         stats
     }

@@ -64,6 +64,19 @@ impl Below {
         patched.resolve(stored).map(Some).ok_or_else(|| self.records.report_damage(differs(actor)))
     }
 
+    /// Applies the patches that are only in memory to a record from a scan.
+    pub(super) fn with_patches(
+        &self,
+        newest: &Store,
+        actor: &ActorId,
+        record: Encoded,
+    ) -> Result<Encoded, ReadError> {
+        let Some(Found::Patched(patched)) = newest.find(actor).or_else(|| self.find(actor)) else {
+            return Ok(record);
+        };
+        patched.resolve(Some(record)).ok_or_else(|| self.records.report_damage(differs(actor)))
+    }
+
     /// Returns the changes of a layer, with its patches applied to the stored records.
     pub(super) fn changes(&self, layer: &Layer, now: u64) -> Result<Vec<Change>, ReadError> {
         let mut patched_records = Vec::new();

@@ -10,7 +10,6 @@ pub(super) mod indexes;
 pub(super) mod keys;
 pub(super) mod layers;
 mod patched;
-pub(super) mod readable;
 pub(super) mod record;
 pub(super) mod scans;
 mod snapshot;
@@ -93,28 +92,60 @@ pub(super) struct State {
 }
 
 impl State {
-    /// `declared` are the indexes of this binary.
-    pub(super) fn next_tick(&self, declared: &indexes::Definitions) -> Option<u64> {
+    /// With `redefines`, this binary has other definitions than the state.
+    pub(super) fn next_tick(&self, redefines: bool) -> Option<u64> {
         let head = &self.head;
         let is_queued = head.has_deliveries() && !Bug::ForgetQueue.is_planted();
         let delivery = if is_queued { Some(0) } else { self.store.first_due() };
         let retention = nanoseconds(head.limits.idempotency_retention);
         let oldest = self.idempotency_keys.oldest().into_iter().chain(self.next_stored_keys(retention)).min();
         let expiry = oldest.map(|time| time.saturating_add(retention).saturating_add(EXPIRY_DELAY));
-        let is_paused = if self.has_results { head.is_paused() } else { head.has_too_many_dead_letters() };
-        let is_indexed =
-            head.indexes.passes.is_empty() && head.indexes.definitions.fingerprint == declared.fingerprint;
+        let is_paused = !self.has_results && head.has_too_many_dead_letters();
+        let is_indexed = head.indexes.passes.is_empty() && !redefines;
         let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
         let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).chain(pass).min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }
 
-    /// Iterates over the receivers, messages and writers of all undelivered messages and dead letters.
-    pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, &Encoded, u32)> {
-        let parked = self.head.waiting.messages.iter().map(|(_, it)| &it.envelope);
-        let queued =
-            parked.chain(self.head.queue.iter().map(|(_, it)| it)).map(|it| (&it.to, &it.message, it.writer));
-        queued.chain(self.head.dead_letters.iter().map(|(_, it)| (&it.to, &it.message, it.writer)))
+    /// Returns the number that `dead_letters_max` limits. Format 1 does not count by type.
+    pub(super) fn limited_dead_letters(&self) -> u64 {
+        if self.has_results { self.head.most_letters_of_a_type() } else { self.head.dead_letters.len() }
+    }
+
+    /// Builds the indexes of a state that was restored into memory.
+    pub(super) fn finish_restore(&mut self) -> Result<(), String> {
+        let limit = self.head.limits.state_bytes_max;
+        let mut too_large = None;
+        let store = Arc::make_mut(&mut self.store);
+        store.index_all(|actor: &ActorId, record: &record::ActorRecord<'_>| {
+            if record.written_by.is_none() && record.bytes() > limit {
+                too_large.get_or_insert_with(|| (actor.clone(), record.bytes()));
+            }
+            Ok(())
+        })?;
+
+        for (actor, _) in self.head.waiting.actors.iter() {
+            if let Some(due) = store.get(actor).first_due() {
+                store.set_indexed((due, actor.clone()), false);
+            }
+        }
+        if let Some((actor, bytes)) = too_large {
+            tracing::warn!(
+                target: "vsr::actors", %actor, bytes, limit,
+                "an actor has more bytes than state_bytes_max, and cannot grow in format 2: raise that limit"
+            );
+        }
+        Ok(())
+    }
+
+    /// Iterates over the receivers, senders, messages and writers of all undelivered messages and dead letters.
+    pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, Option<&ActorId>, &Encoded, u32)> {
+        let parked = self.head.waiting.messages.iter().map(|(_, parked)| &parked.envelope);
+        let queued = parked.chain(self.head.queue.iter().map(|(_, envelope)| envelope));
+        let letters = self.head.dead_letters.iter().map(|(_, letter)| letter);
+        queued.map(|Envelope { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer)).chain(
+            letters.map(|DeadLetter { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer)),
+        )
     }
 }

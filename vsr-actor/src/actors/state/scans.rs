@@ -8,7 +8,7 @@ use super::{
     store::{Due, Store},
 };
 use crate::{
-    actors::{ActorId, Position, bugs::Bug},
+    actors::{ActorId, Encoded, Position, bugs::Bug, limits::PAGE_BYTES},
     encoding::on_disk::Reading,
 };
 use smol_str::SmolStr;
@@ -145,6 +145,56 @@ pub(in crate::actors) fn actor_keys(
         return Reading::Now((keys.by_ref().take(count).collect(), keys.next().is_some()));
     };
     Reading::later(move || below.actor_keys(&store, &type_name, after.as_deref(), (count, bytes_max)))
+}
+
+/// Whether a failed read stops the replica.
+#[derive(Clone, Copy, PartialEq)]
+pub(in crate::actors) enum Need {
+    Required,
+    Optional,
+}
+
+/// Returns up to `count` actors of a type behind a key, or fewer if they are large. The page is empty at the end. It
+/// blocks, and leaves the cache to the actors that get messages.
+pub(in crate::actors) fn actors(
+    store: &Store,
+    below: Option<&Arc<Below>>,
+    (type_name, after): (&str, Option<&str>),
+    count: usize,
+    need: Need,
+) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
+    let from =
+        after.map_or_else(|| keys::of_type(type_name), |key| keys::after(keys::of_actor(type_name, key)));
+    let stored: Changes<'_, _> = match (below, need) {
+        (Some(below), Need::Required) => below.scan(keys::of_type(type_name), &from)?.1,
+        (Some(below), Need::Optional) => {
+            below.records.try_scan(&from, &keys::end_of(keys::of_type(type_name)), below.number)?
+        }
+        (None, _) => Box::new(std::iter::empty()),
+    };
+    let frozen = below.into_iter().flat_map(|below| &below.frozen).map(|layer| &*layer.store);
+    let all = frozen
+        .chain([store])
+        .fold(stored, |older, store| merge(actor_changes(store, type_name, after), older));
+
+    let mut page = Vec::new();
+    let mut bytes = 0;
+    for change in all {
+        let (key, Some(record)) = change? else { continue };
+        let actor = keys::actor_in(&key)
+            .ok_or_else(|| below.map_or(ReadError::Failed, |below| below.undecodable(&key)))?;
+        let record = match below {
+            Some(below) => below.with_patches(store, &actor, Encoded(record))?,
+            None => Encoded(record),
+        };
+
+        bytes += record.len();
+        page.push((actor, record));
+        if page.len() >= count || bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    Ok(page)
 }
 
 impl State {

@@ -44,6 +44,9 @@ pub(in crate::actors) struct Waiting {
     mailboxes: BTreeMap<SmolStr, u64>,
     /// Numbers the turns and the messages, from 1.
     count: u64,
+    /// The number and the size of the messages, by the type of their receiver.
+    #[serde(skip)]
+    parked: BTreeMap<SmolStr, (u64, u64)>,
     /// The actors of each cause by turn. No line is empty.
     #[serde(skip)]
     lines: BTreeMap<Cause, SortedMap<u64, ActorId>>,
@@ -55,6 +58,20 @@ impl Waiting {
         for (actor, Waiter { cause, turn, .. }) in self.actors.iter() {
             self.lines.entry(cause.clone()).or_default().insert(*turn, actor.clone());
         }
+        for (_, parked) in self.messages.clone().iter() {
+            self.count_parked(&parked.envelope, 1);
+        }
+    }
+
+    fn count_parked(&mut self, envelope: &Envelope, sign: i64) {
+        let (count, bytes) = self.parked.entry(envelope.to.type_name.clone()).or_default();
+        *count = count.wrapping_add_signed(sign);
+        *bytes = bytes.wrapping_add_signed(sign * envelope.message.len() as i64);
+    }
+
+    /// Returns the number and the size of the messages that wait for the actors of a type.
+    pub(in crate::actors) fn parked_for(&self, type_name: &str) -> (u64, u64) {
+        self.parked.get(type_name).copied().unwrap_or_default()
     }
 
     #[inline]
@@ -131,6 +148,7 @@ impl Waiting {
             *self.mailboxes.entry(envelope.to.type_name.clone()).or_default() += 1;
         }
         self.bytes += envelope.message.len() as u64;
+        self.count_parked(&envelope, 1);
         self.messages.insert(key, Parked { envelope, since });
     }
 
@@ -140,6 +158,7 @@ impl Waiting {
         let first = self.messages_of(&actor).next().filter(|_| takes_message).map(|(key, _)| key.clone());
         if let Some(parked) = first.and_then(|key| self.messages.remove(&key)) {
             self.bytes -= parked.envelope.message.len() as u64;
+            self.count_parked(&parked.envelope, -1);
             messages -= 1;
             *self.mailboxes.entry(actor.type_name.clone()).or_default() -= u64::from(messages == 0);
         }

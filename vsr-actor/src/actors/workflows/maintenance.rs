@@ -1,6 +1,7 @@
 //! Keeps the commands and passes of the actor layer from leaving a workflow waiting for nothing.
 
 use super::{
+    WorkflowStatus,
     messages::{Control, LibraryMessage, Obstacle, Step, TURN, TURN_ID, Turn, Waiter},
     stored::{Retention, Stored},
 };
@@ -36,4 +37,8 @@ pub(in crate::actors) fn wake_for_retention(record: &[u8], retention: Retention)
     let Stored { progress, safeguards, .. } = Stored::in_record(record).ok()?;
     let expiry = retention.expiry(&progress, &safeguards)?;
     progress.wake_at.is_none_or(|time| time > expiry).then(|| Control::Wake.into_message())
+}
+
+pub(in crate::actors) fn status_in(record: &[u8]) -> Option<WorkflowStatus> {
+    Stored::in_record(record).ok()?.progress.status()
 }

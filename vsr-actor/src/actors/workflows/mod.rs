@@ -78,7 +78,7 @@ pub use timeline::{Timeline, TimelineEntry};
 #[cfg(feature = "inject")]
 pub(super) mod simulated;
 pub(super) use {
-    maintenance::{awaits, parking_message, waiting_workflow, wake_for_retention},
+    maintenance::{awaits, parking_message, status_in, waiting_workflow, wake_for_retention},
     messages::TURN,
     replay::Code,
     runner::{MissingCode, Replays, WorkflowFunction},

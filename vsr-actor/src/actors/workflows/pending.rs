@@ -5,10 +5,7 @@ use super::{
     messages::Command,
     replay::{LoadedWorkflow, Ticket},
 };
-use crate::actors::{
-    Encoded,
-    value::{Loss, decode_whole},
-};
+use crate::actors::{Encoded, value::decode_whole};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,
@@ -25,7 +22,7 @@ pub(super) type Convert<T> = fn(Encoded, &LoadedWorkflow) -> T;
 pub(super) fn decoded<T: Serialize + DeserializeOwned>(value: Encoded, workflow: &LoadedWorkflow) -> T {
     let may_drop_fields = workflow.origin.deployed > workflow.version;
     match decode_whole(&value) {
-        Ok((_, Some(Loss { field, .. }))) if !may_drop_fields => panic!(
+        Ok((_, Some(field))) if !may_drop_fields => panic!(
             "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
              if it was renamed, or raise the version of `Actors` to drop it"
         ),

@@ -82,6 +82,8 @@ impl<W: Workflow> Actor for Run<W> {
     type Reply = bool;
 
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: WorkflowMessage<W>) -> bool {
+        cx.call.outputs.is_retried =
+            cx.is_request && matches!(message, WorkflowMessage::Retry | WorkflowMessage::Delete);
         let input = || {
             Ok(match message {
                 WorkflowMessage::Start(input) => Input::Start(encoded_checked(&input)?, Starter::Caller),

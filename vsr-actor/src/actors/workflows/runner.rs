@@ -20,8 +20,10 @@ use crate::{
         },
         limits::at_most,
         read::{Read, ReadAnswer},
+        sites,
         state::head::shortened,
     },
+    guard,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -118,7 +120,7 @@ impl WorkflowFunction {
         let replay = shared.replays.get(&self.code, actor, turn.run, turn.from as usize + turn.entries.len());
         let mut replay = replay.lock().await;
         let fed = match replay.length().checked_sub(turn.from as usize) {
-            Some(seen) => replay.feed(turn.entries.get(seen..).unwrap_or_default()),
+            Some(seen) => run_code(actor, || replay.feed(turn.entries.get(seen..).unwrap_or_default())),
             None => {
                 let Some(fed) = catch_up(shared, actor, turn.run, &mut replay).await? else {
                     return Ok(None);
@@ -126,7 +128,7 @@ impl WorkflowFunction {
                 fed
             }
         };
-        let decision = fed.map(|()| replay.decision(&turn));
+        let decision = fed.and_then(|()| run_code(actor, || Ok(replay.decision(&turn))));
         if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.lock().remove(turn.run);
         }
@@ -153,9 +155,7 @@ impl WorkflowFunction {
         if replay.step(operation.id, name).is_none()
             && let Some(Err(reason)) = catch_up(shared, &effect.actor, operation.run, &mut replay).await?
         {
-            let is_untried = runs_once || step.is_format_2 && !step.is_repeat && job.is_untried;
-            let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
-            return Ok(Some(stuck(operation, shortened(&reason).into())));
+            return Ok(Some(self.stuck_at(&step, job, &reason)));
         }
         let Some(code) = replay.step(operation.id, name) else { return Ok(None) };
         drop(replay);
@@ -166,6 +166,17 @@ impl WorkflowFunction {
         let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.map_err(Unfinished::Failed)?;
         Ok(Some(marked(step.done(outcome, attempts), runs_once)))
     }
+
+    fn stuck_at(&self, step: &Step, job: &Job, reason: &str) -> Control {
+        let is_untried = step.is_format_2 && (self.at_most_once || !step.is_repeat && job.is_untried);
+        let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
+        stuck(step.operation, shortened(reason).into())
+    }
+}
+
+/// Runs a workflow's own code. A fault makes that workflow stuck.
+fn run_code<T>(actor: &ActorId, code: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    guard::run(sites::of_actor(guard::Code::Workflow, actor), code).map_err(|fault| fault.to_string())?
 }
 
 /// Tells the workflow if the step that has ended may not run again.
@@ -195,7 +206,9 @@ async fn catch_up(
         .await
         .map_err(|error| Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error))))?;
     let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
-    Ok(stored.map(|it| replay.feed(it.journal.get(replay.length()..).unwrap_or_default())))
+    Ok(stored.map(|stored| {
+        run_code(actor, || replay.feed(stored.journal.get(replay.length()..).unwrap_or_default()))
+    }))
 }
 
 impl Turn {
@@ -258,7 +271,7 @@ impl Function for WorkflowFunction {
         Ok(Ok(control.map(bytes_of)))
     }
 
-    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> function::Outcome {
+    fn give_up(&self, effect: &PendingEffect, _: u32, gave_up: GaveUp) -> function::Outcome {
         let runs_once =
             self.at_most_once && effect.effect.decode::<Step>().is_ok_and(|step| step.is_format_2);
         given_up(effect, gave_up)
@@ -271,6 +284,19 @@ impl Function for WorkflowFunction {
         Some(bytes_of(step.done(Err(WorkflowError::Cancelled), Attempts::default())))
     }
 
+    fn stuck(&self, shared: &Shared, job: &Job, reason: &str) -> Option<Bytes> {
+        let (run, control) = if job.effect.name() == TURN {
+            let turn: Turn = job.effect.effect.decode().ok()?;
+            (turn.run, turn.decided(Err(reason.into())))
+        } else {
+            let step: Step = job.effect.effect.decode().ok()?;
+            (step.operation.run, self.stuck_at(&step, job, reason))
+        };
+        // The lost thread keeps the future locked.
+        shared.replays.lock().remove(run);
+        Some(bytes_of(control))
+    }
+
     fn parked(&self, effect: &PendingEffect, reason: &str) -> Option<Bytes> {
         parking_message(effect, reason).map(|message| Bytes::from_owner(message.0))
     }
@@ -281,11 +307,17 @@ pub(in crate::actors) struct MissingCode;
 
 #[async_trait]
 impl Function for MissingCode {
-    async fn run(&self, _: &Shared, job: &Job, _: u32, _: Attempt) -> Result<function::Outcome, Unfinished> {
-        Ok(self.give_up(&job.effect, GaveUp::new(NO_CODE)))
+    async fn run(
+        &self,
+        _: &Shared,
+        job: &Job,
+        version: u32,
+        _: Attempt,
+    ) -> Result<function::Outcome, Unfinished> {
+        Ok(self.give_up(&job.effect, version, GaveUp::new(NO_CODE)))
     }
 
-    fn give_up(&self, effect: &PendingEffect, GaveUp { reason }: GaveUp) -> function::Outcome {
+    fn give_up(&self, effect: &PendingEffect, _: u32, GaveUp { reason }: GaveUp) -> function::Outcome {
         let turn: Turn = effect.effect.decode().map_err(|error| error.to_string())?;
         Ok(Some(bytes_of(turn.decided(Err(reason)))))
     }

@@ -63,6 +63,10 @@ pub struct WorkflowCounts {
 }
 
 impl WorkflowCounts {
+    pub(in crate::actors) fn unfinished(&self) -> u64 {
+        self.running + self.stuck + self.undo_failed
+    }
+
     pub(in crate::actors) fn change(
         &mut self,
         before: Option<WorkflowStatus>,

@@ -67,7 +67,7 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
     system.hold_effects(Some("mail")).await.unwrap();
     until(|| capture.gauge("vsr_actor_effect_type_held", &mail) == Some(1.0)).await;
     let usage = capture.gauge("vsr_actor_limit_usage", &[mail[0], mail[1], ("limit", "effects_max")]);
-    assert_eq!(usage, Some(2.0 / 100_000.0));
+    assert_eq!(usage, Some(1.0 / 100_000.0), "the failed effect counts apart");
     let series = capture.series();
     for outcome in ["succeeded", "failed", "panicked", "timed_out"] {
         let labels = [("outcome".into(), outcome.into())].into();

@@ -14,8 +14,8 @@ use crate::{
         frames::{FrameQueue, Reader, Writer, report_to},
         uploads::{UploadId, Uploads},
         wire::{
-            CloseReason, Consistency, KEEPS_UPLOADS, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX,
-            ToClient, ToPort, Welcome,
+            CloseReason, Consistency, KEEPS_UPLOADS, MESSAGE_BYTES_MAX, NoAnswer, NoReply, RECEIPT,
+            REPLY_BYTES_MAX, ToClient, ToPort, Welcome,
         },
     },
     util::panics::caught,
@@ -61,12 +61,24 @@ pub(super) async fn serve<R: Send + 'static>(
     let (output, queries, uploads, port_keeps_uploads) = Default::default();
     let connection =
         OpenConnection { welcome, directory, entry, decode, output, queries, uploads, port_keeps_uploads };
-    select! {
+    let failure = select! {
         biased;
         Err(failure) = connection.receive(&mut reader) => failure,
         failure = connection.send(inboxes) => failure,
         Err(failure) = writer.run(&connection.output) => failure,
-    }
+    };
+    connection.fail_suspects();
+    failure
+}
+
+const MAY_HAVE_CRASHED: &str = "the replica has gone away while it ran the query. The query may have ended its process, \
+    so it is not repeated at another one: check the replica's log, and then ask again";
+
+struct SentQuery {
+    job: ReadJob,
+    sent_at: Instant,
+    /// Whether the port has sent a [`RECEIPT`] for it.
+    is_suspect: bool,
 }
 
 struct OpenConnection<'a, R> {
@@ -75,14 +87,14 @@ struct OpenConnection<'a, R> {
     entry: &'a Entry<'a, R>,
     decode: DecodeReply<R>,
     output: FrameQueue,
-    /// The unanswered queries by id, and when each was sent. The port answers each, so none stays forever.
-    queries: Mutex<BTreeMap<u64, (ReadJob, Instant)>>,
+    /// The unanswered queries by id. The port answers each, so none stays forever.
+    queries: Mutex<BTreeMap<u64, SentQuery>>,
     uploads: Mutex<Uploads>,
     port_keeps_uploads: AtomicBool,
 }
 
 impl<R: Send + 'static> OpenConnection<'_, R> {
-    fn queries(&self) -> MutexGuard<'_, BTreeMap<u64, (ReadJob, Instant)>> {
+    fn queries(&self) -> MutexGuard<'_, BTreeMap<u64, SentQuery>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -181,7 +193,7 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
             return job.run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
         }
         self.output.push(&ToPort::Query { id, consistency: Consistency::of(&job), name: name.into() }, query);
-        self.queries().insert(id, (job, Instant::now()));
+        self.queries().insert(id, SentQuery { job, sent_at: Instant::now(), is_suspect: false });
     }
 
     async fn receive(&self, reader: &mut Reader) -> Result<Infallible, CloseReason> {
@@ -234,7 +246,13 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
     /// Handles any message but the outcome of an executed request.
     fn handle(&self, message: ToClient, payload: Bytes) -> Result<(), CloseReason> {
         match message {
-            ToClient::Goodbye(failure) => return Err(failure),
+            ToClient::Goodbye(failure) => {
+                self.queries().values_mut().for_each(|query| query.is_suspect = false);
+                return Err(failure);
+            }
+            ToClient::Answer { id: RECEIPT, op } => {
+                self.queries().entry(op.0).and_modify(|query| query.is_suspect = true);
+            }
             ToClient::Status(status) => self.entry.update(&status),
             ToClient::Report(stamp, report) => {
                 self.entry.activity.unanswered.remove(report.copies());
@@ -247,7 +265,7 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
             ToClient::Answer { id, op } => self.answer(id, Ok(payload), op),
             ToClient::NoAnswer { id, why: NoAnswer::Refused(refusal) } => {
                 let job = self.queries().remove(&id);
-                job.into_iter().for_each(|(job, _)| job.refuse(refusal));
+                job.into_iter().for_each(|query| query.job.refuse(refusal));
             }
             ToClient::NoAnswer { id, why: NoAnswer::Rejected(reason) } => {
                 self.answer(id, Err(RequestError::Rejected { reason }), OpNumber(0));
@@ -283,9 +301,18 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
             .for_each(|(to, error)| to.send(Err(error)));
     }
 
+    /// Fails the queries that may have ended the replica's process, and would end the next one too.
+    fn fail_suspects(&self) {
+        let unanswered = std::mem::take(&mut *self.queries());
+        for query in unanswered.into_values().filter(|query| query.is_suspect) {
+            let error = RequestError::ReadPanicked { reason: MAY_HAVE_CRASHED.into() };
+            query.job.run(&QueryResult::Err(error), OpNumber(0));
+        }
+    }
+
     fn answer(&self, id: u64, result: QueryResult, op: OpNumber) {
-        let Some((job, sent)) = self.queries().remove(&id) else { return };
-        self.entry.activity.answered_query_of(sent);
+        let Some(SentQuery { job, sent_at, .. }) = self.queries().remove(&id) else { return };
+        self.entry.activity.answered_query_of(sent_at);
         job.run(&result, op);
     }
 }

@@ -59,6 +59,10 @@ impl<M: StateMachine> RemoteClient<M> {
         self.client.runtime()
     }
 
+    pub(crate) fn active_version(&self) -> Option<u32> {
+        self.client.active_version()
+    }
+
     /// Connects to client ports over TCP, and returns as soon as one of them has accepted the client.
     ///
     /// Each address is `host:port`. One working address is enough, because the client learns the others from

@@ -1,6 +1,7 @@
 //! Serves one client after its handshake: checks its requests and queries, and passes them to the replica.
 
 use super::{
+    checks::{Check, Checked, Checks},
     config::PortConfig,
     queries::{PendingQuery, QueryBudget, QueryTable, shortened},
     relay::{EncodeReply, Relay, close},
@@ -17,7 +18,7 @@ use crate::{
         frames::{FrameQueue, Reader, Writer},
         schema::Agreement,
         uploads::{UploadId, Uploads},
-        wire::{CloseReason, Consistency, NoAnswer, ToClient, ToPort},
+        wire::{CloseReason, Consistency, NoAnswer, RECEIPT, ToClient, ToPort},
     },
     util::tasks::Work,
 };
@@ -52,8 +53,6 @@ pub(super) struct Target<R> {
     pub(super) queries: Arc<QueryTable>,
 }
 
-type Check = fn(&Agreement, &Bytes, u32) -> Result<Option<Bytes>, Rejection>;
-
 /// Serves a connection until it ends. `ended` receives the reason.
 pub(super) fn serve<R: Send + 'static>(
     accepted: Accepted,
@@ -65,6 +64,12 @@ pub(super) fn serve<R: Send + 'static>(
         target;
     let output = Arc::new(FrameQueue::default());
     let mut input = Input {
+        checks: Checks {
+            agreement: Arc::new(agreement),
+            check,
+            guard: watcher.guard(),
+            role: Arc::new(watcher.role()),
+        },
         relay: Arc::new(Relay::new(output.clone(), encode, config.reply_bytes_max)),
         output: output.clone(),
         requests: requests.clone(),
@@ -74,8 +79,6 @@ pub(super) fn serve<R: Send + 'static>(
         arrived: Vec::new(),
         gap: None,
         reads,
-        agreement,
-        check,
         queries,
         address,
         telemetry,
@@ -133,8 +136,7 @@ struct Input<R> {
     output: Arc<FrameQueue>,
     requests: mpsc::Sender<SessionReady>,
     reads: mpsc::Sender<ReadJob>,
-    agreement: Agreement,
-    check: Check,
+    checks: Checks,
     queries: Arc<QueryTable>,
     query_budget: QueryBudget,
     operation_bytes_max: usize,
@@ -156,9 +158,16 @@ impl<R: Send + 'static> Input<R> {
         version: impl Fn() -> u32,
     ) -> Result<Infallible, CloseReason> {
         let frame_bytes_max = self.operation_bytes_max.saturating_add(HEADER_BYTES_MAX);
+        let mut frames = Vec::new();
         loop {
+            while let Some(frame) = reader.buffered(frame_bytes_max)? {
+                frames.push(frame);
+            }
             let version = version();
-            while let Some((message, payload)) = reader.buffered(frame_bytes_max)? {
+            let mut checked =
+                self.checks.run_guarded(frames.iter().filter_map(operation_of), version).await.into_iter();
+
+            for (message, payload) in frames.drain(..) {
                 match message {
                     ToPort::Hello(_) => {
                         return Err(CloseReason::refusal("the client repeated its handshake"));
@@ -170,6 +179,7 @@ impl<R: Send + 'static> Input<R> {
                         self.request(
                             Header { stamp, session, number, acked_below, trace },
                             Some(payload),
+                            checked.next(),
                             version,
                         )?;
                     }
@@ -178,6 +188,7 @@ impl<R: Send + 'static> Input<R> {
                         self.request(
                             Header { stamp, session, number, acked_below, trace },
                             operation,
+                            None,
                             version,
                         )?;
                     }
@@ -198,7 +209,13 @@ impl<R: Send + 'static> Input<R> {
 
     /// Passes a request on, or reports why it cannot go to the replica. `operation` is `None` if the client
     /// repeats an upload that the port no longer has.
-    fn request(&mut self, header: Header, operation: Option<Bytes>, version: u32) -> Result<(), CloseReason> {
+    fn request(
+        &mut self,
+        header: Header,
+        operation: Option<Bytes>,
+        checked: Option<Checked>,
+        version: u32,
+    ) -> Result<(), CloseReason> {
         let Header { stamp, session, number, acked_below, trace } = header;
         if number == 0 || number > u64::MAX / 2 || acked_below > number {
             return Err(CloseReason::refusal(format!("{number} is not a valid request number")));
@@ -208,7 +225,7 @@ impl<R: Send + 'static> Input<R> {
         }
         // The checksum is that of the client's bytes, so that every port computes the same.
         let checksum = operation.as_deref().map_or(0, vsr_core::checksum);
-        match self.admit(stamp, number, operation, version) {
+        match self.admit(stamp, number, operation, checked, version) {
             Ok(operation) => {
                 let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
                 let origin = Origin::Request { session, request, acked_below, checksum };
@@ -224,6 +241,7 @@ impl<R: Send + 'static> Input<R> {
         stamp: Stamp,
         number: u64,
         operation: Option<Bytes>,
+        checked: Option<Checked>,
         version: u32,
     ) -> Result<Bytes, Report> {
         self.gap.take_if(|(of, gap)| *of != stamp || number <= *gap);
@@ -234,15 +252,15 @@ impl<R: Send + 'static> Input<R> {
             self.gap.get_or_insert((stamp, number));
             return Err(Report::Refused(number, Refusal::Overloaded));
         };
-        self.checked(operation, version).map_err(|why| self.reject(stamp, number, why))
+        self.checked(operation, checked, version).map_err(|why| self.reject(stamp, number, why))
     }
 
-    fn checked(&self, operation: Bytes, version: u32) -> Result<Bytes, Rejection> {
+    fn checked(&self, operation: Bytes, checked: Option<Checked>, version: u32) -> Result<Bytes, Rejection> {
         let bytes_max = self.operation_bytes_max;
         let fitting =
             |it: Bytes| (it.len() <= bytes_max).then_some(it).ok_or(Rejection::TooLarge { bytes_max });
         let operation = fitting(operation)?;
-        (self.check)(&self.agreement, &operation, version)?.map_or(Ok(operation), fitting)
+        checked.unwrap_or_else(|| self.checks.run_here(&operation, version))?.map_or(Ok(operation), fitting)
     }
 
     fn reject(&mut self, stamp: Stamp, number: u64, rejection: Rejection) -> Report {
@@ -267,7 +285,11 @@ impl<R: Send + 'static> Input<R> {
                 .push(&ToClient::NoAnswer { id, why: NoAnswer::Refused(Refusal::Overloaded) }, &[]);
         };
         match self.queries.decode(name, &query).map_err(shortened) {
-            Ok(run) => {
+            Ok((run, may_end_process)) => {
+                if may_end_process {
+                    let receipt = ToClient::Answer { id: RECEIPT, op: vsr_core::OpNumber(id) };
+                    self.output.push(&receipt, &[]);
+                }
                 let (output, backlog_max) = (self.output.clone(), self.backlog_max);
                 let work = Box::new(PendingQuery { id, run, output, backlog_max, _share });
                 let _ = self.reads.send(consistency.job(work)).await;
@@ -278,4 +300,8 @@ impl<R: Send + 'static> Input<R> {
             }
         }
     }
+}
+
+fn operation_of((message, payload): &(ToPort, Bytes)) -> Option<&Bytes> {
+    matches!(message, ToPort::Request { .. }).then_some(payload)
 }

@@ -1,5 +1,6 @@
 //! The client port: the server side of remote clients.
 
+mod checks;
 mod config;
 mod connection;
 mod handshake;

@@ -3,7 +3,7 @@
 use crate::{
     Payload, Query, StateMachine,
     client::read_job::{Work, finish_read},
-    encoding::on_disk::Reading,
+    encoding::on_disk::Answering,
     remote::{
         frames::FrameQueue,
         wire::{NoAnswer, REPLY_BYTES_MAX, ToClient},
@@ -33,9 +33,10 @@ pub struct Queries<M> {
 #[derive(Clone, Default)]
 pub(super) struct QueryTable(BTreeMap<&'static str, (&'static str, Decode)>);
 
-type Decode = fn(&Bytes) -> Result<Run, String>;
+/// Also returns whether the query [may end the process](Query::may_end_process).
+type Decode = fn(&Bytes) -> Result<(Run, bool), String>;
 /// Runs a decoded query on the state machine, and encodes the answer.
-type Run = Box<dyn FnOnce(&dyn Any) -> Reading<Result<Vec<u8>, String>> + Send>;
+type Run = Box<dyn FnOnce(&dyn Any) -> Answering<Result<Vec<u8>, String>> + Send>;
 
 impl<M: StateMachine> Queries<M> {
     /// Creates an empty set.
@@ -55,14 +56,16 @@ impl<M: StateMachine> Queries<M> {
     {
         self.table.insert(M::NAME, std::any::type_name::<Q>(), |bytes| {
             let query = Q::decode_named(bytes, 0..bytes.len()).map_err(|error| error.to_string())?;
-            Ok(Box::new(|machine| {
+            let may_end_process = M::may_end_process(&query);
+            let run: Run = Box::new(|machine| {
                 let machine: &M = machine.downcast_ref().expect("a port knows replicas of its own type only");
                 machine.start_query(query).map(|answer| {
                     let mut bytes = Vec::new();
                     answer.encode_named(&mut bytes).map_err(|error| error.to_string())?;
                     Ok(bytes)
                 })
-            }))
+            });
+            Ok((run, may_end_process))
         });
         self
     }
@@ -80,7 +83,7 @@ impl QueryTable {
     }
 
     /// Decodes a query, or returns why it is rejected.
-    pub(super) fn decode(&self, name: &str, bytes: &Bytes) -> Result<Run, String> {
+    pub(super) fn decode(&self, name: &str, bytes: &Bytes) -> Result<(Run, bool), String> {
         let Some((_, decode)) = self.0.get(name) else {
             let (name, known): (String, Vec<_>) = (name.chars().take(100).collect(), self.0.keys().collect());
             return Err(format!("the port has no query {name:?}, only {known:?}: add it with `query`"));
@@ -131,23 +134,25 @@ impl Work for PendingQuery {
     }
 
     fn run(self: Box<Self>, machine: &dyn Any, op: OpNumber) {
-        let Self { id, run, output, backlog_max, _share: share } = *self;
         // A query can be repeated, so a slow reader does not have to be disconnected.
-        let reading = output.has_room(backlog_max).then(|| caught(|| run(machine)));
-        finish_read(matches!(reading, Some(Ok(Reading::Later(_)))), move || {
-            let (answer, _share) =
-                (reading.map(|it| it.and_then(|reading| caught(|| reading.wait()))), share);
+        if !self.output.has_room(self.backlog_max) {
+            return self.refuse(Refusal::Overloaded);
+        }
+
+        let Self { id, run, output, _share: share, .. } = *self;
+        finish_read(caught(|| run(machine)), move |answer| {
+            let _share = share;
             let why = match answer {
-                None | Some(Ok(Err(_))) => NoAnswer::Refused(Refusal::Overloaded),
-                Some(Ok(Ok(Ok(answer)))) if answer.len() <= REPLY_BYTES_MAX => {
+                Ok(Err(_)) => NoAnswer::Refused(Refusal::Overloaded),
+                Ok(Ok(Ok(answer))) if answer.len() <= REPLY_BYTES_MAX => {
                     return output.push(&ToClient::Answer { id, op }, &answer);
                 }
-                Some(Ok(Ok(Ok(answer)))) => NoAnswer::Rejected(format!(
+                Ok(Ok(Ok(answer))) => NoAnswer::Rejected(format!(
                     "the answer has {} bytes, but the limit is {REPLY_BYTES_MAX}",
                     answer.len()
                 )),
-                Some(Ok(Ok(Err(reason)))) => NoAnswer::Rejected(shortened(reason)),
-                Some(Err(panic)) => NoAnswer::Panicked(shortened(panic)),
+                Ok(Ok(Err(reason))) => NoAnswer::Rejected(shortened(reason)),
+                Err(panic) => NoAnswer::Panicked(shortened(panic)),
             };
             output.push(&ToClient::NoAnswer { id, why }, &[]);
         });

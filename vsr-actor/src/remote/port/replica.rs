@@ -1,8 +1,10 @@
 //! What a connection needs from its replica: its queues, and its knowledge of the group.
 
+use super::checks::Role;
 use crate::{
     Handle, Members, StateMachine, WatchMembers,
     client::{SessionReady, endpoints::EndpointsView, read_job::ReadJob},
+    guard::Guard,
     remote::wire::{CloseReason, GroupStatus, MemberInfo, Welcome},
     replica::control::{Control, MembersCommand, PeerAddresses},
 };
@@ -74,6 +76,21 @@ impl StatusWatcher {
     pub(super) fn version(&self) -> impl Fn() -> u32 + use<> {
         let members = self.members.clone();
         move || members.0.see(|members| members.now.version)
+    }
+
+    pub(super) fn role(&self) -> impl Fn() -> Role + use<> {
+        let members = self.members.clone();
+        let endpoints = self.endpoints.clone();
+        let index = self.index;
+        move || {
+            let logs_results = members.0.see(|members| members.now.logs_results());
+            let own = &endpoints.borrow()[index];
+            Role { is_primary: own.started.is_some_and(|(_, primary)| primary == own.id), logs_results }
+        }
+    }
+
+    pub(super) fn guard(&self) -> Option<Arc<Guard>> {
+        self.endpoints.borrow()[self.index].guard.upgrade()
     }
 
     /// Calls `changed` with each status that differs from the previous one, until the replica stops.

@@ -23,6 +23,10 @@ pub(super) const REPLY_TAG: u32 = 3;
 /// older clients ignore it.
 pub(super) const KEEPS_UPLOADS: &[u8] = &[1];
 
+/// The id of an `Answer` which only says that a query has arrived that may end the process. Its `op` is the id of that
+/// query. Ids start at 1, so clients of earlier releases ignore it.
+pub(super) const RECEIPT: u64 = 0;
+
 /// The largest message without its payload. It also limits the frames of the handshake.
 pub(super) const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The largest reply or answer.

@@ -95,11 +95,6 @@ impl Checkpoints {
         self.shelf.directory().is_some()
     }
 
-    /// A new version is not offered until this binary has decoded every stored actor.
-    pub(super) fn holds_version(&self) -> bool {
-        self.scrub.is_owed
-    }
-
     pub(super) fn deadline(&self) -> Option<Time> {
         [self.flush.deadline(), self.compaction.deadline(), self.scrub.chore.deadline()]
             .into_iter()
@@ -222,10 +217,7 @@ impl ReplicaTask {
 
     /// Does what the records need at the end of a turn.
     pub(super) fn tend_records(&mut self, now: Now) -> Result<(), ReplicaError> {
-        let (is_stopping, has_newer_version) = (
-            self.is_shutting_down(),
-            self.user.machine.of_type.version > self.core.version_at(self.core.last_applied().next()),
-        );
+        let is_stopping = self.is_shutting_down();
         let Self { checkpoints: Some(checkpoints), core, config, .. } = self else { return Ok(()) };
         let Some(machine) = self.user.machine.on_disk() else { return Ok(()) };
         let (time, bytes_max) = (now.monotonic, (config.actor_memory_bytes / CHANGES_SHARE).max(1));
@@ -236,7 +228,7 @@ impl ReplicaTask {
             if let Some(error) = records.fault() {
                 return Err(stopped_by(error).into());
             }
-            checkpoints.scrub.advance(records, machine.check(), time, has_newer_version)?;
+            checkpoints.scrub.advance(records, time);
             if let Some(error) = records.damage().filter(|_| !checkpoints.has_reported_damage) {
                 checkpoints.has_reported_damage = true;
                 tracing::error!(target: "vsr::actors", %error, "found damage that no call has needed yet: replace this replica's storage");
@@ -246,7 +238,6 @@ impl ReplicaTask {
             (checkpoints.flush.due, checkpoints.compaction.due) = (None, None);
         }
         checkpoints.start_jobs(core, time);
-        core.set_holds_version(config.hold_version || has_newer_version && checkpoints.holds_version());
 
         let unsaved = machine.unsaved();
         if unsaved.newest >= bytes_max || checkpoints.until_retired > 0 && machine.records().is_some() {

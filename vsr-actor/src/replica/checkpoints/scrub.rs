@@ -1,12 +1,8 @@
 //! Reads all records in the background: after a start, and then weekly. That finds damage before a second replica
-//! has some too, and actors that this binary cannot decode.
+//! has some too.
 
 use super::chore::Chore;
-use crate::{
-    ReplicaError,
-    encoding::on_disk::Check,
-    util::{clock::is_paused, panics::called},
-};
+use crate::util::clock::is_paused;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -37,18 +33,16 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Scrub {
-    pub(super) chore: Chore<Result<Progress, ReplicaError>>,
+    pub(super) chore: Chore<Progress>,
     scan: Option<Scan>,
     failures: u32,
-    /// Whether this binary has not yet decoded all records that an earlier one has stored.
-    pub(super) is_owed: bool,
 }
 
 impl Scrub {
-    pub(super) fn new(is_owed: bool) -> Self {
+    pub(super) fn new(is_due: bool) -> Self {
         let mut chore = Chore::new();
-        chore.due = is_owed.then_some(Time(0));
-        Self { chore, scan: None, failures: 0, is_owed }
+        chore.due = is_due.then_some(Time(0));
+        Self { chore, scan: None, failures: 0 }
     }
 
     /// Starts over for records that this binary has written or checked.
@@ -57,17 +51,11 @@ impl Scrub {
         self.chore.due = Some(now.after(INTERVAL));
     }
 
-    /// Takes the outcome of a job, and starts the next if it is due. With `is_urgent` it makes no pauses.
-    pub(super) fn advance(
-        &mut self,
-        records: &Arc<Records>,
-        check: Check,
-        now: Time,
-        is_urgent: bool,
-    ) -> Result<(), ReplicaError> {
-        match self.chore.take().transpose()? {
+    /// Takes the outcome of a job, and starts the next if it is due.
+    pub(super) fn advance(&mut self, records: &Arc<Records>, now: Time) {
+        match self.chore.take() {
             Some(Progress::More(scan, took)) => {
-                let rest = if is_urgent || is_paused() { Duration::ZERO } else { took * REST };
+                let rest = if is_paused() { Duration::ZERO } else { took * REST };
                 (self.scan, self.chore.due) = (Some(scan), Some(now.after(rest)));
             }
             Some(Progress::Done) => self.reset(now),
@@ -87,26 +75,24 @@ impl Scrub {
             let (records, scan) = (records.clone(), self.scan.take());
             self.chore.start(move || {
                 match scan.map_or_else(|| records.scan_all(u64::MAX).map(|(.., scan)| scan), Ok) {
-                    Ok(scan) => read_some(scan, check),
-                    Err(_) => Ok(Progress::Failed(Arc::new(EngineError::Closed))),
+                    Ok(scan) => read_some(scan),
+                    Err(_) => Progress::Failed(Arc::new(EngineError::Closed)),
                 }
             });
         }
-        Ok(())
     }
 }
 
-fn read_some(mut scan: Scan, check: Check) -> Result<Progress, ReplicaError> {
+fn read_some(mut scan: Scan) -> Progress {
     let began = Instant::now();
     for _ in 0..RECORDS_AT_ONCE {
         match scan.next() {
-            Some(Ok((key, value))) => called("restore", || check(&key, &value.unwrap_or_default()))?
-                .map_err(|reason| ReplicaError::Callback { callback: "restore", reason })?,
-            Some(Err(error)) => return Ok(Progress::Failed(error)),
-            None => return Ok(Progress::Done),
+            Some(Ok(_)) => {}
+            Some(Err(error)) => return Progress::Failed(error),
+            None => return Progress::Done,
         }
     }
-    Ok(Progress::More(scan, began.elapsed()))
+    Progress::More(scan, began.elapsed())
 }
 
 #[cfg(test)]
@@ -124,9 +110,9 @@ mod tests {
                 EngineError::Io { directory: "memory".into(), source: io::Error::other("bad sector") };
             scrub.scan = Some(Box::new(iter::once(Err(Arc::new(error)))));
             let now = scrub.chore.due.unwrap();
-            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            scrub.advance(&records, now);
             poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
-            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            scrub.advance(&records, now);
         }
         assert!(records.damage().is_some() && records.fault().is_none());
     }
@@ -138,9 +124,9 @@ mod tests {
         for week in 0..3 {
             let now = Time(0).after(INTERVAL * week);
             assert_eq!(scrub.chore.deadline(), Some(now));
-            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            scrub.advance(&records, now);
             poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
-            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            scrub.advance(&records, now);
         }
     }
 }

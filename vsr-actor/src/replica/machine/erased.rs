@@ -65,8 +65,6 @@ pub(crate) struct Mode {
     pub(super) version: u32,
     /// The operations are results.
     pub(super) has_results: bool,
-    /// They were in the log when the replica started.
-    pub(super) is_replay: bool,
 }
 
 /// The replies to a run of operations, encoded back to back.
@@ -110,7 +108,7 @@ pub(crate) trait AnyMachine: Send {
     fn freeze(&self, version: u32) -> Frozen;
     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()>;
     fn enter_version(&mut self, version: u32);
-    fn check_replayed(&mut self) -> Result<(), String>;
+    fn guarded(&mut self) -> Option<&mut dyn results::Guarded>;
     fn fork(&self) -> Box<dyn results::Executor>;
     fn share(&self) -> results::Lent;
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk>;
@@ -146,7 +144,7 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
         for index in range.clone() {
             let commit = Commit::of(entry, index).in_version(mode.version);
             let reply = if const { M::RESULT_HOOKS.is_some() } && mode.has_results {
-                self.apply_result(entry.run(), (index, &range), &commit, mode.is_replay, applied)?
+                self.apply_result(entry.run(), (index, &range), &commit, applied)?
             } else {
                 self.apply_operation(entry, index..range.end, &commit)?
             };
@@ -192,8 +190,8 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
         }
     }
 
-    fn check_replayed(&mut self) -> Result<(), String> {
-        (M::RESULT_HOOKS.expect(NO_RESULTS).check_replayed)(&mut self.machine)
+    fn guarded(&mut self) -> Option<&mut dyn results::Guarded> {
+        Some(M::RESULT_HOOKS?.guarded?(&mut self.machine))
     }
 
     fn fork(&self) -> Box<dyn results::Executor> {
@@ -243,14 +241,13 @@ impl<M: StateMachine> Erased<M> {
         run: &Run,
         (index, range): (usize, &Range<usize>),
         commit: &Commit,
-        is_replay: bool,
         applied: &mut Applied,
     ) -> Result<Option<M::Reply>, String> {
         let (hooks, result) = (M::RESULT_HOOKS.expect(NO_RESULTS), |index| &run.body()[run.part(index)]);
         if (index - range.start).is_multiple_of(results::PREFETCH_RESULTS) && range.end - index > 1 {
             (hooks.prefetch)(&self.machine, &mut (index..range.end).map(result));
         }
-        let outcome = (hooks.apply)(&mut self.machine, commit, result(index), is_replay)?;
+        let outcome = (hooks.apply)(&mut self.machine, commit, result(index))?;
         applied.has_ignored_result |= matches!(outcome, results::Applied::Ignored(_));
         Ok(match outcome {
             results::Applied::Result(reply) | results::Applied::Ignored(reply) => {

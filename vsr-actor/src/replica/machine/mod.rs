@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Frozen, ReplicaError, StateMachine, StorageError,
     codec::{Description, StoredType},
-    encoding::on_disk::OnDisk,
+    encoding::{on_disk::OnDisk, results::Guarded},
     util::panics::{called, caught},
 };
 use erased::{Applied, Mode};
@@ -34,8 +34,6 @@ pub(crate) struct Machine {
     pub(crate) version: u32,
     /// Whether the next operations are results.
     pub(crate) has_results: bool,
-    /// The end of the log at the start, until the results up to there were applied and checked.
-    pub(crate) replayed_through: Option<OpNumber>,
     /// Whether ticks are withheld.
     pub(crate) holds_ticks: bool,
     types: TypeCheck,
@@ -59,7 +57,6 @@ impl Machine {
             next_tick: None,
             version: 0,
             has_results: false,
-            replayed_through: None,
             holds_ticks: false,
             types: TypeCheck::new::<M>(),
             checked_through: Some(OpNumber(0)),
@@ -120,8 +117,8 @@ impl Machine {
             self.check_operations(entry, range.clone())?;
         }
         let Self { machine: Some(machine), applied, .. } = self else { panic!("{LENT}") };
-        let (start, is_replay) = (range.start, self.replayed_through.is_some());
-        let mode = Mode { version: self.version, has_results: self.has_results, is_replay };
+        let start = range.start;
+        let mode = Mode { version: self.version, has_results: self.has_results };
         let done = caught(|| machine.apply(entry, range, mode, applied));
         if let Some(digest) = &mut self.reply_digest {
             digest.add(&applied.bytes, &applied.ends, self.of_type.compared_reply_bytes);
@@ -141,14 +138,9 @@ impl Machine {
         }
     }
 
-    /// Once the log of the start is applied, checks that this binary can decode what its results have
-    /// written.
-    pub(crate) fn check_replayed(&mut self, applied: OpNumber) -> Result<(), ReplicaError> {
-        if self.is_lent() || self.replayed_through.take_if(|end| applied >= *end).is_none() {
-            return Ok(());
-        }
-        called("restore", || self.get_mut().check_replayed())?
-            .map_err(|reason| ReplicaError::Callback { callback: "restore", reason })
+    /// Returns the state machine if it hosts actors, and is not lent.
+    pub(crate) fn guarded(&mut self) -> Option<&mut dyn Guarded> {
+        self.machine.as_mut()?.guarded()
     }
 
     /// See [`AnyMachine::replies`].

@@ -4,7 +4,10 @@
 //! because it names the log by its hash, and ends with a checksum.
 
 use super::unordered::{DIGESTS_MAX, SinceSnapshot};
-use crate::{StorageError, storage::APPLIED_FILE};
+use crate::{
+    StorageError,
+    storage::{APPLIED_FILE, types_file::beside},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
@@ -53,12 +56,7 @@ impl Digests {
 impl Mark {
     /// Returns the path of the file, which lies beside the description of the types.
     pub(crate) fn path(types_file: &Path) -> PathBuf {
-        let suffix = types_file.file_name().filter(|name| *name != "types");
-        match suffix {
-            None => types_file.with_file_name(APPLIED_FILE),
-            // A custom storage may keep the files of several replicas in one directory.
-            Some(name) => types_file.with_file_name(format!("{}.{APPLIED_FILE}", name.to_string_lossy())),
-        }
+        beside(types_file, APPLIED_FILE)
     }
 
     /// Returns `None` if the file is missing or incomplete, as it may be after a power loss.

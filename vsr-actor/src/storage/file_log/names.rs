@@ -2,7 +2,7 @@
 //! never read, moved or removed.
 
 use super::format::SnapshotName;
-use crate::storage::APPLIED_FILE;
+use crate::storage::{APPLIED_FILE, RUNNING_FILE, SERVED_FILE};
 use vsr_core::OpNumber;
 
 /// The replica's durable metadata.
@@ -34,7 +34,7 @@ const STAGE_PREFIX: &str = "stage-";
 pub(super) fn is_own_file(name: &str) -> bool {
     let replaced = name.strip_suffix(".new").unwrap_or(name);
     [RECORD, TYPES].contains(&replaced)
-        || [UNFLUSHED, APPLIED_FILE, ACTOR_RECORDS].contains(&name)
+        || [UNFLUSHED, APPLIED_FILE, RUNNING_FILE, SERVED_FILE, ACTOR_RECORDS].contains(&name)
         || segment_number(name).is_some()
         || is_spare(name)
         || is_snapshot(name)

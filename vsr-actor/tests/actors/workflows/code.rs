@@ -217,3 +217,16 @@ fn a_field_of_the_journal_that_the_code_does_not_know_makes_the_workflow_stuck()
     test.advance(DAY);
     assert_eq!(test.status(), WorkflowStatus::Stuck, "{:?}", test.result());
 }
+
+#[test]
+fn a_loop_without_an_await_makes_its_workflow_stuck() {
+    let test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        for _ in 0..1_000_000 {
+            drop(cx.sleep(SECOND));
+        }
+        done()
+    });
+
+    let info = format!("{:?}", test.timeline().info);
+    assert!(test.status() == WorkflowStatus::Stuck && info.contains("a loop without an await"), "{info}");
+}

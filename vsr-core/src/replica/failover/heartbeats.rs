@@ -181,6 +181,7 @@ impl Replica {
             let Mode::Primary(primary) = &self.mode else { return };
             let (acked, beat) = (primary.progress[to].acked, primary.beat);
             let after = self.log.point_at(acked).filter(|after| after.op < until);
+            let after = after.filter(|after| !self.snapshot_replaces_requests(after.op));
             let Some(after) = after.filter(|_| self.is_awaited(to)) else { continue };
             let lost = self.log.suffix(after, until, self.config.limits.retransmit_bytes_max);
             self.observe(Event::Retransmitted { to: self.id_of(to), after: acked });

@@ -498,7 +498,8 @@ impl Replica {
         let since = self.since();
         let first = (ViewNumber::first_of(self.epoch()), since, since);
         let own = (self.log_view, self.start_op, self.commit);
-        let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
+        let has_entries = after >= self.log.base() && !self.snapshot_replaces_requests(after);
+        let start = has_entries.then(|| self.log.point_at(after)).flatten();
         // A replica that has begun to fetch a later view's log must continue with it.
         let start = start.filter(|it| it.hash == hash && after < since && wanted == first.0);
         let (of, part) = if let Some(start) = start {

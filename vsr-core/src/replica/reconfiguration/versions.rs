@@ -171,6 +171,25 @@ impl Replica {
         self.activation_at(op).logs_results
     }
 
+    /// Whether the snapshot is from after the switch to results, and requests may follow `after`. Those are not served,
+    /// because the receiver's handlers may have changed since (rule L4).
+    pub(crate) fn snapshot_replaces_requests(&self, after: OpNumber) -> bool {
+        let Some(end) = self.snapshot.as_ref().map(|snapshot| snapshot.op()) else { return false };
+        // The first operation of a group sets its version.
+        let after = after.max(OpNumber(1));
+        if after >= end || !self.logs_results_at(end.next()) {
+            return false;
+        }
+        if self.versions.first().is_some_and(|first| first.since <= after) {
+            return !self.logs_results_at(after.next());
+        }
+
+        // After a restart only the log can tell. Its first epoch with results may be the one that began them.
+        let entries = self.log.entries_after(self.log.base()).take_while(|entry| entry.last() <= end);
+        let first = entries.filter_map(crate::Entry::decides).find(Membership::logs_results);
+        first.is_some_and(|membership| after < membership.since)
+    }
+
     fn activation_at(&self, op: OpNumber) -> Activation {
         self.versions.iter().rev().find(|it| it.since < op).copied().unwrap_or_default()
     }

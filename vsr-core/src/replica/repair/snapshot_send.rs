@@ -33,7 +33,8 @@ impl Replica {
             let snapshot = newest.or_else(|| self.served.with_digest(held.digest))?;
             (held.offset < snapshot.header().bytes()).then(|| (snapshot.clone(), held.offset))
         });
-        let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none();
+        let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none()
+            || self.snapshot_replaces_requests(after);
         let newest = || self.snapshot.as_ref().filter(|_| is_trimmed).map(|it| (it.whole().clone(), 0));
         let (snapshot, offset) = begun.or_else(newest)?;
         let piece = snapshot.piece(offset, self.config.limits.transfer_bytes_max);

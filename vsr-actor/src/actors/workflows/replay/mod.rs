@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     actors::{ActorId, Encoded, value::encoded_checked},
+    guard,
     util::panics::caught,
 };
 use compare::ChangedMessages;
@@ -201,6 +202,7 @@ impl Replay {
 
         let played = caught(|| {
             for (time, entry) in entries {
+                guard::note_progress();
                 if let Entry::Done(id, ..) = &entry
                     && let Some(signal) = late_signals.remove(id)
                 {

@@ -27,6 +27,9 @@ use std::{
     thread::{self, ThreadId},
 };
 
+/// The most operations that may wait for their place in the journal. It bounds the memory of a loop that never awaits.
+const UNJOURNALLED_MAX: usize = 250_000;
+
 pub(in crate::actors::workflows) type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The closure of a step. Only the outer error leads to another attempt.
@@ -237,6 +240,12 @@ impl Operations {
         command: Command,
         value_type: &'static str,
     ) {
+        let waiting = self.starts.len() + self.withheld.len();
+        assert!(
+            waiting < UNJOURNALLED_MAX,
+            "the code has started {waiting} operations at once, which no journal holds: look for a loop without an await"
+        );
+
         let Signature { kind, name, hash } = ticket.signature.clone();
         let id = ticket.id;
         if kind.has_effect() {

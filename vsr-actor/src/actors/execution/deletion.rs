@@ -1,0 +1,77 @@
+//! Deletes actors without running their code, so it also works for those that this binary cannot read.
+
+use super::engine::Engine;
+use crate::{
+    actors::{
+        ActorId,
+        operation::Command,
+        results::Step,
+        sites,
+        state::{record::ActorRecord, waiting::Cause},
+        workflows,
+    },
+    guard::{self, Code},
+};
+use smol_str::SmolStr;
+use vsr_disk::ReadError;
+
+/// The most actors, and the most dead letters, that one command deletes.
+const DELETED_MAX: usize = 1024;
+
+impl Engine<'_> {
+    /// Deletes one actor or some of a type, with their timers and dead letters. Returns how many items it has found.
+    pub(super) fn delete(&mut self, type_name: &SmolStr, key: Option<SmolStr>) -> Result<u64, ReadError> {
+        let is_chosen = |actor: &ActorId| {
+            actor.type_name == *type_name && key.as_ref().is_none_or(|key| actor.key == *key)
+        };
+        let letters = self.fork.head.dead_letters.iter().filter(|(_, letter)| is_chosen(&letter.to));
+        let letters: Vec<_> = letters.map(|(id, _)| *id).take(DELETED_MAX).collect();
+        for id in &letters {
+            self.emit(&Step::Command(Command::DiscardDeadLetters(Some(*id)), &[]));
+        }
+
+        let actors = match key {
+            Some(key) => {
+                let actor = ActorId { key, type_name: type_name.clone() };
+                Vec::from_iter(self.record(&actor)?.map(|record| (actor, record)))
+            }
+            None => self.slice.reading(|| self.committed.actors(type_name, None, DELETED_MAX))?,
+        };
+        let count = letters.len() + actors.len();
+        for (actor, committed) in actors {
+            // A workflow may have started since the client has checked for that.
+            let is_running =
+                |old: &[u8]| self.fork.head.workflows.contains_key(type_name) && workflows::awaits(old);
+            if let Some(old) = self.fork.overlay.over(&actor, committed).filter(|old| !is_running(old)) {
+                self.delete_actor(&actor, &old);
+                if self.fork.head.waiting.get(&actor).is_some() {
+                    // What it has waited for may have been the need of a timer.
+                    self.emit(&Step::Wait((&actor).into(), Cause::Turn));
+                }
+            }
+        }
+        Ok(count as u64)
+    }
+
+    pub(super) fn delete_actor(&mut self, actor: &ActorId, old: &[u8]) {
+        self.emit(&Step::Visited(actor.into()));
+        self.write(actor, Some(old), None);
+        if self.fork.head.workflows.contains_key(&actor.type_name) {
+            self.emit(&Step::Workflow(workflows::status_in(old), None));
+        }
+
+        let site = sites::of_actor(Code::Load, actor);
+        if guard::is_culprit(site) {
+            guard::pardon([site]);
+        }
+    }
+
+    /// Whether this is an ended workflow whose type this version has removed. Its timer is that of its expiry.
+    pub(super) fn is_retired_workflow(&self, actor: &ActorId, record: &[u8]) -> bool {
+        let versions = self.fork.versions;
+        self.fork.head.workflows.contains_key(&actor.type_name)
+            && (self.fork.binary.find)(&actor.type_name).is_err()
+            && ActorRecord::of(record).writer() < versions.binary
+            && !workflows::awaits(record)
+    }
+}
