@@ -55,12 +55,13 @@ pub struct Deployment<M: StateMachine> {
 }
 
 impl<M: StateMachine + Default> Deployment<M> {
-    /// Starts a new group in an empty directory and waits until it is ready. `subcommand` makes the current
+    /// Starts a new group, or the one in this directory, and waits until it is ready. `subcommand` makes the current
     /// binary run [`serve_backup`] for the same state machine.
     ///
     /// # Errors
-    /// A replica did not start, or the view changed.
+    /// A replica did not start, or the view of a new group changed.
     pub async fn start(subcommand: &[&str], directory: &Path) -> Fallible<Self> {
+        let is_new = !directory.join("replica-0").exists();
         let listeners = Listeners::bind(None).await?;
         let start = |index| BackupProcess::start(&mut BackupProcess::command(subcommand, index, directory)?);
         let mut backups = [start(1)?, start(2)?];
@@ -74,7 +75,7 @@ impl<M: StateMachine + Default> Deployment<M> {
         for backup in &mut backups {
             backup.receive()?;
         }
-        if !primary.handle.status().protocol.is_primary {
+        if is_new && !primary.handle.status().protocol.is_primary {
             return Err("the view changed while the group was starting".into());
         }
         let mut restart = BackupProcess::command(subcommand, 2, directory)?;

@@ -82,6 +82,8 @@ enum Command {
     Workflows(actors::workflows::Options),
     /// Indexes, deployed in the same way: their cost for calls, and pages among ten million actors.
     Indexes(actors::indexes::Options),
+    /// The migration of five million actors to a new version, deployed in the same way: its cost for calls.
+    Migration(actors::migration::Options),
     /// Calls through the HTTP gateway, deployed in the same way, against Restate if it is installed.
     Gateway(actors::gateway::Options),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
@@ -138,6 +140,7 @@ fn main() -> ExitCode {
         }
         Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
         Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
+        Command::Migration(options) => actors::migration::run(&options).map_err(|error| error.to_string()),
         Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),

@@ -10,6 +10,7 @@ mod effects;
 pub(crate) mod gateway;
 pub(crate) mod indexes;
 pub(crate) mod measurement;
+pub(crate) mod migration;
 pub(crate) mod once;
 mod replicas;
 mod report;

@@ -7,6 +7,7 @@ use super::{
     documents::Documents,
     effects::Shops,
     indexes::Tickets,
+    migration::Wallets,
     workflows::Chains,
 };
 use crate::group::{peak_resident_mib, resident_mib};
@@ -23,7 +24,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -113,6 +114,8 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
         Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
         Chains::NAME => serve_backup(&options.replica, answer::<Chains>),
         Tickets::NAME => serve_backup(&options.replica, answer::<Tickets>),
+        Wallets::<0>::NAME => serve_backup(&options.replica, answer::<Wallets<0>>),
+        Wallets::<1>::NAME => serve_backup(&options.replica, answer::<Wallets<1>>),
         Shops::NAME => serve_backup(&options.replica, answer::<Shops>),
         _ => serve_backup(&options.replica, answer::<Bank>),
     }

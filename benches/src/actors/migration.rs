@@ -1,0 +1,151 @@
+//! What the migration of many actors to a new version costs their callers.
+
+use super::{
+    accounts::{Totals, WithTotals, key},
+    measurement::wait,
+    replicas::Replicas,
+};
+use crate::{group::said, options::Disk};
+use serde::{Deserialize, Serialize};
+use std::{ops::RangeInclusive, path::Path, time::Duration};
+use tokio::{runtime::Runtime, task::JoinSet, time::sleep};
+use vsr_actor::actors::{Actor, ActorContext, ActorSystem, Actors};
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::Fallible,
+    results::Machine,
+};
+
+/// The calls go to this many of the actors.
+const BUSY: u64 = 100_000;
+const CALLERS: usize = 256;
+const BASELINE: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of actors.
+    #[arg(long, default_value_t = 5_000_000, value_parser = clap::value_parser!(u64).range(BUSY..))]
+    actors: u64,
+    #[command(flatten)]
+    disk: Disk,
+}
+
+pub(super) type Wallets<const VERSION: u32> = Actors<Wallet, VERSION>;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Wallet {
+    euros: u64,
+    cents: u64,
+}
+
+impl Actor for Wallet {
+    const NAME: &str = "wallet";
+    type Message = u64;
+    type Reply = ();
+
+    fn upgrade(&mut self, _: RangeInclusive<u32>) {
+        self.cents = 100 * std::mem::take(&mut self.euros);
+    }
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, euros: u64) {
+        if cx.version() == 0 { self.euros += euros } else { self.cents += 100 * euros }
+    }
+}
+
+impl<const VERSION: u32> WithTotals for Wallets<VERSION> {
+    const NAME: &str = if VERSION == 0 { "wallets-in-euros" } else { "wallets-in-cents" };
+
+    fn totals(&self) -> Totals {
+        Totals::after_deposits(self.stats().actors.values().sum(), 0)
+    }
+}
+
+#[derive(Clone)]
+struct Depositor(ActorSystem);
+
+impl Caller for Depositor {
+    async fn call(&mut self, random: u64) -> Result<(), String> {
+        self.0.actor::<Wallet>(key(random % BUSY)).request(1).await.map_err(said)
+    }
+}
+
+pub(crate) fn run(options: &Options) -> Fallible<()> {
+    println!("{}\n3 processes, TCP, FileLog, default settings; {} actors", Machine::this(), options.actors);
+    let directory = options.disk.fresh()?;
+    // Not spawned: questions to the backups block, and must not hold up a worker thread.
+    Runtime::new()?.block_on(async {
+        let before = first_release(directory.path(), options.actors).await?;
+        second_release(directory.path(), options.actors, before).await
+    })
+}
+
+/// Creates the actors, and returns the rate of calls.
+async fn first_release(directory: &Path, count: u64) -> Fallible<f64> {
+    const CREATORS: usize = 1024;
+    let mut replicas = Replicas::<Wallets<0>>::start(directory).await?;
+    let system = ActorSystem::new(replicas.client());
+
+    let mut creators = JoinSet::new();
+    for first in 0..CREATORS as u64 {
+        let system = system.clone();
+        creators.spawn(async move {
+            for number in (first..count).step_by(CREATORS) {
+                system.actor::<Wallet>(key(number)).request(1).await.map_err(said)?;
+            }
+            Ok::<_, String>(())
+        });
+    }
+    creators.join_all().await.into_iter().collect::<Result<(), _>>()?;
+    replicas.settle().await?;
+
+    let rate = rate("before", &system, wait(BASELINE)).await?;
+    replicas.primary().shutdown().await?;
+    Ok(rate)
+}
+
+async fn second_release(directory: &Path, count: u64, before: f64) -> Fallible<()> {
+    let mut replicas = Replicas::<Wallets<1>>::start(directory).await?;
+    let system = ActorSystem::new(replicas.client());
+    let local = replicas.primary();
+    while local.members().now.version == 0 || !local.status().protocol.is_primary {
+        // This is refused during a view change.
+        _ = local.hand_over(Some(local.id())).await;
+        sleep(POLL).await;
+    }
+
+    let view = local.status().protocol.view;
+    let migrated = async {
+        while !system.stats().await.map_err(said)?.migrations.is_empty() {
+            sleep(POLL).await;
+        }
+        Ok(())
+    };
+    let during = rate("during the migration", &system, migrated).await?;
+    let failovers = local.status().protocol.view.0 - view.0;
+
+    replicas.check(Totals::after_deposits(count, 0)).await?;
+    replicas.settle().await?;
+    let after = rate("after", &system, wait(BASELINE)).await?;
+    println!(
+        "{:.2} of the mean rate before and after, target 0.5; {failovers} failovers",
+        during / before.midpoint(after)
+    );
+    Ok(())
+}
+
+async fn rate(
+    phase: &str,
+    system: &ActorSystem,
+    until: impl Future<Output = Result<(), String>>,
+) -> Fallible<f64> {
+    let (figures, _) =
+        callers::run_during(vec![Depositor(system.clone()); CALLERS], WARM_UP, until, None).await?;
+    let rate = figures.operations as f64 / figures.seconds;
+    println!(
+        "{phase}: {rate:.0} calls a second for {:.0} s, p99 {:.1} ms",
+        figures.seconds,
+        figures.p99_us / 1e3
+    );
+    Ok(rate)
+}
