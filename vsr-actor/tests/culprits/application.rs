@@ -47,6 +47,7 @@ pub(crate) enum Message {
     },
     SendMail,
     MailSent,
+    PrintStatement,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -101,6 +102,7 @@ impl Actor for Account {
             Message::TransferTo(receiver) => cx.send::<Self>(receiver, Message::Transfer { id: fresh_id() }),
             Message::SendMail => cx.effect(Mail { key: self.key.clone() }),
             Message::MailSent => self.mails += 1,
+            Message::PrintStatement => cx.effect(Statement),
         }
 
         Receipt { deposits: self.deposits, version: cx.version() }
@@ -205,6 +207,26 @@ async fn send_mail(mail: Mail, _: Attempt) -> Result<(), EffectError> {
 }
 
 #[derive(Serialize, Deserialize)]
+struct Statement;
+
+impl Effect for Statement {
+    const NAME: &str = "statement";
+    type Actor = Account;
+    type Output = ();
+
+    fn into_message(self, _: Result<(), GaveUp>) -> Option<Message> {
+        None
+    }
+}
+
+/// Blocks past its timeout before it reaches the bug.
+async fn print_statement(_: Statement, attempt: Attempt) -> Result<(), EffectError> {
+    thread::sleep(3 * TIMEOUT);
+    Place::Effect.run(attempt.actor.key());
+    Ok(())
+}
+
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Audit;
 
 impl Workflow for Audit {
@@ -225,5 +247,13 @@ async fn check(attempt: Attempt) -> Result<(), EffectError> {
 
 pub(crate) fn effects() -> Effects {
     let config = EffectConfig::new().timeout(TIMEOUT).attempts_max(2);
-    Effects::new().on_with(config, send_mail).workflow(audit).step_config::<Audit>("check", config)
+
+    // The bug then strikes during the backoff, when no attempt is in flight.
+    let slow_retries = EffectConfig::new().timeout(TIMEOUT).backoff(3 * TIMEOUT, 4 * TIMEOUT);
+
+    Effects::new()
+        .on_with(config, send_mail)
+        .on_with(slow_retries, print_statement)
+        .workflow(audit)
+        .step_config::<Audit>("check", config)
 }

@@ -10,6 +10,7 @@
 #![cfg(unix)]
 
 mod application;
+mod crashes;
 mod fault;
 mod group;
 mod in_process;

@@ -4,11 +4,13 @@
 
 mod account;
 mod asks;
+mod effect_limits;
 mod format_switch;
 mod group;
 mod lazy_client;
 mod migrations;
 mod profiles;
+mod retired_workflows;
 mod rollbacks;
 mod schemas;
 mod seeded;
@@ -16,9 +18,11 @@ mod starts;
 
 use account::{Account, Echo};
 use asks::{Order, Receipt, ReceiptWithBalance, Wallet};
+use effect_limits::Invoice;
 use format_switch::Savings;
 use group::Binary;
 use profiles::{NewProfile, OldProfile};
+use retired_workflows::Export;
 use schemas::{v1, v2, v3, v4};
 use starts::{Card, Coupon, Import};
 use std::time::Duration;
@@ -36,6 +40,8 @@ type Types1 = (
     Coupon,
     Run<Import>,
     OldProfile,
+    Invoice,
+    Run<Export>,
 );
 type Types2 = (
     Account<v2::State>,

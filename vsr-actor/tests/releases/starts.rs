@@ -3,7 +3,7 @@
 use crate::{
     SECOND, V1, V2, V3, V4,
     account::{Account, Message, Route},
-    group::{Exit, Group},
+    group::{Exit, FOUNDERS, Group},
     schemas::{v2, v3, v4},
 };
 use futures_util::future::try_join_all;
@@ -116,6 +116,42 @@ async fn a_workflow_type_can_be_removed_while_ended_runs_are_retained() {
     assert_that_release_2_takes_over(group).await;
 }
 
+/// Stores a variant that release 4 cannot read, and lets the backups apply it.
+async fn store_fax_shipping(group: &Group, key: &str) {
+    let terms = v3::Terms { shipping: Some(v3::Shipping::Fax), ..Default::default() };
+    group.actor::<Account<v3::State>>(key).request(Message::Enter(0, Route::Call, terms)).await.unwrap();
+    sleep(2 * SECOND).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_binary_starts_once_the_unreadable_actor_is_deleted() {
+    let mut group = Group::founded_by(V3).await;
+    store_fax_shipping(&group, "ada").await;
+
+    let refusal = group.restart(FOUNDERS[2], V4, Exit::Graceful).await.expect_err("an actor is unreadable");
+    assert!(refusal.contains("ada"), "{refusal}");
+
+    // The stopped replica misses the deletion, so its own files still have the actor.
+    assert_eq!(group.system().delete_actor(Account::<v3::State>::NAME, "ada").await, Ok(true));
+    sleep(5 * SECOND).await;
+
+    group.restart(FOUNDERS[2], V4, Exit::Graceful).await.expect("the unreadable actor is deleted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upgraded_backup_restarts_after_the_old_primary_stores_an_unreadable_value() {
+    let mut group = Group::founded_by(V3).await;
+    group.actor::<Account<v3::State>>("ada").request(Message::Deposit(1)).await.unwrap();
+
+    for &backup in &FOUNDERS[1..] {
+        group.restart(backup, V4, Exit::Graceful).await.unwrap();
+    }
+    sleep(5 * SECOND).await;
+
+    store_fax_shipping(&group, "ada").await;
+    group.restart(FOUNDERS[1], V4, Exit::Crash).await.expect("a binary that has served starts again");
+}
+
 /// Opens more accounts than a start decodes, and returns the key that is stored last.
 async fn open_many_accounts(group: &Group) -> String {
     let system = group.system();
@@ -137,9 +173,7 @@ async fn open_many_accounts(group: &Group) -> String {
 async fn an_unreadable_actor_that_only_the_background_scan_finds_holds_back_the_version() {
     let mut group = Group::founded_by(V3).await;
     let last = open_many_accounts(&group).await;
-    let terms = v3::Terms { shipping: Some(v3::Shipping::Fax), ..Default::default() };
-    group.actor::<Account<v3::State>>(&last).request(Message::Enter(0, Route::Call, terms)).await.unwrap();
-    sleep(2 * SECOND).await;
+    store_fax_shipping(&group, &last).await;
 
     // In virtual time the scan can end before the replica is ready, so no stop counts as a refusal here.
     for id in group.voters {

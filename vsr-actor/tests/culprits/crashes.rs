@@ -1,0 +1,84 @@
+//! A crash counts against its culprit even after a timeout, and no longer once the culprit is deleted.
+
+use crate::{
+    application::{Account, Audit, Message},
+    fault::{self, Bug, Fault, Place},
+    group::{Group, eventually, until},
+    scenario::set_aside,
+    table::ENDED_PER_CULPRIT_MAX,
+};
+use vsr_actor::actors::{ActorSystem, EffectStatus, workflows::Workflow};
+use vsr_test_support::{Directory, PATIENCE};
+
+#[tokio::test]
+async fn effect_that_crashes_after_its_timeout_is_set_aside() {
+    let directory = Directory::default();
+    let group = Group::start(&directory, Some(Bug { place: Place::Effect, fault: Fault::Overflow }));
+
+    let scenario = async {
+        let system = group.connect().await;
+        group.add_cause();
+        system.actor::<Account>(fault::culprit(0)).request(Message::PrintStatement).await.unwrap();
+
+        group.begin("the effect is set aside");
+        let reason = eventually(async || match system.effects(None).await.ok()?.pop()?.status {
+            EffectStatus::Failed(reason) => Some(reason),
+            _ => None,
+        })
+        .await;
+        assert!(reason.contains("crashed"), "{reason}");
+
+        await_all_replicas(&group, &system).await;
+        assert_eq!(set_aside(&system).await, [fault::culprit(0)]);
+    };
+
+    // An attempt that has timed out may still be running when the effect is set aside.
+    group.supervise(scenario, 2 * PATIENCE, ENDED_PER_CULPRIT_MAX + 1).await;
+}
+
+#[tokio::test]
+async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
+    let directory = Directory::default();
+    let group = Group::start(&directory, Some(Bug { place: Place::WorkflowCode, fault: Fault::Overflow }));
+
+    let scenario = async {
+        let client = group.client().await;
+        let system = ActorSystem::remote(client.clone());
+        let key = fault::culprit(0);
+        let workflow = system.workflow::<Audit>(&key);
+        group.add_cause();
+        workflow.start(Audit).await.unwrap();
+
+        group.begin("the workflow is set aside");
+        until(async || set_aside(&system).await.contains(&key)).await;
+        await_all_replicas(&group, &system).await;
+
+        group.begin("the workflow is deleted");
+        assert_eq!(system.delete_actor(Audit::NAME, &key).await, Ok(true));
+        group.remove_cause();
+
+        // The first call to an actor makes the primary write its crash records, now without the culprit.
+        // The reply also tells the client which replica is the primary.
+        system.actor::<Account>("newcomer").request(Message::Deposit).await.unwrap();
+        group.kill_and_restart(eventually(async || client.primary_hint()).await.replica);
+        await_all_replicas(&group, &system).await;
+
+        group.begin("a new workflow with the same key completes");
+        workflow.start(Audit).await.unwrap();
+        eventually(async || workflow.result().await.ok()).await.expect("the new workflow succeeds");
+        assert!(set_aside(&system).await.is_empty(), "the new workflow is blamed");
+    };
+
+    group.supervise(scenario, PATIENCE, ENDED_PER_CULPRIT_MAX).await;
+}
+
+/// Calls a bystander until every replica has committed a new operation.
+async fn await_all_replicas(group: &Group<'_>, system: &ActorSystem) {
+    let bystander = system.actor::<Account>("bystander");
+    let failure = eventually(async || bystander.request(Message::Deposit).await.err());
+
+    tokio::select! {
+        () = group.await_progress_of_all() => {}
+        error = failure => panic!("a bystander's call has failed: {error}"),
+    }
+}
