@@ -37,6 +37,7 @@ pub(super) struct Difference {
     lost: Option<String>,
     /// The version that wrote it.
     source: u32,
+    ignored: Ignored,
 }
 
 /// Returns an actor as of the active version, for a read.
@@ -75,7 +76,9 @@ fn compare<A: Actor>(
     unknown: &mut Option<String>,
 ) -> Result<Difference, Failure> {
     let writer = record.writer();
-    let source = record.carried_from.filter(|_| writer <= binary).unwrap_or(writer);
+    // What an older binary has carried for this one is known here, so the unknown fields are that binary's own.
+    let is_known = |from: &u32| writer < *from && *from <= binary;
+    let source = record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer);
     let changed = || (writer > binary).then(|| changed_field(record.state, &known)).flatten();
     let lost = lost_part(record.state, &known, ignored, rewrite::<A>).or_else(changed);
     if lost.is_some() && writer <= binary {
@@ -84,8 +87,8 @@ fn compare<A: Actor>(
 
     match lost {
         Some(field) if source >= binary => Err(Failure::unknown_field::<A>(&field, source)),
-        lost if source < binary && binary == active => Ok(Difference { known: None, lost, source }),
-        lost => Ok(Difference { known: Some(known), lost, source }),
+        lost if source < binary && binary == active => Ok(Difference { known: None, lost, source, ignored }),
+        lost => Ok(Difference { known: Some(known), lost, source, ignored }),
     }
 }
 
@@ -147,7 +150,13 @@ impl Difference {
             }
             Some(_) => Ok(()),
             None => {
-                let empty = || unknown_field(record.state, known).filter(|_| self.source > binary);
+                // The old name of a field with an alias has a place, and is rightly dropped.
+                let has_no_place = || {
+                    self.ignored == Ignored::Something
+                        && with_unknown_fields(bytes, record.state, known, false, &|_| true).is_none()
+                };
+                let empty =
+                    || unknown_field(record.state, known).filter(|_| self.source > binary || has_no_place());
                 let field = self.lost.clone().or_else(empty);
                 field.map_or(Ok(()), |field| Err(Failure::unknown_field::<A>(&field, self.source)))
             }

@@ -14,6 +14,8 @@ use std::{collections::BTreeMap, ops::Range};
 /// Starts a string whose length has two bytes.
 const STR_16: u8 = 0xda;
 
+const NIL: u8 = 0xc0;
+
 /// A shorter string has its length in its first byte.
 const STR_8_MIN: usize = 32;
 
@@ -26,7 +28,13 @@ pub(crate) fn mark_zeros(bytes: &mut Vec<u8>, rewrite: Rewrite) {
         names.iter().for_each(|name| without[name.clone()].fill(b'?'));
         rewrite(&without).is_some_and(|rewritten| !are_permutations(&rewritten, &whole))
     };
-    let mut names: Vec<_> = fields.into_values().take(TRIALS_MAX).filter(matters).flatten().collect();
+
+    // The keys of a map count as fields here, and lie deeper. What is not tried is assumed to matter.
+    let mut fields = Vec::from_iter(fields);
+    fields.sort_by_key(|(path, _)| path.matches('.').count());
+    let mut fields = fields.into_iter().map(|(_, names)| names);
+    let mut names: Vec<_> = fields.by_ref().take(TRIALS_MAX).filter(matters).flatten().collect();
+    names.extend(fields.flatten().filter(|name| bytes[name.end] != NIL));
     names.sort_unstable_by_key(|name| name.start);
 
     let mut marked = Vec::new();

@@ -54,6 +54,8 @@ struct Known {
     /// The id of this process's own crash, if no site was running at it. An operator may have restarted it after removing
     /// a cause, so guilty sites get another chance, until one of them crashes again.
     lenient_after: Option<u64>,
+    /// The sites that were hanging when the previous process ended.
+    excused_before: Vec<Site>,
     careful_since: Option<Instant>,
     stepwise_since: Option<Instant>,
     program: [u8; 3],
@@ -99,7 +101,8 @@ impl Culprits {
     pub(crate) fn open(&self, path: &Path, program: [u8; 3]) -> io::Result<()> {
         self.change(|known| {
             known.program = program;
-            if let Some((mut report, running)) = RunningFile::read(path) {
+            if let Some((mut report, running, excused)) = RunningFile::read(path) {
+                known.excused_before = excused;
                 let id = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64;
                 let was_idle = running.is_empty();
                 report.crashes.push(Crash { id, running });
@@ -227,12 +230,12 @@ impl Culprits {
             if sites.iter().any(|site| known.crashes.verdict(*site).is_some()) {
                 // The reports tell the other replicas.
                 known.careful_since = Some(Instant::now());
+                known.crashes.acquit(|site| sites.contains(&site.culprit()));
+                known.write_report();
             }
-            known.crashes.acquit(|site| sites.contains(&site.culprit()));
             for overdue in &mut known.overdue {
                 overdue.is_pardoned |= sites.contains(&overdue.site.culprit());
             }
-            known.is_file_outdated = true;
         });
     }
 
@@ -245,6 +248,9 @@ impl Culprits {
                 is_pardoned: false,
                 awaits_refusal,
             });
+            if let Some(file) = known.file.as_ref().filter(|_| known.excuses(site)) {
+                _ = file.excuse(site);
+            }
             if awaits_refusal {
                 known.stepwise_since = Some(Instant::now());
             }
@@ -273,8 +279,7 @@ impl Known {
             return;
         }
         if self.crashes.adopt_acquittals(&report.crashes) {
-            let report = self.report();
-            _ = self.file.as_ref().map(|file| file.write_report(&report));
+            self.write_report();
         }
 
         if self.crashes.add(report.crashes) {
@@ -283,6 +288,18 @@ impl Known {
             self.is_file_outdated = true;
             self.become_careful();
         }
+    }
+
+    /// A site that has timed out may still end the process. But one that hangs at all replicas would be found guilty when
+    /// an operator kills them, so that is excused once.
+    fn excuses(&self, site: Site) -> bool {
+        let runs_at_primary =
+            matches!(site.class.code, Code::Handler | Code::Effect | Code::Outcome | Code::Workflow);
+        !runs_at_primary && !self.excused_before.contains(&site) && self.crashes.verdict(site).is_none()
+    }
+
+    fn write_report(&self) {
+        _ = self.file.as_ref().map(|file| file.write_report(&self.report()));
     }
 
     fn become_careful(&mut self) {

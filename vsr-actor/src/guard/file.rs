@@ -18,6 +18,9 @@ const FORMAT: u8 = 1;
 
 const EMPTY: &[u8] = &[0];
 
+/// Takes the place of the sequence number for a site that has timed out, and is not to be blamed for a crash.
+const EXCUSED: u64 = 0;
+
 const SLOTS: usize = 256;
 const SLOT_BYTES: usize = 64;
 
@@ -38,13 +41,16 @@ pub(super) struct RunningFile {
 }
 
 impl RunningFile {
-    /// Returns the report and the running sites of a process that has crashed.
-    pub(super) fn read(path: &Path) -> Option<(Report, Vec<Site>)> {
+    /// Returns the report, the running sites and the [excused](Self::excuse) ones of a process that has crashed.
+    pub(super) fn read(path: &Path) -> Option<(Report, Vec<Site>, Vec<Site>)> {
         let bytes = fs::read(path).ok()?;
         let (slots, report) = bytes.split_at_checked(SLOTS * SLOT_BYTES)?;
         let mut running: Vec<(u64, Site)> = slots.chunks(SLOT_BYTES).filter_map(decode).collect();
         running.sort_by_key(|(order, _)| *order);
-        Some((decode(report)?, running.into_iter().map(|(_, site)| site).collect()))
+
+        let (excused, running) = running.split_at(running.partition_point(|(order, _)| *order == EXCUSED));
+        let sites = |slots: &[(u64, Site)]| slots.iter().map(|(_, site)| *site).collect();
+        Some((decode(report)?, sites(running), sites(excused)))
     }
 
     pub(super) fn create(path: &Path, report: &Report) -> io::Result<Self> {
@@ -74,6 +80,12 @@ impl RunningFile {
 
         let encoded = site.map(|site| encode(&(self.writes, site)));
         self.write_at(number * SLOT_BYTES, encoded.as_deref().unwrap_or(EMPTY))
+    }
+
+    /// Tells the next process that a site was only hanging. Its threads keep their slots.
+    pub(super) fn excuse(&self, site: Site) -> io::Result<()> {
+        let mut numbers = (0..SLOTS).filter(|number| self.slots[*number] == Some(site));
+        numbers.try_for_each(|number| self.write_at(number * SLOT_BYTES, &encode(&(EXCUSED, site))))
     }
 
     fn write_at(&self, offset: usize, bytes: &[u8]) -> io::Result<()> {
@@ -129,7 +141,7 @@ mod tests {
         file.write_site(&mut finished, None).unwrap();
 
         assert_eq!(fs::read(&path).unwrap(), fs::read(FIXTURE).unwrap());
-        assert_eq!(RunningFile::read(&path), Some((report(), vec![site(u64::MAX)])));
+        assert_eq!(RunningFile::read(&path), Some((report(), vec![site(u64::MAX)], vec![])));
         drop(file);
         assert_eq!(RunningFile::read(&path), None);
     }

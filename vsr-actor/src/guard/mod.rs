@@ -25,7 +25,7 @@ pub(crate) use {
     culprits::Culprits,
     site::{Class, Code, Fault, Site},
     task::{Running, Stopped},
-    thread::{culprits_of, has_crashed_with, is_culprit, note_progress, pardon, run},
+    thread::{culprits_of, has_crashed_with, is_culprit, note_progress, pardon, run, take_refusal},
 };
 
 use crate::util::{clock::is_paused, tasks::Boxed};

@@ -34,6 +34,7 @@ struct Current {
     /// The recorded sites of this poll.
     returned: Vec<Site>,
     runs_suspect: bool,
+    has_refused: bool,
 }
 
 thread_local!(static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) });
@@ -54,6 +55,7 @@ pub(super) fn attach(activity: Arc<Mutex<Activity>>, culprits: Arc<Culprits>, al
         recorded: None,
         returned,
         runs_suspect: false,
+        has_refused: false,
     };
     CURRENT.set(Some(current));
 }
@@ -95,6 +97,11 @@ fn enter(site: Site, timeout: Option<Duration>) -> Result<Option<Entered>, Fault
 /// Restarts the timeout of the running site, which consists of many short calls.
 pub(crate) fn note_progress() {
     with_current(|current| lock(&current.activity).rounds_at_site = 0);
+}
+
+/// Returns whether this thread has refused a culprit since the last call.
+pub(crate) fn take_refusal() -> bool {
+    with_current(|current| mem::take(&mut current.has_refused)).unwrap_or(false)
 }
 
 /// Returns for how many subjects a function hangs or ends the process.
@@ -161,7 +168,8 @@ impl Current {
     #[cold]
     fn admit(&mut self, site: Site) -> Result<Option<Box<Recording>>, Fault> {
         self.unwatched(|current| {
-            let admission = current.culprits.admit(site, current.always_records)?;
+            let admission = current.culprits.admit(site, current.always_records);
+            let admission = admission.inspect_err(|_| current.has_refused = true)?;
             if admission == Admission::Free {
                 return Ok(None);
             }

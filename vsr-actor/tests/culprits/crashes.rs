@@ -57,9 +57,8 @@ async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
         assert_eq!(system.delete_actor(Audit::NAME, &key).await, Ok(true));
         group.remove_cause();
 
-        // The first call to an actor makes the primary write its crash records, now without the culprit.
-        // The reply also tells the client which replica is the primary.
-        system.actor::<Account>("newcomer").request(Message::Deposit).await.unwrap();
+        // The reply tells the client which replica is the primary.
+        system.actor::<Account>("bystander").request(Message::Deposit).await.unwrap();
         group.kill_and_restart(eventually(async || client.primary_hint()).await.replica);
         await_all_replicas(&group, &system).await;
 

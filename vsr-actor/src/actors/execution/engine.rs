@@ -363,9 +363,15 @@ impl<'a> Engine<'a> {
                 .into_iter()
                 .for_each(|(before, after)| _ = self.emit(&Step::Workflow(before, after)));
         }
+        self.note_refusal();
         outputs.clear();
         self.fork.buffers.outputs = outputs;
         handled
+    }
+
+    /// An index that is refused fails no message. The work must still end, or the next timeout would discard it.
+    pub(super) fn note_refusal(&mut self) {
+        self.fork.has_met_culprit |= self.slice.is_stepwise && guard::take_refusal();
     }
 
     pub(super) fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {

@@ -80,6 +80,7 @@ impl Engine<'_> {
         for (actor, committed) in page {
             if let Some(old) = self.fork.overlay.over(&actor, committed) {
                 self.visit(&actor, &old);
+                self.note_refusal();
             }
             last = Some(actor.key);
             visited += 1;

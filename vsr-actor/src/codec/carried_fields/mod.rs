@@ -2,23 +2,30 @@
 //!
 //! It merges three values: the `stored` one, what the type has `known` of it, and what that was `changed` to.
 
+mod moves;
+
 use super::{
     lost_fields::{encoded, field_names, is_empty, parse, text_of},
     nesting::with_stack_for,
 };
 use crate::util::random::mix;
 use rmpv::ValueRef;
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::{
+    cell::RefCell,
+    collections::{HashMap, HashSet, VecDeque},
+};
 
 type Fields<'a> = [(ValueRef<'a>, ValueRef<'a>)];
 
 #[derive(Clone, Copy)]
-struct Rules {
+struct Rules<'r> {
     is_newer: bool,
     keeps_nil: bool,
+    /// The addresses of the stored structs whose place is found.
+    placed: &'r RefCell<HashSet<usize>>,
 }
 
-impl Rules {
+impl Rules<'_> {
     fn keep(self, value: &ValueRef<'_>) -> bool {
         self.keeps_nil || *value != ValueRef::Nil
     }
@@ -39,7 +46,12 @@ pub(crate) fn with_unknown_fields(
         // A nil nearly always means the same as a missing field, so it is dropped if it is in the way.
         [true, false].into_iter().find_map(|keeps_nil| {
             let mut merged = parse(changed)?;
-            merge(&mut merged, &parse(stored)?, &parse(known)?, Rules { is_newer, keeps_nil })?;
+            let stored = parse(stored)?;
+            let known = parse(known)?;
+            let rules = Rules { is_newer, keeps_nil, placed: &RefCell::default() };
+
+            merge(&mut merged, &stored, &known, rules)?;
+            moves::follow(&mut merged, &stored, &known, rules)?;
             Some(encoded(&merged)).filter(|merged| is_valid(merged))
         })
     })
@@ -49,7 +61,7 @@ fn merge<'a>(
     changed: &mut ValueRef<'a>,
     stored: &ValueRef<'a>,
     known: &ValueRef<'a>,
-    rules: Rules,
+    rules: Rules<'_>,
 ) -> Option<()> {
     match (changed, stored, known) {
         (ValueRef::Map(changed), ValueRef::Map(stored), ValueRef::Map(known)) => {
@@ -70,8 +82,9 @@ fn merge_fields<'a>(
     changed: &mut Vec<(ValueRef<'a>, ValueRef<'a>)>,
     stored: &Fields<'a>,
     known: &Fields<'a>,
-    rules: Rules,
+    rules: Rules<'_>,
 ) -> Option<()> {
+    rules.placed.borrow_mut().insert(stored.as_ptr().addr());
     let stored_values = by_name(stored);
     let known_values = by_name(known);
     let mut changed_names = HashSet::new();
@@ -100,7 +113,7 @@ fn merge_elements<'a>(
     changed: &mut [ValueRef<'a>],
     stored: &[ValueRef<'a>],
     known: &[ValueRef<'a>],
-    rules: Rules,
+    rules: Rules<'_>,
 ) -> Option<()> {
     let originals = originals(stored, known)?;
     let mut places: HashMap<_, VecDeque<_>> = HashMap::new();
@@ -128,6 +141,22 @@ fn merge_elements<'a>(
     let any_has = |counts: &dyn Fn(&ValueRef<'_>) -> bool| {
         gone.iter().any(|from| has_unknown(originals[*from], &known[*from], counts))
     };
+    // Of two elements that differ only in unknown fields, nothing tells which one has stayed.
+    let gone_originals: HashMap<_, _> = gone.iter().map(|from| (content(&known[*from]), *from)).collect();
+    let is_mistakable = |place: usize| {
+        gone_originals.get(&content(&known[place])).is_some_and(|from| {
+            let has_value = |at: usize| has_unknown(originals[at], &known[at], &|value| rules.keep(value));
+            content(originals[*from]) != content(originals[place]) && (has_value(*from) || has_value(place))
+        })
+    };
+    let stayed: HashSet<_> = (0..known.len())
+        .filter(|place| gone.binary_search(place).is_err())
+        .map(|place| content(&known[place]))
+        .collect();
+    if (0..known.len()).any(|place| stayed.contains(&content(&known[place])) && is_mistakable(place)) {
+        return None;
+    }
+
     if edited.is_empty() || !any_has(&|value| rules.keep(value)) {
         return Some(());
     }
@@ -244,6 +273,25 @@ mod tests {
 
         check(&stored, &known, known.clone(), Some(stored.clone()));
         check(&stored, &known, json!({"owner": "Ada"}), None);
+    }
+
+    #[test]
+    fn unknown_fields_follow_a_struct_to_another_field_unless_it_is_also_edited() {
+        let stored = json!({"cart": [{"id": 1, "note": "x"}], "paid": []});
+        let known = json!({"cart": [{"id": 1}], "paid": []});
+
+        let moved = json!({"cart": [], "paid": [{"id": 1, "note": "x"}]});
+        check(&stored, &known, json!({"cart": [], "paid": [{"id": 1}]}), Some(moved));
+        check(&stored, &known, json!({"cart": [], "paid": [{"id": 2}]}), None);
+    }
+
+    #[test]
+    fn one_of_two_elements_that_look_equal_cannot_be_removed() {
+        let stored = json!([{"id": 1, "note": "x"}, {"id": 1, "note": "y"}]);
+        let known = json!([{"id": 1}, {"id": 1}]);
+
+        check(&stored, &known, json!([{"id": 1}]), None);
+        check(&stored, &known, json!([]), Some(json!([])));
     }
 
     #[test]
