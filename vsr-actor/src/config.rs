@@ -77,6 +77,9 @@ pub struct Config {
     /// The memory for the caches and the latest changes of [actors](crate::actors) on disk, in bytes. The log and the
     /// pending messages and effects have limits of their own. Default: 512 MiB.
     pub actor_memory_bytes: u64,
+    /// The free space of the data directory's volume, in bytes, below which [actors](crate::actors) refuse new work.
+    /// With `None`, it grows with their files from 256 MiB to 1.5 GiB, and is at most half of the volume. Default: `None`.
+    pub disk_reserve_bytes: Option<u64>,
     /// The seed for timer jitter, or `None` for a random seed at each start. A fixed seed makes the timers
     /// reproducible. Identities and nonces are never derived from it, because a replica that repeated them
     /// would be mistaken for its previous incarnation. Default: `None`.
@@ -156,6 +159,7 @@ impl Default for Config {
             hold_deliveries: false,
             handler_timeout: Duration::from_secs(5),
             actor_memory_bytes: 512 << 20,
+            disk_reserve_bytes: None,
             seed: None,
             mailboxes: Mailboxes::default(),
             init_timeout: Duration::from_secs(10),

@@ -38,6 +38,9 @@ pub type Scan = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + S
 /// The longest key. The shortest has one byte.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
+/// The engines of a [`Shelf`] keep the keys that start with this byte for themselves.
+pub const RESERVED_TABLE: u8 = 0xff;
+
 /// A store of sorted records. Every method may block, and all may be called from several threads at once.
 pub trait Engine: Send + Sync {
     /// Returns the value of a key.
@@ -53,6 +56,9 @@ pub trait Engine: Send + Sync {
     /// Stores all changes or none, and returns once they would survive a power cut. If compaction has fallen
     /// behind, it waits for that first.
     ///
+    /// During a [rewrite](Self::rewrite), a reader or a crash may find only the changes from some key on. So the first
+    /// change still tells whether all are stored.
+    ///
     /// # Errors
     /// If it is unknown whether the changes are stored. The same changes can be committed again.
     ///
@@ -66,6 +72,61 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// If the step has failed. No record is lost then.
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError>;
+
+    /// Does one step of moving the records to new files, and begins that unless it is in progress. At its end, no file
+    /// has what was replaced, deleted or expired at its beginning.
+    ///
+    /// # Errors
+    /// If the step has failed. No record is lost then.
+    fn rewrite(&self, expired: &Expired, _step: RewriteStep) -> Result<Rewritten, EngineError> {
+        self.compact(expired).map(|_| Rewritten::All)
+    }
+
+    /// Returns whether a rewrite is unfinished, also from an earlier process. It does not block.
+    fn is_rewriting(&self) -> bool {
+        false
+    }
+
+    /// During a rewrite, returns the value of the first change of the last commit, even if that is stored only in part.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    fn last_begun(&self) -> Result<Option<Bytes>, EngineError> {
+        Ok(None)
+    }
+}
+
+/// How one step of a [rewrite](Engine::rewrite) works.
+#[derive(Clone, Copy, Debug)]
+pub struct RewriteStep {
+    /// The memory for the records that it moves.
+    pub bytes: u64,
+    /// Whether old files are removed as early as possible, although that ends the scans in progress.
+    pub is_short_of_space: bool,
+}
+
+/// How far a [rewrite](Engine::rewrite) has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rewritten {
+    /// The new files have this many bytes so far.
+    Part(u64),
+    /// All records have moved, but a scan still needs the old files.
+    AwaitsScans,
+    /// The old files are gone.
+    All,
+}
+
+/// The space of a [`Shelf`] on its volume, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Space {
+    /// The files of the engines.
+    pub engines: u64,
+    /// Those, and the files beside the shelf's directory.
+    pub files: u64,
+    /// What this process can still write to the volume.
+    pub free: u64,
+    /// The size of the volume.
+    pub volume: u64,
 }
 
 /// The engines of one replica, each with a random name. There are several while a state is replaced.
@@ -84,6 +145,27 @@ pub trait Shelf: fmt::Debug + RefUnwindSafe + Send + Sync {
 
     /// Removes the engines that are not open, except for these. A later call removes what this one could not.
     fn remove_others(&self, kept: &[u64]);
+
+    /// Measures the space.
+    ///
+    /// # Errors
+    /// If it cannot be measured, as in memory.
+    fn space(&self) -> io::Result<Space> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns the last erasure that was [noted](Self::note_erased). If that cannot be read, it is only done again.
+    fn erased(&self) -> Option<u64> {
+        None
+    }
+
+    /// Notes that an erasure has left only the engine with this name.
+    ///
+    /// # Errors
+    /// If there is still another, or the note cannot be written.
+    fn note_erased(&self, _name: u64, _erasure: u64) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Notes for the next start that an engine is damaged. Without the note, the damage is found again.
     fn mark_damaged(&self, name: u64);
@@ -151,12 +233,35 @@ pub enum EngineError {
         /// The operating system's error.
         source: io::Error,
     },
+    /// A checkpoint or a stream could not be read from its file, which may pass.
+    #[error("cannot read a checkpoint or a stream of records")]
+    Source(#[source] io::Error),
     /// A checkpoint or a stream has an unknown format, or is incomplete.
     #[error("cannot read the stored records: {0}")]
     Unreadable(String),
     /// A failed write, or the end of the engine, has closed the files that this read needs.
     #[error("the records were closed during a read: start it again")]
     Closed,
+}
+
+impl EngineError {
+    /// Returns whether the same call may succeed later.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        !matches!(self, Self::Damaged { .. } | Self::Unreadable(_))
+    }
+
+    /// Tells wrong bytes in a checkpoint or a stream from a failed read.
+    fn of_source(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Self::Unreadable(error.to_string()),
+            _ => Self::Source(error),
+        }
+    }
+}
+
+fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Enforces the rules for the keys of a commit, so that a test on any engine finds a violation.

@@ -5,6 +5,7 @@ use crate::{
     actors::effects::EffectsTask,
     demo::Demo,
     live::journal::Journal,
+    progress,
     replica::{AnyCluster, AnyReplica, BoxFuture, handle},
     settings::{GatewaySettings, OptionsError, Peer, paths},
 };
@@ -124,6 +125,7 @@ pub(crate) trait Machine: Send + Sync {
     fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError>;
 }
 
+type Verify = fn(&Path) -> Result<(Backup, u128), ReplicaError>;
 type Factory<M> = Arc<dyn Fn() -> M + Send + Sync>;
 
 /// The implementation of [`Machine`].
@@ -132,6 +134,8 @@ pub(crate) struct Typed<M: StateMachine> {
     replica: fn(ReplicaId, Start, M) -> ReplicaBuilder<M>,
     cluster: fn(usize, Factory<M>) -> ClusterBuilder<M>,
     pub(crate) summary: Option<fn(M) -> String>,
+    /// Checks a backup without loading it, and also returns the digest of its state.
+    pub(crate) verify: Option<Verify>,
     pub(crate) queries: Queries<M>,
     /// The name that clients ask for, if it is not that of the type.
     pub(crate) name: Option<&'static str>,
@@ -147,6 +151,7 @@ impl<M: StateMachine> Typed<M> {
             },
             cluster: |replicas, factory| Cluster::builder(replicas, move || factory()),
             summary: None,
+            verify: None,
             queries: Queries::new(),
             name: None,
         }
@@ -222,10 +227,16 @@ impl<M: StateMachine> Machine for Typed<M> {
     }
 
     fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError> {
+        let describe = |digest| format!("the state has the digest {digest:032x}");
+        if let Some(verify) = self.verify.filter(|_| self.summary.is_none()) {
+            return verify(file).map(|(found, digest)| (found, Some(describe(digest))));
+        }
+
+        let _spinner = progress::spinner("reading the backup");
         let (found, state) = Backup::load(file, (self.factory)())?;
         let summary = match self.summary {
             Some(summary) => Some(summary(state)),
-            None => state.digest().map(|digest| format!("the state has the digest {digest:032x}")),
+            None => state.digest().map(describe),
         };
         Ok((found, summary))
     }

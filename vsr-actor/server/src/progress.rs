@@ -17,3 +17,12 @@ pub(crate) fn bytes(total: u64) -> ProgressBar {
     let template = "{wide_bar} {bytes} of {total_bytes}, {bytes_per_sec}";
     ProgressBar::new(total).with_style(ProgressStyle::with_template(template).expect("a template"))
 }
+
+/// Returns a function that takes the bytes that are done and their total, and shows a bar until it is dropped.
+pub(crate) fn reporter() -> impl FnMut(u64, u64) {
+    let bar = bytes(0).with_finish(ProgressFinish::AndClear);
+    move |done, total| {
+        bar.set_length(total);
+        bar.set_position(done);
+    }
+}

@@ -56,7 +56,7 @@ pub struct Server<M: StateMachine> {
     pub(crate) program: Program,
     config: Config,
     port_config: PortConfig,
-    machine: Typed<M>,
+    pub(crate) machine: Typed<M>,
     tasks: Vec<Task>,
     pub(crate) effects: Option<EffectsTask>,
     demo: Option<Demo>,
@@ -138,7 +138,8 @@ impl<M: StateMachine> Server<M> {
 
     /// Sets the configuration of the replicas. [`Settings`] override its timeouts, its snapshot interval and
     /// its lease if they are given, and always decide the cluster id. The built-in `serve` also has flags for
-    /// `hold_version` and, with actors, for `hold_deliveries`, `handler_timeout` and `actor_memory_bytes`.
+    /// `hold_version` and, with actors, for `hold_deliveries`, `handler_timeout`, `actor_memory_bytes` and
+    /// `disk_reserve_bytes`.
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self

@@ -14,6 +14,8 @@ const KEEPALIVE_RETRIES: u32 = 3;
 const RESERVED: u64 = 256;
 /// File descriptors reserved for handshakes at the client port, which do not count as connections yet.
 const HANDSHAKES: u64 = 256;
+/// File descriptors reserved for actors on disk: 64 for each of two trees, and those of merges and scans.
+const RECORDS: u64 = 200;
 
 /// Checks that an address has a host and a port.
 ///
@@ -88,9 +90,9 @@ pub fn places(ports: usize, wanted: usize) -> usize {
 #[must_use]
 pub fn shared_places<const N: usize>(wanted: [usize; N]) -> [usize; N] {
     let total = wanted.iter().fold(0, |sum: u64, it| sum.saturating_add(*it as u64));
-    let needed = total.saturating_add(RESERVED + HANDSHAKES);
+    let needed = total.saturating_add(RESERVED + HANDSHAKES + RECORDS);
     let Some(limit) = raise_limit(needed) else { return wanted };
-    let left = limit - (RESERVED + HANDSHAKES).min(limit / 2);
+    let left = limit - (RESERVED + HANDSHAKES + RECORDS).min(limit / 2);
     if left >= total {
         return wanted;
     }

@@ -51,8 +51,8 @@ pub enum Failure {
         /// The value of the limit.
         max: u64,
     },
-    /// A queue or table that all actors share is full.
-    #[error("overloaded: the group has reached {limit}; retry later")]
+    /// A queue or table that all actors share is full, or the primary's disk nearly is.
+    #[error("overloaded: the group has reached {limit}; {}", remedy_for(.limit))]
     Overloaded {
         /// The name of the [limit](super::ActorLimits).
         limit: String,
@@ -200,6 +200,24 @@ pub enum Failure {
         /// Their number.
         count: u64,
     },
+    /// The group could still return to an earlier release of this library, which would not know the result.
+    #[error(
+        "{feature} needs format 6, which begins with the next version of the actors: raise that, and deploy it"
+    )]
+    NeedsFormat6 {
+        /// What was asked for.
+        feature: String,
+    },
+}
+
+/// The limit that a volume has reached when it is nearly full.
+pub(super) const DISK_RESERVE: &str = "disk_reserve_bytes";
+
+fn remedy_for(limit: &str) -> &'static str {
+    match limit {
+        DISK_RESERVE => "its disk is nearly full, so enlarge that or delete actors, and retry",
+        _ => "retry later",
+    }
 }
 
 fn advice_for(limit: &str) -> &'static str {

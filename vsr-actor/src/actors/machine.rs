@@ -18,7 +18,7 @@ use super::{
 use crate::{
     Commit, Frozen, Queries, Query, Snapshot, StateMachine,
     encoding::{
-        on_disk::{Answering, OnDisk, Reading},
+        on_disk::{Answering, DiskStatus, OnDisk, Reading},
         results::{Findings, ResultHooks},
     },
     guard::Guard,
@@ -45,6 +45,7 @@ pub struct Actors<T, const VERSION: u32 = 0> {
     pub(super) catalog: Arc<Catalog>,
     pub(super) listeners: Listeners,
     pub(super) disk: Option<Disk>,
+    pub(super) disk_status: DiskStatus,
     /// The keys of each type that `iter` has read from the disk, until the next write.
     pub(super) listed: OnceLock<BTreeMap<&'static str, OnceLock<Vec<SmolStr>>>>,
     buffers: Buffers,
@@ -74,6 +75,7 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
             catalog: Arc::new(catalog),
             listeners: Listeners::default(),
             disk: None,
+            disk_status: DiskStatus::default(),
             listed: OnceLock::new(),
             buffers: Buffers::default(),
             guard: None,
@@ -149,6 +151,9 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             unreadable_reasons: self.findings.reasons.clone(),
             lost_threads,
             crash_culprits,
+            disk: self.disk_status,
+            last_erasure: self.state.head.erasures.last,
+            has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)
         };
         for_each::<T>(|actor_type| {
@@ -173,7 +178,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
         fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY, &actors.catalog)),
-        lend: |actors| Box::new(Committed::of(&actors.state)),
+        lend: |actors| Box::new(Committed::of(&actors.state, actors.disk_status.is_nearly_full())),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result| {
             actors.listed.take();

@@ -75,6 +75,7 @@
 mod actor;
 mod actor_ref;
 mod ask;
+mod backups;
 mod bugs;
 mod connection;
 mod context;
@@ -113,6 +114,7 @@ mod value;
 mod watch;
 pub mod workflows;
 
+pub use crate::encoding::on_disk::DiskStatus;
 pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use actor_ref::ActorRef;
 pub use context::ActorContext;

@@ -2,7 +2,7 @@
 
 use super::{ActorTypes, Actors, state::State};
 use crate::{
-    encoding::on_disk::{Failed, OnDisk, Plan, Unsaved},
+    encoding::on_disk::{DiskStatus, Failed, OnDisk, Plan, Unsaved},
     util::random::entropy,
 };
 use std::{io::Read, sync::Arc};
@@ -17,9 +17,10 @@ pub(super) struct Disk {
 
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     pub(super) fn replace_state(&mut self, from: &mut dyn Read) -> Result<(), Failed> {
-        // The replica stops if this fails, so the old state need not stay in memory meanwhile.
+        // The replica never returns to the old state, so that need not stay in memory meanwhile.
         self.records().inspect(|records| records.close());
-        let is_on_disk = std::mem::take(&mut self.state).is_on_disk;
+        let is_on_disk = self.state.is_on_disk;
+        self.state = State { is_on_disk, ..State::default() };
         self.listed.take();
         let mut start = Vec::new();
         from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
@@ -67,5 +68,17 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
 
     fn unsaved(&self) -> Unsaved {
         self.state.unsaved()
+    }
+
+    fn may_rewrite(&self) -> bool {
+        self.state.head.has_format_6
+    }
+
+    fn erasure(&self) -> Option<u64> {
+        self.state.head.erasures.last
+    }
+
+    fn disk_status(&mut self) -> &mut DiskStatus {
+        &mut self.disk_status
     }
 }

@@ -72,6 +72,8 @@ pub(super) enum Command {
         type_name: SmolStr,
         key: Option<SmolStr>,
     },
+    /// Begins an erasure. Its count is the time of that. Since format 6.
+    Erase,
 }
 
 /// How the version of a caller's binary compares with the active one.

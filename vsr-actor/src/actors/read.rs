@@ -97,6 +97,12 @@ pub struct Stats {
     pub lost_threads: u64,
     /// The messages, reads, actors, effects and workflows that it knows to have ended processes.
     pub crash_culprits: u64,
+    /// Its data directory.
+    pub disk: super::DiskStatus,
+    /// The replicated time at which the group has begun its last [erasure](super::ActorSystem::erase).
+    pub last_erasure: Option<u64>,
+    /// Whether the actors have format 6. A group of an earlier release gets it with its next version.
+    pub has_format_6: bool,
     /// Messages that wait for delivery.
     pub queued_messages: u64,
     /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.

@@ -4,7 +4,7 @@
 //! that version returns.
 
 use super::{
-    ActorId, ActorTypes, Actors, Failure,
+    ActorId, ActorTypes, Actors, Encoded, Failure,
     ask::Extra,
     loading::Versions,
     sites,
@@ -91,6 +91,27 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         }
 
         let findings = self.survey_from(Findings::default()).advance(usize::MAX)?;
+        self.judge(findings)
+    }
+
+    /// Like [`check_restored`](Self::check_restored), for a state that has only its head, and these actors.
+    pub(super) fn check_streamed(
+        &self,
+        actors: &mut dyn Iterator<Item = Result<(ActorId, Encoded), on_disk::Failed>>,
+    ) -> Result<(), on_disk::Failed> {
+        let mut survey = self.survey_from(Findings::default());
+        for next in actors {
+            let (actor, record) = next?;
+            if !survey.is_retired_workflow(&actor.type_name) {
+                survey.check_actor(&actor, &ActorRecord::of(&record));
+            }
+        }
+
+        survey.check_messages();
+        self.judge(survey.findings)
+    }
+
+    fn judge(&self, findings: Findings) -> Result<(), on_disk::Failed> {
         let Some(reason) = findings.reasons.into_iter().next() else { return Ok(()) };
         // A backup must stay usable for the binary that has written it. One that reads nothing is another program.
         let reads_some = findings.unreadable < self.state.store.totals.actors.values().sum();

@@ -264,6 +264,20 @@ impl ActorSystem {
         self.execute(Command::Delete { type_name: type_name.into(), key: None }).await
     }
 
+    /// Makes every replica remove from its data directory what was deleted or replaced so far, or has expired. They
+    /// also do that once a week by themselves.
+    ///
+    /// It returns the replicated time of this erasure at once. A replica has finished when its
+    /// [`erased_through`](super::DiskStatus::erased_through) has reached that. Events and stored replies keep their own
+    /// retention, and backups are not changed.
+    pub async fn erase(&self) -> Result<u64, ActorError> {
+        let feature = "an erasure";
+        if !self.stats_in_format_2(feature).await?.has_format_6 {
+            return Err(Failure::NeedsFormat6 { feature: feature.into() }.into());
+        }
+        self.execute(Command::Erase).await
+    }
+
     /// Changes the limits of the group. Nothing stored is dropped, except for old events and expired keys.
     pub async fn set_limits(&self, limits: ActorLimits) -> Result<(), ActorError> {
         self.execute(Command::SetLimits(Box::new(limits))).await.map(drop)

@@ -72,6 +72,8 @@ impl<T> Stale<T> {
 pub(crate) enum Attempt<T> {
     /// The value that was read, and the op that the state reflected.
     Seen(T, OpNumber),
+    /// The replica runs the read on another thread, and its result follows here.
+    Started(oneshot::Receiver<Attempt<T>>),
     /// The replica refused to run the read.
     Refused(Refusal),
     /// Another attempt would fail too.
@@ -156,9 +158,15 @@ where
         !self.0.to.is_closed()
     }
 
-    fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber) {
+    fn run(mut self: Box<Self>, machine: &dyn Any, at: OpNumber) {
         let machine = machine.downcast_ref().expect("a client knows replicas of its own type only");
-        finish_read(caught(|| (self.0.read)(machine)), move |answer| {
+        let answering = caught(|| (self.0.read)(machine));
+        if matches!(answering, Ok(Answering::Later(_))) {
+            let (to, outcome) = oneshot::channel();
+            _ = std::mem::replace(&mut self.0.to, to).send(Attempt::Started(outcome));
+        }
+
+        finish_read(answering, move |answer| {
             let attempt = match answer {
                 Ok(Ok(value)) => Attempt::Seen(value, at),
                 Ok(Err(_)) => Attempt::Refused(Refusal::Overloaded),

@@ -99,6 +99,11 @@ impl Reader<'_> {
                             (from, Some(Attempt::Seen(value, op))) => return Some(Ok((from, value, op))),
                             (_, Some(Attempt::Failed(error))) => return Some(Err(error)),
                             (_, Some(Attempt::Refused(reason))) => refusal = Some(reason),
+                            (from, Some(Attempt::Started(outcome))) => {
+                                // If the deadline passes now, the quorum is not to blame.
+                                refusal = Some(Refusal::Overloaded);
+                                attempts.earlier.extend(attempts.newest.replace((from, outcome)));
+                            }
                             (_, None) => {}
                         }
                         attempts.is_open(index).then_some(())?;

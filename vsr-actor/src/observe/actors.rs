@@ -43,6 +43,16 @@ meters! {
     actor_stored_bytes: Gauge;
     /// 1 if a scan has found damage in them that no call has needed yet, otherwise 0.
     actor_records_damaged: Gauge;
+    /// The size of all files in the data directory.
+    actor_file_bytes: Gauge;
+    /// The size of their volume.
+    actor_volume_bytes: Gauge;
+    /// Its free space.
+    actor_volume_free_bytes: Gauge;
+    /// The free space below which new work is refused.
+    actor_volume_reserve_bytes: Gauge;
+    /// 1 until this replica has finished the last erasure, otherwise 0.
+    actor_erasure_pending: Gauge;
     /// The used share of `queue_max`, `effects_max` (by the fullest type), `dead_letters_max` and the limit for
     /// idempotency keys. At 1, calls are refused or messages wait.
     actor_limit_usage: Gauge by "limit": &'static str;
@@ -107,6 +117,14 @@ impl ActorGauges {
             (&meters.actor_unreadable_values, stats.unreadable_values),
             (&meters.actor_lost_threads, stats.lost_threads),
             (&meters.actor_crash_culprits, stats.crash_culprits),
+            (&meters.actor_file_bytes, stats.disk.file_bytes),
+            (&meters.actor_volume_bytes, stats.disk.volume_bytes),
+            (&meters.actor_volume_free_bytes, stats.disk.free_bytes),
+            (&meters.actor_volume_reserve_bytes, stats.disk.reserve_bytes),
+            (
+                &meters.actor_erasure_pending,
+                (stats.is_on_disk && stats.disk.erased_through < stats.last_erasure).into(),
+            ),
             (&meters.actor_queued_messages, stats.queued_messages),
             (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),

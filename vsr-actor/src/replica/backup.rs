@@ -2,6 +2,7 @@
 
 use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
+    encoding::on_disk::Failed,
     replica::{
         background::{Job, write_state},
         control::{BackupCheckpoint, Control, FrozenBackup},
@@ -10,8 +11,10 @@ use crate::{
         types::TypeCheck,
     },
     storage::{BackupReader, read_whole, write_alone},
+    util::panics::called,
 };
 use std::{
+    io::{self, Read},
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -87,7 +90,7 @@ impl Backup {
     /// Returns an error if the file cannot be read, is not a backup, is damaged, or has a newer format
     /// version.
     pub fn verify(file: impl AsRef<Path>) -> Result<Self, StorageError> {
-        read_whole(file.as_ref()).map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
+        read_whole(file.as_ref(), &mut |_, _| ()).map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
     }
 
     /// Verifies a backup file, and restores its state into `machine`.
@@ -95,13 +98,50 @@ impl Backup {
     /// # Errors
     /// Returns the errors of [`verify`](Self::verify), or an error if `M` cannot restore the state.
     pub fn load<M: StateMachine>(file: impl AsRef<Path>, machine: M) -> Result<(Self, M), ReplicaError> {
-        let (cluster, snapshot, description) = read_whole(file.as_ref())?;
+        let (cluster, snapshot, description) = read_whole(file.as_ref(), &mut |_, _| ())?;
         check_version(&MachineType::of::<M>(), snapshot.membership().as_ref())?;
         let types = TypeCheck::new::<M>();
         types.check_stored(description, Some(snapshot.state()), &[], None)?;
         let mut erased = Erased::new(machine);
         restore(&mut erased, &types, StateReader::new(snapshot.state()))?;
         Ok((Self::of(cluster, &snapshot), erased.machine))
+    }
+
+    /// Verifies a backup of `M`, and passes its state to `read`. `progress` gets the work that is done and its total.
+    pub(crate) fn stream<M: StateMachine>(
+        file: &Path,
+        progress: &mut dyn FnMut(u64, u64),
+        read: &mut dyn FnMut(&mut dyn Read) -> Result<(), Failed>,
+    ) -> Result<Self, ReplicaError> {
+        // The checksums come first, so that damage is not blamed on the application's types.
+        let (cluster, snapshot, description) =
+            read_whole(file, &mut |done, total| progress(done / 2, total))?;
+        check_version(&MachineType::of::<M>(), snapshot.membership().as_ref())?;
+        let types = TypeCheck::new::<M>();
+        types.check_stored(description, Some(snapshot.state()), &[], None)?;
+        types.check_state(snapshot.state())?;
+
+        let mut from = SecondPass { state: StateReader::new(snapshot.state()), progress };
+        let outcome = called("restore", || read(&mut from))?;
+        if let Some(reason) = from.state.failed {
+            return Err(StorageError::new(format!("cannot read {}: {reason}", file.display())).into());
+        }
+        outcome.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })?;
+        Ok(Self::of(cluster, &snapshot))
+    }
+}
+
+struct SecondPass<'a> {
+    state: StateReader<'a>,
+    progress: &'a mut dyn FnMut(u64, u64),
+}
+
+impl Read for SecondPass<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = self.state.read(into)?;
+        let total = self.state.state.len();
+        (self.progress)(total.midpoint(self.state.consumed()), total);
+        Ok(count)
     }
 }
 

@@ -5,7 +5,10 @@
 
 use crate::{
     Config, ReplicaError,
-    encoding::results::{Executor, Lent, Progress, Slice},
+    encoding::{
+        on_disk::ReadError,
+        results::{Executor, Lent, Progress, Slice},
+    },
     guard::{Class, Code, Guard, Running, Stopped},
     util::{clock::is_paused, panics::caught},
 };
@@ -24,6 +27,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(5);
 /// expire while the whole process is suspended.
 const CHECKS: u32 = 10;
 
+/// The pause before a work is repeated, after the disk has failed.
+const READ_RETRY: Duration = Duration::from_millis(100);
+
 const HANDLERS: Class = Class { code: Code::Handler, name: 0 };
 
 pub(super) struct Executing {
@@ -33,6 +39,9 @@ pub(super) struct Executing {
     executor: Option<Box<dyn Executor>>,
     progress: Arc<Progress>,
     out: Option<Out>,
+    /// Whether the last work has met a read that failed.
+    has_failed_read: bool,
+    rests_until: Option<Time>,
 }
 
 /// The work that the thread has.
@@ -46,8 +55,7 @@ struct Out {
     checks_in_read: u32,
 }
 
-/// `None` if a read has failed. The records know why, unless they were only replaced meanwhile.
-type Done = Option<(Box<dyn Executor>, Work)>;
+type Done = Result<(Box<dyn Executor>, Work), ReadError>;
 
 impl Executing {
     pub(super) fn new(config: &Config, guard: Arc<Guard>) -> Self {
@@ -57,12 +65,14 @@ impl Executing {
             executor: None,
             progress: Arc::default(),
             out: None,
+            has_failed_read: false,
+            rests_until: None,
         }
     }
 
-    /// Whether the thread has a work, which may be from an earlier view.
+    /// Whether the thread has a work, which may be from an earlier view, or the next must wait.
     pub(super) fn is_busy(&self) -> bool {
-        self.out.is_some()
+        self.out.is_some() || self.rests_until.is_some()
     }
 
     pub(super) fn pauses_applying(&self) -> bool {
@@ -70,7 +80,8 @@ impl Executing {
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        self.out.as_ref().map(|out| out.pauses_until.map_or(out.check_at, |until| until.min(out.check_at)))
+        let Some(out) = &self.out else { return self.rests_until };
+        Some(out.pauses_until.map_or(out.check_at, |until| until.min(out.check_at)))
     }
 
     /// Returns whether the work has ended.
@@ -101,14 +112,14 @@ impl Executing {
             progress: self.progress.clone(),
         };
         let execute = move |began| {
-            executor.execute(&mut work, committed, &Slice { began, ..slice }).ok()?;
-            Some((executor, work))
+            executor.execute(&mut work, committed, &Slice { began, ..slice })?;
+            Ok((executor, work))
         };
 
         // Under a paused clock, behaviour must not depend on the speed of the machine.
         if is_paused() {
             let done = caught(|| execute(None)).map_err(Stopped::Panicked);
-            return self.finish(done, core).map(|()| true);
+            return self.finish(done, now, core).map(|()| !self.has_failed_read);
         }
         self.out = Some(Out {
             running: self.guard.spawn(HANDLERS, || execute(Some(Instant::now()))),
@@ -121,13 +132,20 @@ impl Executing {
         Ok(false)
     }
 
-    fn finish(&mut self, done: Result<Done, Stopped>, core: &mut Replica) -> Result<(), ReplicaError> {
+    fn finish(
+        &mut self,
+        done: Result<Done, Stopped>,
+        now: Time,
+        core: &mut Replica,
+    ) -> Result<(), ReplicaError> {
+        self.has_failed_read = matches!(done, Ok(Err(ReadError::Failed)));
+        self.rests_until = self.has_failed_read.then(|| now.after(READ_RETRY));
         match done {
-            Ok(Some((executor, work))) => {
+            Ok(Ok((executor, work))) => {
                 self.executor = Some(executor);
                 core.executed(work);
             }
-            Ok(None) => core.start_work_over(),
+            Ok(Err(_)) => core.start_work_over(),
             // The results of the work are lost with its thread. In the next one, the guard refuses the culprit.
             Err(Stopped::At(..)) => {
                 let timeout = self.guard.culprits.timeout;
@@ -148,12 +166,14 @@ impl Executing {
         // The task polls again before it waits.
         self.poll(&mut Context::from_waker(Waker::noop()));
         let Some(out) = &mut self.out else {
+            self.rests_until.take_if(|until| now >= *until);
+            self.has_failed_read &= core.is_leading();
             self.executor.take_if(|_| !core.is_leading());
             return Ok(());
         };
         if let Some(done) = out.arrived.take() {
             self.out = None;
-            return self.finish(done, core);
+            return self.finish(done, now, core);
         }
 
         out.pauses_until.take_if(|until| now >= *until);
@@ -165,6 +185,10 @@ impl Executing {
             out.check_at = now.after(self.guard.culprits.timeout / CHECKS);
         }
         Ok(())
+    }
+
+    pub(super) fn has_failed_read(&self) -> bool {
+        self.has_failed_read
     }
 
     /// Whether one read has taken as long as a handler may.

@@ -217,6 +217,10 @@ impl JoiningReplica {
         };
         let home = checkpoints::home(shelf.clone(), &self.config);
         let opened = checkpoints::open(&home, restored, persisted).await?;
+        let erased_through = checkpoints::last_erasure(shelf.clone()).await;
+        if let Some(machine) = self.user.machine.on_disk() {
+            machine.disk_status().erased_through = erased_through;
+        }
         let checkpoints = Checkpoints::new(shelf, opened.as_deref());
         self.user
             .machine

@@ -56,6 +56,10 @@ fn gather_max(config: &Config) -> Duration {
     (config.heartbeat_interval / 25).max(Duration::from_millis(4))
 }
 
+/// The first and the longest pause after a restore that the disk has refused. Each attempt may fill it.
+const RESTORE_RETRY: Duration = Duration::from_millis(250);
+const RESTORE_RETRY_MAX: Duration = Duration::from_secs(30);
+
 /// The channels into a replica's task.
 pub(crate) type Mailbox = inbox::Mailbox<Control, SessionReady, ReadJob>;
 
@@ -206,7 +210,7 @@ impl ReplicaTask {
         let mut is_running = self.resume_turn()?;
         loop {
             while let Some(large) = self.restoring.take() {
-                self.restore(large).await?;
+                self.restore_patiently(large, publisher).await?;
                 is_running = self.resume_turn()?;
             }
             if is_running && self.survey.owes_sample() && self.check_sample().await? {
@@ -237,6 +241,45 @@ impl ReplicaTask {
             }
             is_running = self.finish_turn(now)?;
             self.telemetry.turn_ended(now.monotonic);
+        }
+    }
+
+    /// Restores a snapshot. Actors that the disk refuses are loaded again, until the replica is shut down.
+    async fn restore_patiently(
+        &mut self,
+        (mut machine, snapshot): Restore,
+        publisher: &Publisher,
+    ) -> Result<(), ReplicaError> {
+        let mut pause = RESTORE_RETRY;
+        loop {
+            let restored = self.restore((machine.take(), snapshot.clone())).await;
+            let (Err(ReplicaError::Storage(error)), Some(checkpoints)) = (&restored, &self.checkpoints)
+            else {
+                return restored;
+            };
+            if error.needs_a_person() {
+                return restored;
+            }
+
+            tracing::error!(target: "vsr::actors", error = %ErrorChain(error), "the replica waits for its disk");
+            publisher.publish(&self.core.status(), Some(error));
+            checkpoints.remove_unneeded().done().await;
+            if timeout(pause, self.shutdown_requested()).await.is_ok() {
+                return restored;
+            }
+            pause = (2 * pause).min(RESTORE_RETRY_MAX);
+        }
+    }
+
+    /// Keeps the other commands for the next turn.
+    async fn shutdown_requested(&mut self) {
+        while self.shutdown.is_none() {
+            match self.inbox.mailbox.control.try_recv() {
+                Ok(Control::Shutdown { .. }) => return,
+                Ok(other) => self.inbox.control.push(other),
+                // Waiting on the channel would replace the waker of the inbox.
+                Err(_) => tokio::time::sleep(RESTORE_RETRY).await,
+            }
         }
     }
 

@@ -7,6 +7,7 @@ pub use crate::storage::BackupReader;
 pub use vsr_disk::{ReadError, Shelf};
 
 use crate::util::tasks::Boxed;
+use serde::{Deserialize, Serialize};
 use std::{error::Error, sync::Arc};
 use vsr_disk::{Checkpoint, Home, Records};
 
@@ -26,6 +27,38 @@ pub trait OnDisk {
     /// Gives up the changes that a published checkpoint has. Dropping them takes a while.
     fn release(&mut self) -> Option<Box<dyn Send>>;
     fn unsaved(&self) -> Unsaved;
+    /// Whether the group can no longer return to a release that does not know rewritten records.
+    fn may_rewrite(&self) -> bool;
+    /// Identifies the last erasure that the group has begun.
+    fn erasure(&self) -> Option<u64>;
+    fn disk_status(&mut self) -> &mut DiskStatus;
+}
+
+/// The data directory of one replica. The sizes are at most a minute old, and 0 if they are not known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DiskStatus {
+    /// The size of all its files.
+    pub file_bytes: u64,
+    /// The size of its volume.
+    pub volume_bytes: u64,
+    /// The free space of that volume.
+    pub free_bytes: u64,
+    /// The free space below which new work is refused. See [`disk_reserve_bytes`](crate::Config::disk_reserve_bytes).
+    pub reserve_bytes: u64,
+    /// While the records are rewritten, about how many of their bytes are done.
+    pub rewritten_bytes: Option<u64>,
+    /// The replicated time at which the last [erasure](crate::actors::ActorSystem::erase) began that it has finished.
+    pub erased_through: Option<u64>,
+}
+
+impl DiskStatus {
+    /// Returns whether the replica refuses new work while it is the primary.
+    #[must_use]
+    pub fn is_nearly_full(&self) -> bool {
+        self.free_bytes < self.reserve_bytes
+    }
 }
 
 /// The changes that are only in memory and in the log.

@@ -142,6 +142,16 @@ pub trait LogStorage: Send + 'static {
         None
     }
 
+    /// Starts to remove all that is stored now, as soon as newer snapshots allow it.
+    #[doc(hidden)]
+    fn begin_erasure(&mut self) {}
+
+    /// Returns whether that needs more snapshots.
+    #[doc(hidden)]
+    fn is_erasing(&self) -> bool {
+        false
+    }
+
     /// Finishes the writes in flight. The replica calls this after its last write, when it is shut down or
     /// removed from its group. Durability must not depend on this call, because a storage may also be dropped
     /// without it.

@@ -183,8 +183,12 @@ async fn an_actor_that_cannot_be_read_is_neither_new_nor_a_dead_letter() {
         } else {
             assert_eq!(system.run("ada", [Note(2)]).await, 2);
         }
-        let stopped = replicas[0].join().await.unwrap_err().to_string();
-        assert!(stopped.contains("cannot read the actors on disk"), "{stopped}");
+        let stall = replicas[0].status().readiness().unwrap_err().to_string();
+        assert!(stall.contains("cannot read the actors on disk") && stall.contains("bad sector"), "{stall}");
+
+        disks[0].set(Fault::None);
+        sleep(2 * SECOND).await;
+        assert!(replicas[0].status().is_ready());
         assert_eq!(
             (system.notes("ada").await, system.stats().await.unwrap().failures_total),
             (vec![1, 2], 0)

@@ -2,8 +2,8 @@
 
 use crate::EngineError;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Config, SequenceNumberCounter, compaction::filter::Factory,
-    config::PinningPolicy,
+    AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter,
+    compaction::filter::Factory, config::PinningPolicy,
 };
 use std::{
     array,
@@ -16,9 +16,12 @@ use std::{
 /// A table has fewer than ten sections.
 const SECTIONS_MAX: u32 = 255;
 
+/// The tables that a tree keeps open. It opens the others for each read.
+const OPEN_TABLES_MAX: usize = 64;
+
 pub(super) struct Files {
     pub(super) directory: PathBuf,
-    pub(super) cache_bytes: u64,
+    pub(super) cache: Arc<Cache>,
     pub(super) expiry: Arc<dyn Factory>,
 }
 
@@ -35,12 +38,17 @@ impl Files {
 
     /// Also deletes the files that an unfinished write has left behind.
     pub(super) fn open(&self) -> Result<AnyTree, EngineError> {
+        self.prepare()?;
+        self.tree()
+    }
+
+    /// Does what must precede [`tree`](Self::tree). An earlier tree can still be read meanwhile.
+    pub(super) fn prepare(&self) -> Result<(), EngineError> {
         self.check_manifest()?;
         self.check_tables()?;
         // A killed process may not have synced its last rename. Opening deletes the files of the manifest before
         // that, so a power cut must not undo the rename.
-        sync_directory(&self.directory).map_err(|error| self.error(error))?;
-        self.tree()
+        sync_directory(&self.directory).map_err(|error| self.error(error))
     }
 
     /// Without its file `current`, `lsm-tree` would start empty. That file has the number and the checksum of the
@@ -68,21 +76,35 @@ impl Files {
     fn check_tables(&self) -> Result<(), EngineError> {
         for entry in fs::read_dir(self.directory.join("tables")).map_err(|error| self.error(error))? {
             let path = entry.map_err(|error| self.error(error))?.path();
-            if section_count(&path)
-                .map_err(|error| self.error(error))?
-                .is_some_and(|count| count > SECTIONS_MAX)
-            {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            // `lsm-tree` skips the files of macOS, and would report any other as damage.
+            if name == ".DS_Store" || name.starts_with("._") {
+                continue;
+            }
+            if name.parse::<u64>().is_err() || path.is_dir() {
+                return Err(
+                    self.error(io::Error::other(format!("{path:?} does not belong here: move it away")))
+                );
+            }
+
+            let count = match section_count(&path) {
+                // A scan that has just ended has removed a replaced table.
+                Err(error) if error.kind() == ErrorKind::NotFound => None,
+                count => count.map_err(|error| self.error(error))?,
+            };
+            if count.is_some_and(|count| count > SECTIONS_MAX) {
                 return Err(self.damaged(format!("the end of {path:?} cannot be decoded")));
             }
         }
         Ok(())
     }
 
-    fn tree(&self) -> Result<AnyTree, EngineError> {
+    pub(super) fn tree(&self) -> Result<AnyTree, EngineError> {
         let (next, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
         // Filters and indexes are read in parts through the cache, so that memory does not grow with the records.
         let tree = Config::new(&self.directory, next.clone(), visible.clone())
-            .use_cache(Arc::new(Cache::with_capacity_bytes(self.cache_bytes)))
+            .use_cache(self.cache.clone())
+            .use_descriptor_table(Some(Arc::new(DescriptorTable::new(OPEN_TABLES_MAX))))
             .index_block_partitioning_policy(PinningPolicy::all(true))
             .filter_block_partitioning_policy(PinningPolicy::all(true))
             .index_block_pinning_policy(PinningPolicy::all(false))
@@ -101,6 +123,7 @@ impl Files {
         match error.into() {
             lsm_tree::Error::Io(source) => match source.kind() {
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineError::Full { directory },
+                ErrorKind::UnexpectedEof if is_short_read(&source) => EngineError::Io { directory, source },
                 // A damaged offset leads behind the end of a file, or to a seek that is refused.
                 ErrorKind::NotFound
                 | ErrorKind::UnexpectedEof
@@ -116,6 +139,15 @@ impl Files {
     fn damaged(&self, reason: String) -> EngineError {
         EngineError::Damaged { directory: self.directory.clone(), reason }
     }
+}
+
+/// Whether a read has returned fewer bytes than the file has there. `lsm-tree` does not continue it, and only its text
+/// tells that from the end of the file.
+fn is_short_read(error: &io::Error) -> bool {
+    let text = error.to_string();
+    let numbers: Vec<u64> =
+        text.split(|letter: char| !letter.is_ascii_digit()).flat_map(str::parse).collect();
+    matches!(numbers[..], [_read, offset, wanted, length] if offset.saturating_add(wanted) <= length)
 }
 
 /// Returns `None` if the file does not end as a table does. `lsm-tree` then deletes it as unfinished, or refuses it.
@@ -136,4 +168,15 @@ fn section_count(table: &Path) -> io::Result<Option<u32>> {
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     // Windows cannot open a directory as a file.
     if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
+}
+
+pub(super) fn unless(harmless: ErrorKind, result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == harmless { Ok(()) } else { Err(error) })
+}
+
+pub(super) fn failed(directory: PathBuf, source: io::Error) -> EngineError {
+    match source.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineError::Full { directory },
+        _ => EngineError::Io { directory, source },
+    }
 }

@@ -2,6 +2,8 @@
 
 mod expiry;
 mod files;
+mod generations;
+mod rewrite;
 mod shelf;
 
 pub use shelf::DirectoryShelf;
@@ -9,10 +11,10 @@ pub use shelf::DirectoryShelf;
 use crate::{Bytes, Change, Engine, EngineError, Expired, KEY_BYTES_MAX, Scan, checked, lock};
 use expiry::Expiry;
 use files::Files;
-use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo, compaction::Leveled};
+use lsm_tree::{AbstractTree, AnyTree, Cache, Guard, SeqNo, compaction::Leveled};
 use std::{
     array, fmt,
-    ops::Bound,
+    ops::{Bound, Range},
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError, RwLock, Weak},
 };
@@ -22,6 +24,9 @@ const NEWEST: SeqNo = SeqNo::MAX;
 
 /// A commit waits while this many are not compacted. Each slows down reads, and a manifest holds at most 255.
 const RUNS_MAX: usize = 12;
+
+/// The size of the tables of a full compaction, as for all others.
+const TABLE_BYTES: u64 = 64 << 20;
 
 /// An [`Engine`] in a directory, on the crate `lsm-tree`. The caller must make sure that only one uses the
 /// directory at a time.
@@ -34,10 +39,20 @@ pub struct LsmEngine {
     /// `None` if opening it again has failed.
     tree: RwLock<Option<AnyTree>>,
     scans: Mutex<Vec<Weak<Mutex<Option<Scan>>>>>,
-    /// Writes share this lock, and `reopen` takes it. With only the lock of `tree`, reads would wait for the
-    /// compaction that `reopen` waits for.
-    writing: RwLock<()>,
-    compacting: Mutex<()>,
+    /// There is one write at a time. A second could otherwise overwrite the manifest that a failed one has made current.
+    writer: Mutex<Writer>,
+}
+
+#[derive(Default)]
+struct Writer {
+    /// Whether the files may differ from the tree in memory, so that nothing may be written.
+    must_reopen: bool,
+    /// The expired ranges that were dropped last. Dropping writes a manifest even if it frees nothing.
+    dropped: Vec<Range<Bytes>>,
+}
+
+fn cache_of(bytes: u64) -> Arc<Cache> {
+    Arc::new(Cache::with_capacity_bytes(bytes))
 }
 
 impl LsmEngine {
@@ -48,7 +63,7 @@ impl LsmEngine {
     /// If the directory exists already, or cannot be written. A directory that this call has left behind, after an
     /// error or a crash, must be deleted.
     pub fn create(directory: impl Into<PathBuf>, cache_bytes: u64) -> Result<Self, EngineError> {
-        Self::new(directory.into(), cache_bytes, Files::create)
+        Self::new(directory.into(), cache_of(cache_bytes), Files::create)
     }
 
     /// Opens the directory of an earlier engine. It reads a few blocks of each file, so later reads may still find
@@ -57,57 +72,77 @@ impl LsmEngine {
     /// # Errors
     /// If the directory cannot be read, or is missing, empty or damaged.
     pub fn open(directory: impl Into<PathBuf>, cache_bytes: u64) -> Result<Self, EngineError> {
-        Self::new(directory.into(), cache_bytes, Files::open)
+        Self::new(directory.into(), cache_of(cache_bytes), Files::open)
     }
 
     fn new(
         directory: PathBuf,
-        cache_bytes: u64,
+        cache: Arc<Cache>,
         open: fn(&Files) -> Result<AnyTree, EngineError>,
     ) -> Result<Self, EngineError> {
         let expiry = Arc::new(Expiry::default());
-        let files = Arc::new(Files { directory, cache_bytes, expiry: expiry.clone() });
+        let files = Arc::new(Files { directory, cache, expiry: expiry.clone() });
         let tree = RwLock::new(Some(open(&files)?));
-        Ok(Self {
-            files,
-            expiry,
-            tree,
-            scans: Mutex::default(),
-            writing: RwLock::default(),
-            compacting: Mutex::default(),
-        })
+        Ok(Self { files, expiry, tree, scans: Mutex::default(), writer: Mutex::default() })
     }
 
     fn read<T>(&self, read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, EngineError> {
-        let tree = self.tree.read().unwrap_or_else(PoisonError::into_inner);
-        let failed = || {
-            self.files.error(lsm_tree::Error::Io(std::io::Error::other(
-                "it could not be opened again after a failed write",
-            )))
-        };
-        read(tree.as_ref().ok_or_else(failed)?).map_err(|error| self.files.error(error))
+        loop {
+            if let Some(tree) = &*self.tree.read().unwrap_or_else(PoisonError::into_inner) {
+                return read(tree).map_err(|error| self.files.error(error));
+            }
+            self.recover()?;
+        }
     }
 
-    fn write<T>(&self, write: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, EngineError> {
-        let written = {
-            let _writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
-            let tree = self.read(|tree| Ok(tree.clone()));
-            tree.and_then(|tree| write(&tree).map_err(|error| self.files.error(error)))
-        };
+    /// Makes sure that reads see what the files have, which a failed write leaves open.
+    fn recover(&self) -> Result<(), EngineError> {
+        self.write(|_, _| Ok(()))
+    }
+
+    fn write<T>(
+        &self,
+        write: impl FnOnce(&AnyTree, &mut Writer) -> lsm_tree::Result<T>,
+    ) -> Result<T, EngineError> {
+        let writer = &mut *lock(&self.writer);
+        if writer.must_reopen {
+            self.reopen(writer)?;
+        }
+
+        let written = self.read(|tree| write(tree, writer));
         if written.is_err() {
-            self.reopen()?;
+            // If this fails too, the next write tries again.
+            _ = self.reopen(writer);
         }
         written
     }
 
     /// `lsm-tree` deletes the files of a failed write only when it is opened, so a full disk would stay full.
-    fn reopen(&self) -> Result<(), EngineError> {
-        let _writing = self.writing.write().unwrap_or_else(PoisonError::into_inner);
+    fn reopen(&self, writer: &mut Writer) -> Result<(), EngineError> {
+        writer.must_reopen = true;
+        self.files.prepare()?;
+
         let mut tree = self.tree.write().unwrap_or_else(PoisonError::into_inner);
         self.close_scans();
         *tree = None;
-        *tree = Some(self.files.open()?);
+        *tree = Some(self.files.tree()?);
+        writer.must_reopen = false;
         Ok(())
+    }
+
+    /// Removes the files that have only keys before `end`, and ends all scans. Such keys must not be read afterwards.
+    fn free_before(&self, end: &[u8]) -> Result<(), EngineError> {
+        self.write(|tree, _| tree.drop_range(..end))?;
+        // The files would otherwise stay until the next merge.
+        self.reopen(&mut lock(&self.writer))
+    }
+
+    fn file_bytes(&self) -> Result<u64, EngineError> {
+        self.read(|tree| Ok(tree.disk_space()))
+    }
+
+    fn has_scans(&self) -> bool {
+        lock(&self.scans).iter().any(|scan| scan.strong_count() > 0)
     }
 
     /// A scan reads and deletes replaced files by their names, which the next tree may give to new files.
@@ -164,11 +199,14 @@ impl Engine for LsmEngine {
         if changes.peek().is_none() {
             return Ok(());
         }
-        self.write(|tree| {
+        self.write(|tree, _| {
             while tree.l0_run_count() >= RUNS_MAX {
-                let _compacting = lock(&self.compacting);
-                tree.compact(Arc::new(Leveled::default()), NEWEST)?;
+                // The usual strategy does not promise to choose anything.
+                if !compact_once(tree)? {
+                    tree.major_compact(TABLE_BYTES, NEWEST)?;
+                }
             }
+
             let mut ingestion = tree.ingestion()?;
             changes.try_for_each(|(key, value)| match value {
                 Some(value) => ingestion.write(&*key, &*value),
@@ -180,18 +218,22 @@ impl Engine for LsmEngine {
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
         lock(&self.expiry.0).clone_from(&expired.records);
-        self.write(|tree| {
-            let _compacting = lock(&self.compacting);
-            let shape =
-                || (tree.disk_space(), array::from_fn::<_, 7, _>(|level| tree.level_table_count(level)));
-            let before = shape();
-            for range in &expired.ranges {
+        self.write(|tree, writer| {
+            for range in expired.ranges.iter().filter(|range| !writer.dropped.contains(range)) {
                 tree.drop_range(&*range.start..&*range.end)?;
             }
-            tree.compact(Arc::new(Leveled::default()), NEWEST)?;
-            Ok(shape() != before)
+            writer.dropped.clone_from(&expired.ranges);
+            compact_once(tree)
         })
     }
+}
+
+/// Returns whether it has changed anything.
+fn compact_once(tree: &AnyTree) -> lsm_tree::Result<bool> {
+    let shape = || (tree.disk_space(), array::from_fn::<_, 7, _>(|level| tree.level_table_count(level)));
+    let before = shape();
+    tree.compact(Arc::new(Leveled::default()), NEWEST)?;
+    Ok(shape() != before)
 }
 
 /// A scan that the engine can close.

@@ -1,7 +1,10 @@
-//! The engines in a directory. Each has a subdirectory with its lock, its tree, and a note if it is damaged.
+//! The engines in a directory. Each has a subdirectory with its lock, its trees, and a note if it is damaged.
 
-use super::{LsmEngine, files::sync_directory};
-use crate::{Bytes, Change, Engine, EngineError, Expired, Scan, Shelf, lock};
+use super::{
+    files::{failed, sync_directory, unless},
+    generations::{Generations, tree_in, tree_numbers},
+};
+use crate::{Engine, EngineError, Shelf, Space, lock};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind},
@@ -10,8 +13,10 @@ use std::{
 };
 
 const LOCK: &str = "lock";
-const TREE: &str = "tree";
 const DAMAGED: &str = "damaged";
+
+/// Has the last finished erasure, as a number in a line of text.
+const ERASED: &str = "erased";
 
 /// A [`Shelf`] in a directory, which it creates with its first engine.
 #[derive(Debug)]
@@ -32,6 +37,16 @@ impl DirectoryShelf {
 
     fn place(&self, name: u64) -> PathBuf {
         self.directory.join(format!("{name:016x}"))
+    }
+
+    fn names(&self) -> io::Result<Vec<u64>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.directory)? {
+            let entry = entry?;
+            let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
+            names.extend(name.filter(|name| self.place(*name) == entry.path()));
+        }
+        Ok(names)
     }
 
     /// Fails if the shelf is closed, and otherwise keeps it open until the guard is dropped.
@@ -59,32 +74,37 @@ impl DirectoryShelf {
         }
         drop(open);
         let file = self.lock_place(place, |path| File::create(path))?;
-        unless(ErrorKind::NotFound, fs::remove_dir_all(place.join(TREE)))?;
+        for number in tree_numbers(place)? {
+            fs::remove_dir_all(tree_in(place, number))?;
+        }
         unless(ErrorKind::NotFound, fs::remove_file(place.join(DAMAGED)))?;
         Ok(file)
     }
 }
 
+/// In doubt it is, because an engine that is not open may be removed.
 fn is_open(place: &Path) -> bool {
-    File::open(place.join(LOCK)).is_ok_and(|file| file.try_lock().is_err())
-}
-
-fn unless(harmless: ErrorKind, result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == harmless { Ok(()) } else { Err(error) })
-}
-
-fn failed(directory: PathBuf, source: io::Error) -> EngineError {
-    match source.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineError::Full { directory },
-        _ => EngineError::Io { directory, source },
+    match File::open(place.join(LOCK)) {
+        Ok(file) => file.try_lock().is_err(),
+        Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
     }
+}
+
+/// Adds up the files down to a depth. Those that vanish meanwhile do not count.
+fn bytes_in(directory: &Path, depth: u8) -> u64 {
+    let bytes_of = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_file() => metadata.len(),
+        Ok(metadata) if metadata.is_dir() && depth > 0 => bytes_in(&entry.path(), depth - 1),
+        _ => 0,
+    };
+    fs::read_dir(directory).into_iter().flatten().flatten().map(bytes_of).sum()
 }
 
 impl Shelf for DirectoryShelf {
     fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let place = self.place(name);
         let lock = self.create_place(&place).map_err(|error| failed(place.clone(), error))?;
-        Ok(Arc::new(Locked { engine: LsmEngine::create(place.join(TREE), cache_bytes)?, _lock: lock }))
+        Ok(Arc::new(Generations::create(place, cache_bytes, lock)?))
     }
 
     fn open(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
@@ -97,20 +117,43 @@ impl Shelf for DirectoryShelf {
             }
             _ => failed(place.clone(), error),
         })?;
-        Ok(Arc::new(Locked { engine: LsmEngine::open(place.join(TREE), cache_bytes)?, _lock: lock }))
+        Ok(Arc::new(Generations::open(place, cache_bytes, lock)?))
     }
 
     fn remove_others(&self, kept: &[u64]) {
         let _creating = lock(&self.creating);
-        for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
-            let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
-            let Some(place) = name.filter(|name| !kept.contains(name)).map(|name| self.place(name)) else {
-                continue;
-            };
+        for name in self.names().unwrap_or_default().into_iter().filter(|name| !kept.contains(name)) {
+            let place = self.place(name);
             if !is_open(&place) && self.keep_open().is_ok() {
                 drop(fs::remove_dir_all(place));
             }
         }
+    }
+
+    fn space(&self) -> io::Result<Space> {
+        let parent = self.directory.parent().unwrap_or(&self.directory);
+        let volume = fs4::statvfs(&self.directory).or_else(|_| fs4::statvfs(parent))?;
+        let engines = bytes_in(&self.directory, u8::MAX);
+        Ok(Space {
+            engines,
+            files: engines + bytes_in(parent, 0),
+            free: volume.available_space(),
+            volume: volume.total_space(),
+        })
+    }
+
+    fn erased(&self) -> Option<u64> {
+        fs::read_to_string(self.directory.join(ERASED)).ok()?.strip_suffix('\n')?.parse().ok()
+    }
+
+    fn note_erased(&self, name: u64, erasure: u64) -> io::Result<()> {
+        if let Some(other) = self.names()?.into_iter().find(|other| *other != name) {
+            return Err(io::Error::other(format!("{:?} still has replaced records", self.place(other))));
+        }
+
+        let _open = self.keep_open()?;
+        sync_directory(&self.directory)?;
+        fs::write(self.directory.join(ERASED), format!("{erasure}\n"))
     }
 
     fn mark_damaged(&self, name: u64) {
@@ -131,29 +174,5 @@ impl Shelf for DirectoryShelf {
 
     fn is_in_use(&self) -> bool {
         fs::read_dir(&self.directory).into_iter().flatten().flatten().any(|entry| is_open(&entry.path()))
-    }
-}
-
-/// The fields are dropped in this order.
-struct Locked {
-    engine: LsmEngine,
-    _lock: File,
-}
-
-impl Engine for Locked {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.engine.get(key)
-    }
-
-    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
-        self.engine.scan(from, end)
-    }
-
-    fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
-        self.engine.commit(changes)
-    }
-
-    fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
-        self.engine.compact(expired)
     }
 }

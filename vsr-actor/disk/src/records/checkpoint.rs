@@ -4,7 +4,7 @@ use super::{
     CACHED_TABLE, Current, Home, Keep, Ledger, NUMBER_KEY, ReadError, Records, ledger::class_of, time_of,
     whole::Cursors,
 };
-use crate::{Bytes, Change, EngineError, lock};
+use crate::{Bytes, Change, EngineError, invalid, lock};
 use bincode::config::standard;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -142,8 +142,7 @@ impl Checkpoint {
     /// # Errors
     /// If the engine is damaged, missing or of another time, or if either cannot be read.
     pub fn open(home: &Home, from: &mut dyn Read, heeds_damage: bool) -> Result<Arc<Self>, EngineError> {
-        let (header, head, changes) =
-            decode(from).map_err(|error| EngineError::Unreadable(error.to_string()))?;
+        let (header, head, changes) = decode(from).map_err(EngineError::of_source)?;
         let Header { name, number, base, .. } = header;
         let mut current =
             Current { number, ledger: header.ledger.clone(), pending: Some(changes.into()), engine: None };
@@ -154,11 +153,9 @@ impl Checkpoint {
                 return Err(damaged("an earlier run could not read them".into()));
             }
             let engine = home.shelf.open(name, home.cache_bytes)?;
-            match engine
-                .get(&NUMBER_KEY)?
-                .and_then(|it| Some(u64::from_le_bytes(*it.first_chunk()?)))
-                .unwrap_or(0)
-            {
+            let begun = number_in(engine.last_begun()?);
+            let found = if begun > number { begun } else { number_in(engine.get(&NUMBER_KEY)?) };
+            match found {
                 found if found == number => current.pending = None,
                 found if found == base => {}
                 found => {
@@ -195,6 +192,10 @@ impl Checkpoint {
     }
 }
 
+fn number_in(value: Option<Bytes>) -> u64 {
+    value.and_then(|value| Some(u64::from_le_bytes(*value.first_chunk()?))).unwrap_or(0)
+}
+
 /// Writes the length plus one, or 0 for `None`, and the bytes.
 fn put(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
     let length = bytes.map_or(0, |bytes| bytes.len() as u64 + 1);
@@ -206,7 +207,10 @@ fn put(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
 }
 
 fn take(from: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Option<Bytes>> {
-    let length: u64 = bincode::decode_from_std_read(from, standard()).map_err(io::Error::other)?;
+    let length: u64 = bincode::decode_from_std_read(from, standard()).map_err(|error| match error {
+        bincode::error::DecodeError::Io { inner, .. } => inner,
+        other => invalid(other),
+    })?;
     length
         .checked_sub(1)
         .map(|length| super::stream::read_into(from, length, buffer).map(Bytes::from))
@@ -219,13 +223,12 @@ fn decode(from: &mut dyn Read) -> io::Result<(Header, Bytes, Vec<Change>)> {
     let [magic @ .., format] = start;
     if (magic, format) != (Checkpoint::MAGIC, Checkpoint::FORMAT) {
         let known = Checkpoint::FORMAT;
-        return Err(io::Error::other(format!(
+        return Err(invalid(format!(
             "a checkpoint has format {format}, but this binary reads {known}: upgrade it"
         )));
     }
     let header = take(&mut from, buffer)?.unwrap_or_default();
-    let (header, _): (Header, _) =
-        bincode::serde::decode_from_slice(&header, standard()).map_err(io::Error::other)?;
+    let (header, _): (Header, _) = bincode::serde::decode_from_slice(&header, standard()).map_err(invalid)?;
     let head = take(&mut from, buffer)?.unwrap_or_default();
     let change = |_| Ok((take(&mut from, buffer)?.unwrap_or_default(), take(&mut from, buffer)?));
     let changes = (0..header.changes).map(change).collect::<io::Result<_>>()?;

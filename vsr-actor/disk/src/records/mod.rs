@@ -13,7 +13,9 @@ mod cache;
 mod checkpoint;
 mod ledger;
 mod merge;
+mod stall;
 mod stream;
+mod upkeep;
 mod whole;
 
 pub use checkpoint::Checkpoint;
@@ -24,6 +26,7 @@ pub use whole::Whole;
 
 use crate::{Bytes, Change, Engine, EngineError, Shelf, lock};
 use cache::Cache;
+use stall::{FailedRead, Stall};
 use std::{
     fmt, iter,
     panic::RefUnwindSafe,
@@ -40,7 +43,7 @@ pub const CACHED_TABLE: u8 = 1;
 const NUMBER_KEY: [u8; 1] = [0];
 const FIRST_KEY: [u8; 1] = [1];
 
-/// How often a read is tried after an error that may pass.
+/// How often a read is tried at once, before it counts as a stall or as damage.
 const ATTEMPTS: usize = 3;
 
 type Verified = Changes<'static, Arc<EngineError>>;
@@ -60,7 +63,7 @@ pub enum ReadError {
     /// The reader's view is older than the records now are, or they were closed.
     #[error("the stored records were replaced during a read")]
     Outdated,
-    /// See [`Records::fault`].
+    /// See [`Records::fault`] and [`Records::stall`].
     #[error("the stored records cannot be read: the replica's log has the reason")]
     Failed,
 }
@@ -81,6 +84,7 @@ pub struct Records {
     /// Held while `current` is replaced. It has the checkpoint that was published last.
     changing: Mutex<Weak<Checkpoint>>,
     flushing: Mutex<()>,
+    stall: Mutex<Option<Stall>>,
     fault: OnceLock<Arc<EngineError>>,
     damage: OnceLock<Arc<EngineError>>,
 }
@@ -138,6 +142,7 @@ impl Records {
             cache: Mutex::new(Cache::new(home.cache_bytes)),
             changing: Mutex::default(),
             flushing: Mutex::default(),
+            stall: Mutex::default(),
             fault: OnceLock::new(),
             damage: OnceLock::new(),
             home,
@@ -163,7 +168,7 @@ impl Records {
         self.current(self.published()).ok().map(|current| (current.number, current.ledger.clone()))
     }
 
-    /// Returns the error after which the replica must stop.
+    /// Returns the damage after which the replica must stop.
     #[must_use]
     pub fn fault(&self) -> Option<&Arc<EngineError>> {
         self.fault.get()
@@ -203,12 +208,7 @@ impl Records {
     }
 
     fn fail(&self, error: EngineError) -> ReadError {
-        if matches!(error, EngineError::Closed) {
-            return ReadError::Outdated;
-        }
-        if matches!(error, EngineError::Damaged { .. }) {
-            self.home.shelf.mark_damaged(self.name);
-        }
+        self.home.shelf.mark_damaged(self.name);
         drop(self.fault.set(Arc::new(error)));
         ReadError::Failed
     }
@@ -250,8 +250,8 @@ impl Records {
                 // The engine may have been flushed beyond `current`.
                 _ if self.newest.load(SeqCst) > view => return Err(ReadError::Outdated),
                 Ok(value) => return Ok((value, current.number)),
-                Err(EngineError::Io { .. } | EngineError::Closed) if attempts < ATTEMPTS => {}
-                Err(error) => return Err(self.fail(error)),
+                Err(_) if attempts < ATTEMPTS => {}
+                Err(error) => return Err(self.give_up(FailedRead::Get(key.into()), error)),
             }
         }
     }
@@ -297,10 +297,11 @@ impl Records {
                     Err(error) => error,
                 };
                 (scan, attempts) = (None, attempts + 1);
-                if attempts > ATTEMPTS || !matches!(error, EngineError::Io { .. } | EngineError::Closed) {
-                    return Some(Err(records.fail(error)));
-                }
                 resume_at = last.take().map_or(resume_at.clone(), |key| [&key[..], &[0]].concat().into());
+                if attempts > ATTEMPTS {
+                    let read = FailedRead::Scan(resume_at.clone()..end.clone());
+                    return Some(Err(records.give_up(read, error)));
+                }
                 match records.open_scan(&resume_at, Some(&end), number) {
                     Ok((_, again)) => scan = Some(again),
                     Err(error) => return Some(Err(error)),
@@ -356,48 +357,6 @@ impl Records {
         });
         Ok((current.number, current.ledger.clone(), Box::new(verified)))
     }
-
-    /// Commits the published checkpoint to the engine, unless that has it.
-    ///
-    /// # Errors
-    /// If it must be tried again. Damage is also noted as the [`fault`](Self::fault).
-    pub fn flush(&self) -> Result<(), EngineError> {
-        let _flushing = lock(&self.flushing);
-        let Ok(current) = self.current(u64::MAX) else { return Ok(()) };
-        let Some(pending) = &current.pending else { return Ok(()) };
-        let engine = match &current.engine {
-            Some(engine) => engine.clone(),
-            None => self.home.shelf.create(self.name, self.home.cache_bytes)?,
-        };
-        let mut changes = iter::once(number_record(current.number)).chain(pending.iter().cloned());
-        let committed = engine.commit(&mut changes);
-        copy_of_damage(&committed).into_iter().for_each(|error| _ = self.fail(error));
-        committed?;
-        // No other checkpoint was published meanwhile, because each is prepared after a flush.
-        let flushed = Current { pending: None, engine: Some(engine), ..Current::clone(&current) };
-        lock(&self.current).iter_mut().for_each(|current| *current = Arc::new(flushed.clone()));
-        Ok(())
-    }
-
-    /// Does one step of compaction, and returns whether another may be useful.
-    ///
-    /// # Errors
-    /// If it must be tried again. Damage is also noted as [`damage`](Self::damage), because no call waits for this.
-    pub fn compact(&self) -> Result<bool, EngineError> {
-        let current = self.current(u64::MAX).ok();
-        let Some((engine, expired)) = current.and_then(|it| Some((it.engine.clone()?, it.ledger.expired())))
-        else {
-            return Ok(false);
-        };
-        let compacted = engine.compact(&expired);
-        copy_of_damage(&compacted).into_iter().for_each(|error| drop(self.damage.set(Arc::new(error))));
-        compacted
-    }
-}
-
-fn copy_of_damage<T>(result: &Result<T, EngineError>) -> Option<EngineError> {
-    let Err(EngineError::Damaged { directory, reason }) = result else { return None };
-    Some(EngineError::Damaged { directory: directory.clone(), reason: reason.clone() })
 }
 
 /// Only the errors in it are not, and those never change.

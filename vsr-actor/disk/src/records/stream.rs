@@ -4,7 +4,7 @@
 //! their keys, and an empty frame. No file of an engine ever leaves its replica.
 
 use super::{Changes, Current, FIRST_KEY, Home, Keep, Ledger, Records, ledger::put_frame, number_record};
-use crate::{Bytes, EngineError};
+use crate::{Bytes, EngineError, invalid};
 use bincode::config::standard;
 use std::{
     fmt,
@@ -96,7 +96,7 @@ impl<'a> Stream<'a> {
         let from = BufReader::with_capacity(64 << 10, from);
         let mut stream =
             Self { head: Vec::new(), outline: Ledger::default(), from, buffer: Vec::new(), next: None };
-        stream.read_start().map_err(unreadable)?;
+        stream.read_start().map_err(EngineError::of_source)?;
         Ok(stream)
     }
 
@@ -104,14 +104,13 @@ impl<'a> Stream<'a> {
         let (start, known) = (read_into(&mut self.from, 12, &mut self.buffer)?, StateDigest::RECORDS_MAGIC);
         if start != known {
             let (found, known) = (start[11], known[11]);
-            return Err(io::Error::other(format!(
+            return Err(invalid(format!(
                 "they have format {found}, but this binary reads {known}: upgrade it"
             )));
         }
         self.advance()?;
         let (_, outline) = self.advance()?.unwrap_or_default();
-        (self.outline, _) =
-            bincode::serde::decode_from_slice(&outline, standard()).map_err(io::Error::other)?;
+        (self.outline, _) = bincode::serde::decode_from_slice(&outline, standard()).map_err(invalid)?;
         while self.next.as_ref().is_some_and(|(key, _)| key[..] < FIRST_KEY[..]) {
             let (_, part) = self.advance()?.unwrap_or_default();
             self.head.extend_from_slice(&part);
@@ -129,8 +128,7 @@ impl<'a> Stream<'a> {
             let record =
                 record.and_then(|(length, rest)| rest.split_at_checked(u16::from_le_bytes(*length).into()));
             let follows = |(key, _): &(&[u8], _)| *key > previous.as_ref().map_or(&[][..], |(key, _)| key);
-            let (key, value) =
-                record.filter(follows).ok_or_else(|| io::Error::other("a record is out of place"))?;
+            let (key, value) = record.filter(follows).ok_or_else(|| invalid("a record is out of place"))?;
             self.next = Some((key.into(), value.into()));
         }
         Ok(previous)
@@ -163,16 +161,12 @@ impl<'a> Stream<'a> {
     }
 }
 
-fn unreadable(error: io::Error) -> EngineError {
-    EngineError::Unreadable(error.to_string())
-}
-
 impl Iterator for Stream<'_> {
     type Item = Result<(Bytes, Bytes), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         self.next.as_ref()?;
-        self.advance().map_err(unreadable).transpose()
+        self.advance().map_err(EngineError::of_source).transpose()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The commands `actors`, `dead-letters` and `effects`.
 
 use super::{
-    find, json,
+    erase, find, json,
     route::{Answer, List, PATH, Request},
     send::Call,
 };
@@ -93,6 +93,15 @@ enum ActorsAction {
         #[arg(long)]
         quoted: bool,
     },
+    /// Removes what was deleted from the files of all replicas now, which otherwise takes a week.
+    ///
+    /// It waits for the replica that it asks, and the erasure continues if you interrupt it. Events and stored replies keep
+    /// their own retention, and backups are not changed.
+    Erase {
+        /// Begins no erasure, but waits until this replica has finished the last one.
+        #[arg(long)]
+        follow: bool,
+    },
     /// Prints the limits of the group's actors, after changing those that are given.
     Limits {
         /// A new value, such as queue_max=200000 or idempotency_retention=12h.
@@ -133,6 +142,7 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::DeleteActor { type_name, key }
         }
+        ActorsAction::Erase { follow } => return erase::run(program, &client, follow),
         ActorsAction::Indexes(Format { json }) => Request::Indexes { json },
         ActorsAction::Find(search) => Request::Find(search),
         ActorsAction::Query(question) => Request::Query(question),

@@ -2,6 +2,7 @@
 
 mod commands;
 pub(crate) mod effects;
+mod erase;
 mod find;
 mod json;
 pub(crate) mod monitor;
@@ -13,6 +14,7 @@ mod workflows;
 use crate::{
     Program, Server,
     command_line::Command,
+    progress,
     replica::handle,
     settings::{Layer, NoSettings},
 };
@@ -44,6 +46,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             let client = handle::<Actors<T, VERSION>>(replica).client();
             Box::pin(async move { Some(client.read_stale(Actors::stats).await.ok()?.value) })
         });
+        server.machine.verify = Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
         server.routes.push((
             route::PATH,
@@ -55,6 +58,13 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
                     route::Group { system, names, send: send::send::<T> },
                     body,
                 ))
+            }),
+        ));
+        server.routes.push((
+            erase::PATH,
+            Arc::new(|app, replica, body| {
+                let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
+                Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
             }),
         ));
         server.commands.extend(workflows::command::<T, VERSION, NoSettings>(None));

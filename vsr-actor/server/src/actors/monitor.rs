@@ -29,7 +29,8 @@ impl Monitor {
         let is_current = roster.replica.status().is_ready();
         let Ok(Some(stats)) = timeout(READ_TIMEOUT, read(&roster.replica)).await else { return };
         if is_current {
-            let warnings: Vec<_> = [paused(&stats), held(&stats)].into_iter().flatten().collect();
+            let warnings: Vec<_> =
+                [paused(&stats), held(&stats), never_rewritten(&stats)].into_iter().flatten().collect();
             for warning in warnings.iter().filter(|warning| !self.logged.contains(warning)) {
                 tracing::warn!("{}", program.message(warning));
             }
@@ -73,7 +74,7 @@ impl Monitor {
         let stuck = (sum(|it| it.stuck + it.undo_failed) > 0)
             .then(|| "`workflows list` shows which need an operator.".into());
         let mut panels = vec![
-            panel("Actors", &types, stored_values(stats)),
+            panel("Actors", &types, disk(stats).or(stored_values(stats))),
             panel("Messages", &messages, paused(stats).or(dead)),
             panel("Effects", &effects, held(stats).or(failed)),
         ];
@@ -84,6 +85,16 @@ impl Monitor {
 
 fn paused(stats: &Stats) -> Option<String> {
     stats.deliveries_paused.then(|| PAUSED.into())
+}
+
+fn disk(stats: &Stats) -> Option<String> {
+    let advice = "This replica's disk is nearly full, so it refuses new work. Enlarge it, or delete actors.";
+    stats.disk.is_nearly_full().then(|| advice.into()).or(never_rewritten(stats))
+}
+
+fn never_rewritten(stats: &Stats) -> Option<String> {
+    let advice = "Deleted and expired records stay in the files until you raise the version of the actors.";
+    (stats.stored_bytes > 0 && !stats.has_format_6).then(|| advice.into())
 }
 
 /// Describes the progress of a migration, and the values that this replica cannot read.

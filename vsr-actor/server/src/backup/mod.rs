@@ -189,7 +189,6 @@ async fn save(mut download: Download, mut file: File, to: &Path) -> Result<(), B
 
 /// Reads a whole backup, checks it, and returns a summary of its contents.
 pub(crate) fn verify(machine: &dyn Machine, file: &Path) -> Result<String, BackupError> {
-    let _spinner = progress::spinner("reading the backup");
     let (found, state) = machine.load(input_path(file))?;
     Ok([describe(file, &found)].into_iter().chain(state).collect::<Vec<_>>().join("\n"))
 }

@@ -79,6 +79,9 @@ pub(crate) struct ActorSettings {
     /// The memory for the caches and the latest changes of the actors, in MiB. Default: 512.
     #[arg(long, value_name = "N")]
     actor_memory_mib: Option<NonZeroU32>,
+    /// The free disk space below which actors refuse new work, in MiB. Default: from 256 to 1536, by their size.
+    #[arg(long, value_name = "N")]
+    disk_reserve_mib: Option<u32>,
 }
 
 impl Layer for ActorSettings {
@@ -94,6 +97,7 @@ impl Layer for ActorSettings {
             },
             handler_timeout: self.handler_timeout.or(lower.handler_timeout),
             actor_memory_mib: self.actor_memory_mib.or(lower.actor_memory_mib),
+            disk_reserve_mib: self.disk_reserve_mib.or(lower.disk_reserve_mib),
         }
     }
 }
@@ -105,6 +109,8 @@ impl Overrides for ActorSettings {
         config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
         config.actor_memory_bytes =
             self.actor_memory_mib.map_or(config.actor_memory_bytes, |mib| u64::from(mib.get()) << 20);
+        config.disk_reserve_bytes =
+            self.disk_reserve_mib.map(|mib| u64::from(mib) << 20).or(config.disk_reserve_bytes);
     }
 
     fn client_port(&self) -> ClientPortSettings {

@@ -5,8 +5,8 @@
 use crate::actors::{
     ActorId, EffectStatus, Failure,
     limits::{OVERFLOW_FACTOR, is_full},
-    outputs::Output,
-    state::{Head, effects::Kind, waiting::Cause},
+    outputs::{Output, Outputs},
+    state::{Head, effects::Kind, record::ActorRecord, waiting::Cause},
     types::Failed,
     workflows::TURN,
 };
@@ -52,6 +52,23 @@ pub(super) fn check_call(
         }
         _ => Ok(()),
     })
+}
+
+/// Whether a call needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
+#[cold]
+pub(super) fn is_new_work(head: &Head, actor: &ActorId, old: Option<&[u8]>, outputs: &Outputs) -> bool {
+    if outputs.deletes {
+        return false;
+    }
+    let Some(old) = old else { return true };
+    if head.workflows.contains_key(&actor.type_name) {
+        return matches!(outputs.status, Some((None, Some(_))));
+    }
+
+    let adds = |output: &Output| {
+        matches!(output, Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. })
+    };
+    outputs.bytes.len() > ActorRecord::of(old).state.len() || outputs.list.iter().any(adds)
 }
 
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.

@@ -2,7 +2,7 @@
 
 use super::{
     Buffers, Committed, Fork,
-    capacity::{Stopped, check_call, check_delivery},
+    capacity::{Stopped, check_call, check_delivery, is_new_work},
 };
 #[cfg(feature = "inject")]
 use crate::actors::inject;
@@ -11,6 +11,7 @@ use crate::{
     actors::{
         ActorId, Encoded, Failure,
         bugs::Bug,
+        error::DISK_RESERVE,
         limits::{at_most, check_idempotency_key, check_key, nanoseconds},
         operation::{Caller, Command, Idempotency, split_request},
         outputs::{Fired, Output},
@@ -21,7 +22,7 @@ use crate::{
             idempotency::{Stored, scoped},
             indexes::difference,
             record::ActorRecord,
-            store::Timers,
+            store::{Timers, first_at},
             waiting::Cause,
         },
         types::{Call, Delivery, Failed, Source, guarded},
@@ -156,7 +157,15 @@ impl<'a> Engine<'a> {
         self.fire_timers(count, &is_over)?;
         self.deliver_queued(count, &is_over)?;
         self.continue_pass(count)?;
+
+        let head = &self.fork.head;
+        if self.committed.is_on_disk && head.has_format_6 && head.erasures.next_due <= head.time {
+            self.emit(&Step::Command(Command::Erase, &[]));
+        }
+
         let next = self.due(self.commit.timestamp, 1)?.pop_first();
+        // The state must not keep the key of an actor that may be deleted before its timer is due.
+        let next = next.map(|next| if next.0 > self.commit.timestamp { first_at(next.0) } else { next });
         self.emit(&Step::NextTimer(next.as_ref().map(|(due, actor)| (*due, actor.into()))));
         self.emit(&Step::Reply(&[]));
         Ok(())
@@ -327,7 +336,9 @@ impl<'a> Engine<'a> {
             (actor_type.handle)(call, &mut record, Delivery { message, versions: *versions, source, indexes })
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
-            if is_request {
+            if is_request && self.committed.is_nearly_full && is_new_work(head, to, old, &outputs) {
+                Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()))
+            } else if is_request {
                 check_call(head, to, &outputs.list, !self.slice.holds_deliveries)
                     .map_err(|failure| Stopped::Failed(failure.into()))
             } else {

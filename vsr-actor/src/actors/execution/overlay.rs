@@ -9,7 +9,7 @@ use crate::{
             layers::{self, Below},
             record::ActorRecord,
             scans,
-            store::{Due, Store},
+            store::{Due, Store, first_at},
             waiting::Waiting,
         },
     },
@@ -22,6 +22,13 @@ use std::{
 };
 use vsr_disk::ReadError;
 
+/// A search of the stored timers ends this many nanoseconds ahead, or at the next timer in memory. It would otherwise
+/// read all cancelled ones up to the next that is still set, at every tick.
+const TIMER_HORIZON: u64 = 300_000_000_000;
+
+/// How many due timers in memory are skipped to find that next one.
+const LOOKED_AHEAD: usize = 1024;
+
 /// The large tables of the committed state, which the replica's task lends for one work. If the task applies
 /// a result meanwhile, it writes to a copy.
 pub(in crate::actors) struct Committed {
@@ -29,6 +36,7 @@ pub(in crate::actors) struct Committed {
     pub(super) keys: Arc<IdempotencyKeys>,
     pub(super) below: Option<Arc<Below>>,
     pub(super) is_on_disk: bool,
+    pub(super) is_nearly_full: bool,
     /// See [`Head::enqueued`](crate::actors::state::Head::enqueued).
     pub(super) enqueued: u64,
     /// The op-number of the last result in them.
@@ -36,12 +44,13 @@ pub(in crate::actors) struct Committed {
 }
 
 impl Committed {
-    pub(in crate::actors) fn of(state: &State) -> Self {
+    pub(in crate::actors) fn of(state: &State, is_nearly_full: bool) -> Self {
         Self {
             store: state.store.clone(),
             keys: state.idempotency_keys.clone(),
             below: state.below.clone(),
             is_on_disk: state.is_on_disk,
+            is_nearly_full,
             enqueued: state.head.enqueued,
             op: state.head.history.head().op,
         }
@@ -152,7 +161,12 @@ impl Overlay {
         let (store, first_below) = (&committed.store, committed.store.totals.first_below.as_ref());
         let (stored, unread): (Box<dyn Iterator<Item = _>>, _) =
             match committed.below.as_ref().zip(first_below) {
-                Some((below, first)) if first.0 <= now => (Box::new(below.by_due(store, first)?), None),
+                Some((below, first)) if first.0 <= now => {
+                    let next_in_memory = store.by_due().take(LOOKED_AHEAD).find(|(due, _)| *due > now);
+                    let horizon = now.saturating_add(TIMER_HORIZON);
+                    let end = first_at(next_in_memory.map_or(horizon, |(due, _)| horizon.min(*due)));
+                    (Box::new(below.by_due(store, first, &end)?), (store.totals.timers > 0).then_some(end))
+                }
                 _ => (Box::new(store.by_due().cloned().map(Ok)), first_below.cloned()),
             };
         let mut entries = BTreeSet::from_iter(unread);

@@ -175,7 +175,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         compare(&restored.state, original)
     }
 
-    /// A read that fails for good must say so. The replica then stops.
+    /// A read that fails for good must say so. The replica then stalls, and may be restarted.
     fn compare_with_faults(&mut self, original: &State) -> Result<Option<&'static str>, Failed> {
         self.faults.run_max.store([SURVIVED_FAILURES, u64::MAX][self.faults.below(2) as usize], Relaxed);
         let compared = compare(&self.actors.state, original);
@@ -208,7 +208,9 @@ fn compare(own: &State, original: &State) -> Result<(), Failed> {
         }
     }
     let due: Vec<_> = match own.below.as_ref().zip(totals.first_below.as_ref()) {
-        Some((below, first)) => below.by_due(&own.store, first)?.collect::<Result<_, _>>()?,
+        Some((below, first)) => below
+            .by_due(&own.store, first, &(u64::MAX, ActorId { key: "".into(), type_name: "".into() }))?
+            .collect::<Result<_, _>>()?,
         None => own.store.by_due().cloned().collect(),
     };
     same(due.iter().eq(original.store.by_due()), &"the index of the timers")?;

@@ -65,7 +65,10 @@ impl Cursor {
             Step::BeginEra(era) => head.history.begin_era(self.previous, era),
             Step::Trace(trace) => self.trace = trace,
             Step::CancelEffect(id) => head.effects.cancel(id, &self.actor),
-            Step::BeginFormat6 => head.has_format_6 = true,
+            Step::BeginFormat6 => {
+                head.has_format_6 = true;
+                head.erasures.schedule(head.time);
+            }
             Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
             Step::Park => {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Frozen,
-    actors::{Encoded, limits::nanoseconds},
+    actors::{ActorId, Encoded, limits::nanoseconds},
     encoding::on_disk::{Failed, Plan},
 };
 use std::{io, iter, sync::Arc};
@@ -184,6 +184,27 @@ impl State {
             }
         })?;
         Self::on_records(&head, records)
+    }
+
+    /// Checks that each record of a stream can be decoded, and returns the actors among them.
+    pub(in crate::actors) fn actors_in(
+        stream: Stream<'_>,
+    ) -> impl Iterator<Item = Result<(ActorId, Encoded), Failed>> {
+        let decode = |key: &[u8], value: vsr_disk::Bytes| match key[0] {
+            keys::ACTORS if ActorRecord::parse(&value).is_ok() => {
+                Some(Some((keys::actor_in(key)?, Encoded(value))))
+            }
+            keys::IDEMPOTENCY_KEYS => Stored::from_record(key, &value).map(|_| None),
+            keys::EVENTS => keys::position_in(key).and(Event::from_record(&value)).map(|_| None),
+            keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => Some(None),
+            _ => None,
+        };
+        let decoded = stream.map(move |record| {
+            let (key, value) = record?;
+            decode(&key, value)
+                .ok_or_else(|| format!("the record {} cannot be decoded", key.escape_ascii()).into())
+        });
+        decoded.filter_map(Result::transpose)
     }
 
     /// Reads a stream into the tables. The index of the timers is still missing.

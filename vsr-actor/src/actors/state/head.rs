@@ -3,6 +3,7 @@
 use super::{
     DeadLetter, Envelope,
     effects::{EffectProgress, EffectStatus, EffectTable, PendingEffect},
+    erasures::Erasures,
     history::History,
     indexes::{Indexes, Migration},
     sorted::SortedMap,
@@ -34,6 +35,7 @@ pub(in crate::actors) struct Head {
     /// The version that was active at the last result, if there was one.
     pub(in crate::actors) result_version: Option<u32>,
     pub(in crate::actors) has_format_6: bool,
+    pub(in crate::actors) erasures: Erasures,
     pub(in crate::actors) history: History,
     pub(in crate::actors) last_tick: u64,
     /// The time of the last operation. Format 1 does not store it.
@@ -190,6 +192,8 @@ impl Head {
             Command::DiscardEffects(id) => return self.effects.discard(*id),
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
+            Command::Erase if self.has_format_6 => return self.erasures.begin(self.time),
+            Command::Erase => {}
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 pub(super) mod effects;
+mod erasures;
 pub(super) mod events;
 pub(super) mod head;
 mod history;
@@ -103,7 +104,9 @@ impl State {
         let is_paused = !self.has_results && head.has_too_many_dead_letters();
         let is_indexed = head.indexes.passes.is_empty() && !redefines;
         let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
-        let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).chain(pass).min()?;
+        let erasure = (self.is_on_disk && head.has_format_6).then(|| head.erasures.next_tick(head.last_tick));
+        let due =
+            delivery.filter(|_| !is_paused).into_iter().chain(expiry).chain(pass).chain(erasure).min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }

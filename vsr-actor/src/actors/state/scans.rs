@@ -57,13 +57,17 @@ impl Below {
         Ok((found, false))
     }
 
-    /// Iterates over the index of the timers. No valid entry below `newest` comes before `from`.
+    /// Iterates over the index of the timers, up to `end`. No valid entry below `newest` comes before `from`.
     pub(in crate::actors) fn by_due<'a>(
         &'a self,
         newest: &'a Store,
         from: &Due,
+        end: &Due,
     ) -> Result<impl Iterator<Item = Result<Due, ReadError>> + use<'a>, ReadError> {
-        let (first, stored) = (keys::of_timer(from), self.scan(vec![keys::TIMERS], &keys::of_timer(from))?.1);
+        let first = keys::of_timer(from);
+        let end = keys::of_timer(end);
+        let (_, stored) = self.records.scan(&first, &end, self.number)?;
+
         let frozen = self.frozen.iter().fold(stored as Changes<'a, _>, |older, layer| {
             let first = first.clone();
             merge(
@@ -71,7 +75,8 @@ impl Below {
                 older,
             )
         });
-        let all = merge(timer_changes(newest, Some(from)).flatten(), frozen);
+        let all = merge(timer_changes(newest, Some(from)).flatten(), frozen)
+            .take_while(move |record| !record.as_ref().is_ok_and(|(key, _)| *key >= end));
         let entry = |record: Result<vsr_disk::Change, _>| {
             record.and_then(|(key, _)| keys::timer_in(&key).ok_or_else(|| self.undecodable(&key)))
         };

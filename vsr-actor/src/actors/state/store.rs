@@ -81,6 +81,11 @@ pub(in crate::actors) struct Totals {
     pub(in crate::actors) first_below: Option<Due>,
 }
 
+/// Returns an entry of no actor, which comes before all others of its time.
+pub(in crate::actors) fn first_at(time: u64) -> Due {
+    (time, ActorId { key: "".into(), type_name: "".into() })
+}
+
 /// What one layer knows about an actor.
 pub(super) enum Found<'a> {
     /// Empty if the actor was deleted.
@@ -259,12 +264,14 @@ impl Store {
 
     /// Returns when the first timer is due. That may be too early if there are lower layers.
     pub(in crate::actors) fn first_due(&self) -> Option<u64> {
-        self.by_due().next().into_iter().chain(&self.totals.first_below).map(|(due, _)| *due).min()
+        let below = self.totals.first_below.as_ref().filter(|_| self.totals.timers > 0);
+        self.by_due().next().into_iter().chain(below).map(|(due, _)| *due).min()
     }
 
     /// Returns the totals for a store that lies above this one.
     pub(super) fn totals_from_above(&self) -> Totals {
-        let first_below = self.by_due().next().into_iter().chain(&self.totals.first_below).min().cloned();
+        let own = self.by_due().next().map(|(due, _)| first_at(*due));
+        let first_below = own.into_iter().chain(self.totals.first_below.clone()).min();
         Totals {
             first_below: first_below.filter(|_| !Bug::ForgetStoredTimers.is_planted()),
             ..self.totals.clone()

@@ -1,7 +1,11 @@
 //! Replays stored journals with new code, before a deploy.
 
 use super::{replay::Replay, runner::NO_CODE, stored::Stored};
-use crate::actors::{ActorId, ActorTypes, Actors, Effects};
+use crate::{
+    ReplicaError,
+    actors::{ActorId, ActorTypes, Actors, Effects, Encoded},
+};
+use std::path::Path;
 
 /// The result of [`Effects::check_workflows`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,32 +33,46 @@ impl Effects {
         actors: &Actors<T, VERSION>,
     ) -> WorkflowCheck {
         let mut check = WorkflowCheck::default();
-        for name in actors.stats().workflows.keys() {
-            for key in actors.state.actor_keys(name.into(), None, usize::MAX).expect() {
-                let actor = ActorId { key, type_name: name.into() };
-                let stored = actors.state.record(&actor).expect().map(|record| Stored::in_record(&record));
-                let was_stuck = matches!(&stored, Some(Ok(it)) if it.progress.stuck.is_some());
-                let replayed = match (stored, self.workflows.get(name.as_str())) {
-                    (Some(Err(failure)), _) => Err(failure.to_string()),
-                    (Some(Ok(stored)), code) if stored.progress.is_unfinished() => match code {
-                        Some(code) => {
-                            Replay::of(code, VERSION, &actor, &stored).map(|replay| replay.warnings())
-                        }
-                        None => Err(NO_CODE.into()),
-                    },
-                    _ => continue,
-                };
-
-                check.replayed += 1;
-                match replayed {
-                    Ok(warnings) => {
-                        check.warnings.extend(warnings.into_iter().map(|warning| (actor.clone(), warning)))
-                    }
-                    Err(_) if was_stuck => check.still_stuck += 1,
-                    Err(reason) => check.stuck.push((actor, reason)),
-                }
-            }
-        }
+        actors.visit_workflows(&mut |actor, record| self.check_one(VERSION, actor, record, &mut check));
         check
+    }
+
+    /// Like [`check_workflows`](Self::check_workflows), for a backup that may be larger than the memory. `progress`
+    /// gets the bytes that are done, and their total.
+    ///
+    /// # Errors
+    /// Those of [`Backup::load`](crate::Backup::load).
+    pub fn check_backup<T: ActorTypes, const VERSION: u32>(
+        &self,
+        file: impl AsRef<Path>,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<WorkflowCheck, ReplicaError> {
+        let mut check = WorkflowCheck::default();
+        Actors::<T, VERSION>::visit_backup(file.as_ref(), &mut progress, &mut |actor, record| {
+            self.check_one(VERSION, actor, record, &mut check);
+        })?;
+        Ok(check)
+    }
+
+    fn check_one(&self, version: u32, actor: &ActorId, record: &Encoded, check: &mut WorkflowCheck) {
+        let stored = Stored::in_record(record);
+        let was_stuck = stored.as_ref().is_ok_and(|stored| stored.progress.stuck.is_some());
+        let replayed = match (stored, self.workflows.get(actor.type_name())) {
+            (Err(failure), _) => Err(failure.to_string()),
+            (Ok(stored), _) if !stored.progress.is_unfinished() => return,
+            (Ok(stored), Some(code)) => {
+                Replay::of(code, version, actor, &stored).map(|replay| replay.warnings())
+            }
+            (Ok(_), None) => Err(NO_CODE.into()),
+        };
+
+        check.replayed += 1;
+        match replayed {
+            Ok(warnings) => {
+                check.warnings.extend(warnings.into_iter().map(|warning| (actor.clone(), warning)))
+            }
+            Err(_) if was_stuck => check.still_stuck += 1,
+            Err(reason) => check.stuck.push((actor.clone(), reason)),
+        }
     }
 }

@@ -20,6 +20,10 @@ impl<T: Send + 'static> Chore<T> {
         self.due.filter(|_| self.job.is_none())
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.job.is_some()
+    }
+
     pub(super) fn is_due(&self, now: Time) -> bool {
         self.deadline().is_some_and(|due| due <= now)
     }
@@ -38,6 +42,12 @@ impl<T: Send + 'static> Chore<T> {
         let result = self.job.as_mut()?.take()?;
         self.job = None;
         result
+    }
+
+    /// Discards the result of a job that has ended, and plans no other.
+    pub(super) fn pause(&mut self) {
+        self.take();
+        self.due = None;
     }
 
     pub(super) async fn finish(&mut self) {

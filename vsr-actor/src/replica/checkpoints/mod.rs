@@ -2,18 +2,26 @@
 //! in memory. All of that blocks, so it runs on other threads.
 
 mod chore;
+mod erasing;
 mod opening;
+mod rewriting;
 mod scrub;
+mod space;
+mod stall;
 
-pub(super) use opening::{is_checkpoint, open};
+pub(super) use opening::{is_checkpoint, last_erasure, open};
 
 use super::{
     background::{Job, Prepare},
     task::ReplicaTask,
 };
-use crate::{Config, ErrorChain, Frozen, ReplicaError, StorageError};
+use crate::{Config, ErrorChain, Frozen, LogStorage, ReplicaError, StorageError, encoding::on_disk::OnDisk};
 use chore::Chore;
+use erasing::Erasing;
+use rewriting::Rewriting;
 use scrub::Scrub;
+use space::SpaceWatch;
+use stall::Stall;
 use std::{
     any::Any,
     sync::{Arc, Mutex, PoisonError},
@@ -21,7 +29,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{BlobError, Now, OpNumber, Replica, Snapshot, Time};
-use vsr_disk::{Checkpoint, EngineError, Home, Records, Shelf, Whole};
+use vsr_disk::{Checkpoint, EngineError, Home, Records, RewriteStep, Shelf, Whole};
 
 /// Each of the two caches gets one part in this many of the memory. As much again is set aside, because several
 /// threads fill it, and the allocator keeps the evicted entries of each.
@@ -46,6 +54,19 @@ const HAND_OVER_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a graceful stop waits for a commit or a compaction. Neither needs to finish.
 const STOP_WAIT: Duration = Duration::from_secs(5);
 
+/// A step of a rewrite takes one part in this many of the memory, within these bounds. Commits wait for it.
+const REWRITE_SHARE: u64 = 32;
+const REWRITE_BYTES_MIN: u64 = 4 << 20;
+const REWRITE_BYTES_MAX: u64 = 32 << 20;
+
+/// A checkpoint follows this often while something waits for one: the deletions on a volume that is nearly full, or a
+/// rewrite whose old files the last checkpoint keeps for a reader that has gone.
+const EAGER_CHECKPOINTS: Duration = Duration::from_secs(10);
+
+fn retry_pause(error: &EngineError) -> Duration {
+    if error.may_pass() { COMPACTION_RETRY } else { DAMAGE_RETRY }
+}
+
 pub(super) fn home(shelf: Arc<dyn Shelf>, config: &Config) -> Home {
     Home { shelf, cache_bytes: config.actor_memory_bytes / CACHE_SHARE }
 }
@@ -61,16 +82,21 @@ pub(super) struct Checkpoints {
     records: Option<Arc<Records>>,
     /// The durable snapshot that was last seen.
     seen: OpNumber,
+    /// The last checkpoint that the engine is known to have.
+    flushed: OpNumber,
     /// The names of the engines that this snapshot or a later one may need.
     needed: Arc<Mutex<Vec<u64>>>,
     /// How many more checkpoints it takes until the storage removes a large whole snapshot.
     until_retired: u8,
-    flush: Chore<Result<(), EngineError>>,
+    flush: Chore<Result<OpNumber, EngineError>>,
     compaction: Chore<Result<bool, EngineError>>,
     scrub: Scrub,
     has_reported_damage: bool,
-    /// Why the last commit has failed.
-    stalled: Option<StorageError>,
+    stall: Stall,
+    space: SpaceWatch,
+    rewriting: Rewriting,
+    erasing: Erasing,
+    next_eager_checkpoint: Time,
     next_hand_over: Time,
 }
 
@@ -80,13 +106,20 @@ impl Checkpoints {
             shelf,
             records: opened.map(|checkpoint| checkpoint.records().clone()),
             seen: OpNumber(0),
-            needed: Arc::default(),
+            flushed: OpNumber(0),
+            needed: Arc::new(Mutex::new(Vec::from_iter(
+                opened.map(|checkpoint| checkpoint.records().name()),
+            ))),
             until_retired: 0,
             flush: Chore::new(),
             compaction: Chore::new(),
             scrub: Scrub::new(opened.is_some()),
             has_reported_damage: false,
-            stalled: None,
+            stall: Stall::new(),
+            space: SpaceWatch::new(),
+            rewriting: Rewriting::new(),
+            erasing: Erasing::new(),
+            next_eager_checkpoint: Time(0),
             next_hand_over: Time(0),
         }
     }
@@ -96,15 +129,29 @@ impl Checkpoints {
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        [self.flush.deadline(), self.compaction.deadline(), self.scrub.chore.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.flush.deadline(),
+            self.compaction.deadline(),
+            self.scrub.chore.deadline(),
+            self.stall.probe.deadline(),
+            self.space.chore.deadline(),
+            self.rewriting.chore.deadline(),
+            self.erasing.chore.deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Returns whether a job has ended.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> bool {
-        self.flush.poll(context) | self.compaction.poll(context) | self.scrub.chore.poll(context)
+        self.flush.poll(context)
+            | self.compaction.poll(context)
+            | self.scrub.chore.poll(context)
+            | self.stall.probe.poll(context)
+            | self.space.chore.poll(context)
+            | self.rewriting.chore.poll(context)
+            | self.erasing.chore.poll(context)
     }
 
     /// Waits until nothing writes to the directory any more.
@@ -113,8 +160,17 @@ impl Checkpoints {
             self.flush.finish().await;
             self.compaction.finish().await;
             self.scrub.chore.finish().await;
+            self.rewriting.chore.finish().await;
+            self.erasing.chore.finish().await;
         };
         drop(tokio::time::timeout(STOP_WAIT, all).await);
+    }
+
+    /// Removes what a failed restore has written.
+    pub(super) fn remove_unneeded(&self) -> Job<()> {
+        let shelf = self.shelf.clone();
+        let needed = self.needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        Job::start(move || shelf.remove_others(&needed))
     }
 
     /// Notices a new durable snapshot, and new records.
@@ -125,6 +181,9 @@ impl Checkpoints {
         if is_replaced {
             (self.records, self.has_reported_damage) = (records.cloned(), false);
             self.scrub.reset(now);
+            self.rewriting = Rewriting::new();
+            self.erasing = Erasing::new();
+            self.flushed = OpNumber(0);
         }
         if let Some(snapshot) = newer {
             let is_large = checkpoint_of(snapshot).is_none() && snapshot.state().len() >= large_bytes;
@@ -139,18 +198,15 @@ impl Checkpoints {
 
     fn take_outcomes(&mut self, now: Time) {
         match self.flush.take() {
-            Some(Ok(())) => {
-                self.stalled
-                    .take()
-                    .inspect(|_| tracing::info!(target: "vsr::actors", "checkpoints are written again"));
+            Some(Ok(op)) => {
+                self.flushed = op;
+                self.stall.note_commit(None);
                 self.compaction.due.get_or_insert(now);
+                self.space.measure_soon();
             }
             Some(Err(error)) => {
-                let error = StorageError::caused_by("cannot commit a checkpoint of the actors", error);
-                if self.stalled.is_none() {
-                    tracing::error!(target: "vsr::actors", error = %ErrorChain(&error), "writes will wait for the disk");
-                }
-                (self.stalled, self.flush.due) = (Some(error), Some(now.after(FLUSH_RETRY)));
+                self.stall.note_commit(Some(error));
+                self.flush.due = Some(now.after(FLUSH_RETRY));
             }
             None => {}
         }
@@ -158,23 +214,72 @@ impl Checkpoints {
             Some(Ok(true)) => self.compaction.due = Some(now),
             Some(Err(error)) => {
                 tracing::warn!(target: "vsr::actors", error = %ErrorChain(&error), "cannot compact the actors on disk");
-                let is_damaged = matches!(error, EngineError::Damaged { .. });
-                self.compaction.due =
-                    Some(now.after(if is_damaged { DAMAGE_RETRY } else { COMPACTION_RETRY }));
+                self.compaction.due = Some(now.after(retry_pause(&error)));
             }
             Some(Ok(false)) | None => {}
         }
+    }
+
+    /// Keeps the files near the size of the records, and free of what was deleted.
+    fn tidy(
+        &mut self,
+        machine: &mut dyn OnDisk,
+        storage: &mut dyn LogStorage,
+        core: &mut Replica,
+        config: &Config,
+        now: Now,
+    ) {
+        let time = now.monotonic;
+        let status = machine.disk_status();
+        if self.rewriting.take_outcome(status, time) {
+            self.compaction.due.get_or_insert(time);
+            self.space.measure_soon();
+        }
+        status.rewritten_bytes.take_if(|_| self.rewriting.is_idle());
+        let engine_bytes = self.space.take_outcome(status, config);
+        self.space.start_job(&self.shelf, status, time, core.last_applied());
+
+        let status = *status;
+        if (status.is_nearly_full() || self.rewriting.awaits_scans) && time >= self.next_eager_checkpoint {
+            self.next_eager_checkpoint = time.after(EAGER_CHECKPOINTS);
+            core.request_snapshot();
+        }
+        self.erase(machine, storage, core, time);
+
+        // The files of a state that was just received still lie beside those that it replaces.
+        let is_settled = self.flushed > OpNumber(0);
+        let Some(records) = self.records.as_ref().filter(|_| machine.may_rewrite()) else { return };
+        if let Some(bytes) = engine_bytes.filter(|_| is_settled) {
+            self.rewriting.consider(records, bytes, &status);
+        }
+        let bytes = (config.actor_memory_bytes / REWRITE_SHARE).clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX);
+        self.rewriting.start_job(
+            records,
+            RewriteStep { bytes, is_short_of_space: status.is_nearly_full() },
+            core,
+            now,
+        );
+    }
+
+    /// Starts no more jobs that write, because the replica stops.
+    fn wind_down(&mut self) {
+        self.flush.due = None;
+        self.compaction.due = None;
+        self.space.chore.pause();
+        self.rewriting.chore.pause();
+        self.erasing.chore.pause();
     }
 
     fn start_jobs(&mut self, core: &Replica, now: Time) {
         if self.flush.is_due(now) {
             let (shelf, needed) = (self.shelf.clone(), self.needed.clone());
             let checkpoint = core.durable_snapshot().and_then(checkpoint_of).cloned();
+            let op = self.seen;
             self.flush.start(move || {
                 checkpoint.iter().for_each(Checkpoint::publish);
                 let needed = needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 shelf.remove_others(&needed);
-                checkpoint.map_or(Ok(()), |checkpoint| checkpoint.records().flush())
+                checkpoint.map_or(Ok(OpNumber(0)), |checkpoint| checkpoint.records().flush().map(|()| op))
             });
         }
         if self.compaction.is_due(now) {
@@ -212,7 +317,7 @@ impl ReplicaTask {
     }
 
     pub(super) fn checkpoint_stalled(&self) -> Option<&StorageError> {
-        self.checkpoints.as_ref()?.stalled.as_ref()
+        self.checkpoints.as_ref()?.stall.reason()
     }
 
     /// Does what the records need at the end of a turn.
@@ -222,11 +327,18 @@ impl ReplicaTask {
         let Some(machine) = self.user.machine.on_disk() else { return Ok(()) };
         let (time, bytes_max) = (now.monotonic, (config.actor_memory_bytes / CHANGES_SHARE).max(1));
         checkpoints.follow(core, machine.records(), time, bytes_max);
+
+        let was_stalled = checkpoints.stall.reason().is_some();
         checkpoints.take_outcomes(time);
+        checkpoints.stall.watch_reads(machine.records(), time);
+        if was_stalled && checkpoints.stall.reason().is_none() {
+            core.retry_snapshot();
+        }
+
         machine.release().into_iter().for_each(|layers| drop(Job::start(move || drop(layers))));
         if let Some(records) = machine.records() {
             if let Some(error) = records.fault() {
-                return Err(stopped_by(error).into());
+                return Err(StorageError::caused_by(DAMAGED, error.clone()).into());
             }
             checkpoints.scrub.advance(records, time);
             if let Some(error) = records.damage().filter(|_| !checkpoints.has_reported_damage) {
@@ -235,7 +347,9 @@ impl ReplicaTask {
             }
         }
         if is_stopping {
-            (checkpoints.flush.due, checkpoints.compaction.due) = (None, None);
+            checkpoints.wind_down();
+        } else if checkpoints.is_on_disk() {
+            checkpoints.tidy(machine, &mut *self.writes.storage, core, config, now);
         }
         checkpoints.start_jobs(core, time);
 
@@ -246,9 +360,15 @@ impl ReplicaTask {
         let is_held = unsaved.layers >= LAYERS_MAX
             || unsaved.layers > 0 && unsaved.newest + unsaved.behind_first >= 2 * bytes_max;
         core.set_applying_held(is_held);
-        let is_stuck =
-            is_held && self.background.snapshots.failed.is_some() || self.executing.waits_for_disk();
+
+        let cannot_read = self.executing.has_failed_read()
+            && checkpoints.stall.have_reads_failed_for(config.heartbeat_timeout, time);
+        let is_stuck = cannot_read
+            || checkpoints.space.owes_hand_over && core.status().unready.is_none()
+            || is_held && self.background.snapshots.failed.is_some()
+            || self.executing.waits_for_disk();
         if is_stuck && core.is_primary() && time >= checkpoints.next_hand_over {
+            checkpoints.space.owes_hand_over = false;
             checkpoints.next_hand_over = time.after(HAND_OVER_INTERVAL);
             tracing::warn!(target: "vsr::actors", "calls wait for this primary's disk, so it hands over if it can");
             drop(core.hand_over(now, None, &mut self.effects));
@@ -257,12 +377,5 @@ impl ReplicaTask {
     }
 }
 
-fn stopped_by(error: &Arc<EngineError>) -> StorageError {
-    let what = match **error {
-        EngineError::Damaged { .. } => {
-            "cannot go on with damaged actors. After a restart, this replica fetches them from the other replicas; a group of one needs its backup"
-        }
-        _ => "cannot read the actors on disk: check the disk, and restart the replica",
-    };
-    StorageError::caused_by(what, error.clone())
-}
+const DAMAGED: &str = "cannot go on with damaged actors. After a restart, this replica fetches them from the other \
+    replicas; a group of one needs its backup";

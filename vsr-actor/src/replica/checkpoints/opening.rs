@@ -4,13 +4,15 @@ use crate::{
     Persisted, StorageError,
     replica::{background::Job, machine::StateReader},
 };
-use std::sync::Arc;
+use std::{io, sync::Arc};
 use vsr_core::{LogState, Restored, Snapshot, State};
-use vsr_disk::{Checkpoint, EngineError, Home};
+use vsr_disk::{Checkpoint, EngineError, Home, Shelf};
 
 /// Returns whether a state has only changes. It may block.
-pub(in crate::replica) fn is_checkpoint(state: &State) -> bool {
-    state.read(0, Checkpoint::MAGIC.len()).is_ok_and(|start| *start == Checkpoint::MAGIC)
+pub(in crate::replica) fn is_checkpoint(state: &State) -> Result<bool, EngineError> {
+    let start = state.read(0, Checkpoint::MAGIC.len());
+    let start = start.map_err(|error| EngineError::Source(io::Error::other(error)))?;
+    Ok(*start == Checkpoint::MAGIC)
 }
 
 /// Returns the checkpoint, if the snapshot is one. A replica whose records are damaged gives up its log, so that it
@@ -28,7 +30,7 @@ pub(in crate::replica) async fn open(
             let checkpoint = Checkpoint::open(&home, &mut StateReader::new(snapshot.state()), has_peers)?;
             Ok((Snapshot::clone(&snapshot).with_whole_state(checkpoint.whole()), checkpoint))
         };
-        if is_checkpoint(snapshot.state()) {
+        if is_checkpoint(snapshot.state())? {
             return open().map(Some);
         }
         // A whole state is loaded into a new engine, which may need the space of those that earlier starts have left.
@@ -55,4 +57,11 @@ pub(in crate::replica) async fn open(
         Err(error @ EngineError::Unreadable(_)) => Err(StorageError::new(error.to_string()).for_a_person()),
         Err(error) => Err(StorageError::caused_by("cannot open the actors on disk", error)),
     }
+}
+
+pub(in crate::replica) async fn last_erasure(shelf: Arc<dyn Shelf>) -> Option<u64> {
+    shelf.directory()?;
+    let mut job = Job::start(move || shelf.erased());
+    job.done().await;
+    job.take().flatten().flatten()
 }

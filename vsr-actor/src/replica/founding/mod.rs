@@ -91,8 +91,10 @@ async fn found(
         let version = remains.record().membership.as_ref().map(|it| it.version);
         types.check_stored(description, state, &entries, version)?;
         if let Some(state) = state {
+            let has_only_changes = is_checkpoint(state)
+                .map_err(|error| StorageError::caused_by("cannot read the snapshot", error))?;
             // A whole state may not fit into memory, so it passes through an engine in the new directory.
-            let shelf = if is_checkpoint(state) { shelf } else { scratch.clone() };
+            let shelf = if has_only_changes { shelf } else { scratch.clone() };
             if let Some((machine, shelf)) = machine.on_disk().zip(shelf) {
                 machine.attach(home(shelf, &crate::Config::default()), None);
             }

@@ -213,9 +213,16 @@ pub(crate) fn restore(
     let (restored, consumed) = (restored?, reader.consumed());
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");
-        return Err(StorageError::new(what).for_a_person().into());
+        return Err(StorageError::new(what).into());
     }
-    restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })?;
+    restored.map_err(|error| {
+        match error.get_ref().and_then(|cause| cause.downcast_ref::<vsr_disk::EngineError>()) {
+            Some(cause) if cause.may_pass() => {
+                StorageError::caused_by("cannot load the actors", error).into()
+            }
+            _ => ReplicaError::Callback { callback: "restore", reason: error.to_string() },
+        }
+    })?;
     // A `restore` that reads more than one serde value is a custom encoding.
     let read = read.filter(|(_, bytes)| *bytes == consumed);
     Ok(read.map_or(Ok(()), |(read, _)| types.check_restored(reader.state, read))?)

@@ -362,8 +362,7 @@ impl Checked {
 }
 
 fn read(state: &State, bytes_max: usize) -> Result<Bytes, StorageError> {
-    let failed =
-        |error| StorageError::new(format!("cannot read the state of a snapshot: {error}")).for_a_person();
+    let failed = |error| StorageError::new(format!("cannot read the state of a snapshot: {error}"));
     state.read(0, bytes_max).map_err(failed)
 }
 

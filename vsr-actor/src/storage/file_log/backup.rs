@@ -89,8 +89,12 @@ impl BackupReader {
 }
 
 /// Reads and verifies a backup file. Returns its cluster, its snapshot and the description of its types.
-pub(crate) fn read_whole(path: &Path) -> Result<(ClusterId, Snapshot, Description), StorageError> {
-    read_alone(path, &std::env::temp_dir()).map(|(owner, snapshot, types)| (owner.cluster, snapshot, types))
+pub(crate) fn read_whole(
+    path: &Path,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(ClusterId, Snapshot, Description), StorageError> {
+    read_alone(path, &std::env::temp_dir(), progress)
+        .map(|(owner, snapshot, types)| (owner.cluster, snapshot, types))
 }
 
 /// A stage that reports its progress and throttles itself.

@@ -16,6 +16,7 @@
 
 use super::{
     Durability, batch,
+    erasing::Erasing,
     files::{Files, failed, ignore_not_found, is_lack},
     format::{FrameHeader, Identity, SECTOR, SnapshotName, frame_bytes, last_of},
     marker, names,
@@ -101,6 +102,7 @@ pub(super) struct Engine {
     /// Whether there are files that the first frame of a new log makes obsolete.
     pub(super) stale: bool,
     pub(super) ahead: NextSegment,
+    pub(super) erasing: Erasing,
     /// Whether the last or next frame is the first of its segment, and the record file does not have its
     /// number yet.
     pub(super) begins: bool,
@@ -227,12 +229,14 @@ impl Engine {
         }
         self.begins = false;
         self.give_up()?;
+        self.finish_erasure()?;
         self.begun = false;
         Ok(())
     }
 
     /// Writes the snapshots of a batch, then its frame.
     fn begin(&mut self, batch: &[Write], identity: Identity) -> Result<(), Fault> {
+        self.begin_erasure();
         let mut sum = self.now;
         for write in batch {
             sum.add(write);
@@ -244,6 +248,7 @@ impl Engine {
         let mut payload = Vec::new();
         batch.iter().for_each(|write| batch::put(&mut payload, write));
         self.make_room(frame_bytes(payload.len()), identity)?;
+        sum.trim = sum.trim.max(self.trim_for_erasure().unwrap_or_default());
         self.append(&payload, sum, batch)
     }
 
@@ -271,6 +276,7 @@ impl Engine {
     fn make_room(&mut self, bytes: usize, identity: Identity) -> Result<(), Fault> {
         if let Journal::Open(tail) = &self.journal
             && tail.offset + bytes as u64 <= tail.segment.bytes
+            && !self.erasing.includes(tail.segment.number)
         {
             return Ok(());
         }

@@ -72,7 +72,9 @@ pub(crate) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -
         ReadOnlyFilesystem => " (check how the volume is mounted)",
         QuotaExceeded | StorageFull => " (free some disk space)",
         _ if cfg!(unix) && error.raw_os_error() == Some(EIO) => " (check the disk)",
-        _ if lacks_descriptors(&error) => " (raise `ulimit -n`: each replica needs about 5 open files)",
+        _ if lacks_descriptors(&error) => {
+            " (raise `ulimit -n`: each replica needs about 5 open files, and up to 200 for actors on disk)"
+        }
         _ => "",
     };
     // Wrong permissions and file types persist until an operator fixes them.

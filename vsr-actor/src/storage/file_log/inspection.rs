@@ -64,7 +64,7 @@ impl FileLog {
         path: &Path,
         scratch: &Path,
     ) -> Result<(Inspection, Description), StorageError> {
-        let (owner, snapshot, description) = read_alone(path, scratch)?;
+        let (owner, snapshot, description) = read_alone(path, scratch, &mut |_, _| ())?;
         let op = snapshot.op();
         let membership = snapshot.membership();
         let view = ViewNumber::first_of(membership.as_ref().map_or(EpochNumber(0), |it| it.epoch));

@@ -4,6 +4,7 @@ mod backup;
 mod batch;
 mod durability;
 mod engine;
+mod erasing;
 mod files;
 mod forcing;
 mod format;
@@ -95,6 +96,7 @@ struct Open {
     /// Present if the runtime's clock is paused.
     hold: Option<Hold>,
     stages: Stages,
+    erasures: Arc<erasing::Erasures>,
     shelf: Option<Arc<dyn Shelf>>,
     persisted: Persisted,
 }
@@ -278,6 +280,14 @@ impl LogStorage for FileLog {
         Some(shelf)
     }
 
+    fn begin_erasure(&mut self) {
+        self.open.iter().for_each(|open| open.erasures.request());
+    }
+
+    fn is_erasing(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.erasures.are_pending())
+    }
+
     async fn close(&mut self) {
         if let Some(mut open) = self.open.take() {
             open.writer.close(open.hold.is_some()).await;
@@ -319,6 +329,7 @@ fn open(
         persisted.note(format!("{}: {note}", directory.display()));
     }
     let hold = paused::is_paused().then(Hold::default);
+    let erasures = opened.engine.erasing.counts.clone();
     let stages = Stages::new(files);
     let shelf = shelf_at(directory.join(names::ACTOR_RECORDS));
     let (used_stages, used_shelf) = (stages.clone(), shelf.clone());
@@ -330,5 +341,5 @@ fn open(
     let writer =
         Writer::start(&pool::POOL, Work::new(opened.engine, persisted.clone(), hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
-    Ok((Open { writer, hold, stages, shelf, persisted }, opened.restored))
+    Ok((Open { writer, hold, stages, erasures, shelf, persisted }, opened.restored))
 }

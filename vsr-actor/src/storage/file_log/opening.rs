@@ -152,6 +152,7 @@ impl Reading {
             unflushed: 0,
             flushed: 0,
             is_doubtful: false,
+            erasing: Default::default(),
             flushes: Vec::new(),
         }
     }

@@ -23,11 +23,15 @@ impl Engine {
     pub(super) fn shrink(&mut self, is_needed: impl FnMut() -> bool) -> Result<(), Fault> {
         let Some(identity) = self.record.as_ref().map(Identity::of) else { return Ok(()) };
         self.next_bytes = self.next_bytes.min(self.options.small_segment_bytes);
-        self.flush()?;
-        self.remove_prepared()?;
-        self.remove_obsolete()?;
+        self.remove_unused_segments()?;
         let shortened = self.shorten(identity, is_needed);
         shortened.map_err(|error| self.fault("shorten the last segment in", "", error))
+    }
+
+    pub(super) fn remove_unused_segments(&mut self) -> Result<(), Fault> {
+        self.flush()?;
+        self.remove_prepared()?;
+        self.remove_obsolete()
     }
 
     fn remove_prepared(&mut self) -> Result<(), Fault> {

@@ -135,7 +135,9 @@ impl Snapshots {
             );
             return Err(StorageError::new(what).for_a_person());
         }
-        let read = header.read(files, file, name).map_err(|error| failed_at(&path, "read", error))?;
+        let read = header
+            .read(files, file, name, &mut |_, _| ())
+            .map_err(|error| failed_at(&path, "read", error))?;
         Ok(read.filter(|snapshot| name_of(snapshot) == wanted).ok_or_else(|| format!("{path} is damaged")))
     }
 
@@ -205,13 +207,14 @@ pub(super) fn header_of(snapshot: &Snapshot, owner: Identity) -> Vec<u8> {
 }
 
 /// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an
-/// unnamed file in `scratch`.
+/// unnamed file in `scratch`. `progress` gets the bytes of the state that are checked, and their total.
 ///
 /// # Errors
 /// The file is not a snapshot, is truncated or damaged, or is of a later version.
 pub(super) fn read_alone(
     path: &Path,
     scratch: &Path,
+    progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(Identity, Snapshot, Description), StorageError> {
     let failed = |error| failed_at(&path.display(), "read", error);
     let refused = |what: &str| StorageError::new(format!("{} {what}", path.display())).for_a_person();
@@ -262,7 +265,7 @@ pub(super) fn read_alone(
     } else {
         Description::decode(&types).map_err(refused)?
     };
-    let snapshot = header.read(&files, file, name).map_err(failed)?;
+    let snapshot = header.read(&files, file, name, progress).map_err(failed)?;
     Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged: use another copy"))?, description))
 }
 
@@ -333,6 +336,7 @@ impl Header {
         files: &Arc<dyn Files>,
         file: Arc<dyn DataFile>,
         name: String,
+        progress: &mut dyn FnMut(u64, u64),
     ) -> io::Result<Option<Snapshot>> {
         let SnapshotHeader { protocol_bytes, state_bytes, .. } = self.snapshot;
         if file.len()? != self.types_at().saturating_add(self.types_bytes) {
@@ -347,6 +351,7 @@ impl Header {
             file.read_at(STATE_AT + offset, &mut chunk[..length])?;
             digest.update(&chunk[..length]);
             offset += length as u64;
+            progress(offset, state_bytes);
         }
         if digest.finish() != self.state_digest || checksum(&protocol) != self.protocol_sum {
             return Ok(None);

@@ -86,8 +86,8 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
     assert_eq!(
         [output, world.keys("ship").concat()],
         [
-            "hello again ae5a583aafbb0d65-90669026df46040c 732 c57f81e8a0906a74-90669026df46040c",
-            "0bec7939aedec528-0"
+            "hello again 0b789807f5cdbd0d-90669026df46040c 323 30238bb3370d557c-90669026df46040c",
+            "feb073623943fa20-0"
         ]
     );
     replica.shutdown().await.unwrap();

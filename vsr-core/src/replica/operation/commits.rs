@@ -379,6 +379,13 @@ impl Replica {
         }
     }
 
+    /// Retries a failed snapshot now, because the host knows that the cause has passed.
+    pub fn retry_snapshot(&mut self) {
+        if self.snapshot_is_owed() {
+            self.timers.snapshot_at = Some(self.now.monotonic);
+        }
+    }
+
     /// Returns the newest snapshot that is durable.
     #[must_use]
     pub fn durable_snapshot(&self) -> Option<&Arc<Snapshot>> {

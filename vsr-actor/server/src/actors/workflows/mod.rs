@@ -20,10 +20,7 @@ use crate::{
 use clap::{Args, Subcommand};
 use route::{Change, Filter, Request};
 use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
-use vsr_actor::{
-    Backup,
-    actors::{Actor, ActorId, ActorTypes, Actors, VisitActor},
-};
+use vsr_actor::actors::{Actor, ActorId, ActorTypes, VisitActor};
 
 /// Lists, shows, cancels or retries workflows, or checks new code against a backup.
 ///
@@ -169,8 +166,7 @@ fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
         Err(error) => return process::fail(&app.program, &error),
     };
     process::run(&app.program, Level::WARN, async {
-        let (_, actors) = Backup::load(input_path(&file), Actors::<T, VERSION>::default())?;
-        let check = effects.check_workflows(&actors);
+        let check = effects.check_backup::<T, VERSION>(input_path(&file), crate::progress::reporter())?;
         for (workflow, reason) in &check.stuck {
             print(&format!(
                 "{} {}: {}\n",

@@ -1,0 +1,137 @@
+//! Moves the live records to a new tree, in the order of their keys.
+//!
+//! Compaction alone never returns to a range of keys that gets no more writes. A rewrite does, in short steps between the
+//! commits. It frees the old files as it goes, so it needs little room, and it continues after a restart.
+
+use super::{
+    LsmEngine,
+    files::{Files, failed, sync_directory, unless},
+    generations::{BOUNDARY_KEY, END, Generations, Layout, SUCCESSOR_KEY, tree_in, tree_numbers},
+};
+use crate::{Bytes, Change, Engine, EngineError, Expired, RewriteStep, Rewritten};
+use std::{
+    fs,
+    io::{self, ErrorKind},
+    iter,
+    sync::Arc,
+};
+
+/// A new tree has this name until it is complete enough to be opened.
+const UNFINISHED: &str = "unfinished";
+
+/// The memory of a record apart from its key and value.
+const RECORD_OVERHEAD: u64 = 64;
+
+/// Old files are freed whenever the rewrite has passed one part in this many of them. That opens all others again.
+const FREED_SHARE: u64 = 4;
+
+impl Generations {
+    pub(super) fn rewrite_some(
+        &self,
+        expired: &Expired,
+        step: RewriteStep,
+    ) -> Result<Rewritten, EngineError> {
+        let mut passed = self.begin_write()?;
+        if !self.is_rewriting() {
+            self.add_tree()?;
+            *passed = 0;
+        }
+
+        let layout = self.layout();
+        let Some(old) = layout.source() else { return self.remove_old_trees(&layout, step) };
+
+        let is_worthwhile = *passed > old.file_bytes()? / FREED_SHARE && !old.has_scans();
+        if !layout.boundary.is_empty() && (is_worthwhile || step.is_short_of_space) {
+            free_moved(old, &layout.boundary)?;
+            *passed = 0;
+        }
+
+        let (records, boundary) = next_records(old, &layout.boundary, expired, step.bytes)?;
+        layout.new.commit(&mut records.into_iter().chain([(BOUNDARY_KEY.into(), Some(boundary.clone()))]))?;
+        self.set_layout(Layout { boundary, ..Layout::clone(&layout) });
+        *passed += step.bytes;
+        layout.new.file_bytes().map(Rewritten::Part)
+    }
+
+    /// The new tree has no key yet. So after a failure, it does not matter whether a restart finds it.
+    fn add_tree(&self) -> Result<(), EngineError> {
+        let layout = self.layout();
+        let number = layout.number + 1;
+        let path = tree_in(&self.directory, number);
+        let boundary = Bytes::default();
+        layout.new.recover()?;
+
+        if !self.checked(path.try_exists())? {
+            let unfinished = self.directory.join(UNFINISHED);
+            self.checked(unless(ErrorKind::NotFound, fs::remove_dir_all(&unfinished)))?;
+            LsmEngine::new(unfinished.clone(), self.cache.clone(), Files::create)?
+                .commit(&mut iter::once((BOUNDARY_KEY.into(), Some(boundary.clone()))))?;
+            self.checked(fs::rename(unfinished, &path))?;
+        }
+        self.checked(sync_directory(&self.directory))?;
+
+        let new = Arc::new(LsmEngine::new(path, self.cache.clone(), Files::open)?);
+        self.set_layout(Layout { number, new, boundary, old: Some(layout.new.clone()), is_rewriting: true });
+        Ok(())
+    }
+
+    fn remove_old_trees(&self, layout: &Layout, step: RewriteStep) -> Result<Rewritten, EngineError> {
+        if let Some(old) = &layout.old {
+            if old.has_scans() && !step.is_short_of_space {
+                return Ok(Rewritten::AwaitsScans);
+            }
+            old.close_scans();
+        }
+
+        let numbers = self.checked(tree_numbers(&self.directory))?;
+        for number in numbers.into_iter().filter(|number| *number < layout.number) {
+            self.checked(fs::remove_dir_all(tree_in(&self.directory, number)))?;
+        }
+        self.checked(sync_directory(&self.directory))?;
+
+        self.set_layout(Layout { old: None, is_rewriting: false, ..layout.clone() });
+        Ok(Rewritten::All)
+    }
+
+    fn checked<T>(&self, result: io::Result<T>) -> Result<T, EngineError> {
+        result.map_err(|error| failed(self.directory.clone(), error))
+    }
+}
+
+fn free_moved(old: &LsmEngine, boundary: &[u8]) -> Result<(), EngineError> {
+    old.recover()?;
+    if old.get(&SUCCESSOR_KEY)?.is_none() {
+        old.commit(&mut iter::once((SUCCESSOR_KEY.into(), Some(Bytes::default()))))?;
+    }
+    old.free_before(boundary)
+}
+
+/// Reads about `bytes_max` of records. Returns the live ones, and the boundary behind them.
+fn next_records(
+    old: &LsmEngine,
+    from: &[u8],
+    expired: &Expired,
+    bytes_max: u64,
+) -> Result<(Vec<Change>, Bytes), EngineError> {
+    let mut live = Vec::new();
+    let mut bytes = 0;
+    let mut previous = Bytes::default();
+
+    for record in old.scan(from, Some(&END)) {
+        let (key, value) = record?;
+        if bytes > bytes_max {
+            // The whole key may be one that is to be erased.
+            let common = iter::zip(&*previous, &*key).take_while(|(left, right)| left == right).count();
+            return Ok((live, key[..=common].into()));
+        }
+
+        bytes += (key.len() + value.len()) as u64 + RECORD_OVERHEAD;
+        previous = key.clone();
+        let has_expired = expired.ranges.iter().any(|range| range.contains(&key))
+            || expired.records.as_ref().is_some_and(|has_expired| has_expired(&key, &value));
+        if !has_expired {
+            live.push((key, Some(value)));
+        }
+    }
+    Ok((live, END.into()))
+}

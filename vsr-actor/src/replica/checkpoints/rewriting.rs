@@ -1,0 +1,145 @@
+//! Decides when the records are [rewritten](vsr_disk::Engine::rewrite), and how fast.
+
+use super::{chore::Chore, retry_pause};
+use crate::{ErrorChain, encoding::on_disk::DiskStatus};
+use std::{sync::Arc, time::Duration};
+use vsr_core::{Now, Replica, Time};
+use vsr_disk::{EngineError, Records, RewriteStep, Rewritten};
+
+/// A rewrite begins when the files exceed the records by half, plus what compaction may leave in its upper levels.
+const SLACK_BYTES: u64 = 384 << 20;
+
+/// On a volume that is nearly full, it is worth it for an eighth, plus this much.
+const SMALL_SLACK_BYTES: u64 = 16 << 20;
+
+/// The replicas take turns of this length, by their wall clocks, because all reach the same size together.
+const TURN: Duration = Duration::from_secs(3);
+
+/// How often a rewrite checks whether scans still need the old files.
+const SCAN_CHECK: Duration = Duration::from_secs(1);
+
+pub(super) struct Rewriting {
+    pub(super) chore: Chore<Result<Rewritten, EngineError>>,
+    /// How many rewrites must still end.
+    owed: u8,
+    step_began: Time,
+    /// Whether the files grow faster than a leisurely rewrite frees them.
+    is_urgent: bool,
+    /// By how much the files have exceeded the records at least, since the last rewrite. Another would not free that.
+    overhead: u64,
+    /// Whether a scan keeps the old files.
+    pub(super) awaits_scans: bool,
+}
+
+impl Rewriting {
+    pub(super) fn new() -> Self {
+        Self {
+            chore: Chore::new(),
+            owed: 0,
+            step_began: Time(0),
+            is_urgent: false,
+            overhead: 0,
+            awaits_scans: false,
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.owed == 0
+    }
+
+    /// Asks for a rewrite that begins after this call.
+    pub(super) fn request(&mut self, records: &Records) {
+        self.owed = 1 + u8::from(self.chore.is_running() || records.is_rewriting());
+    }
+
+    /// Asks for a rewrite if the files are too large, or if an earlier process has left one unfinished.
+    pub(super) fn consider(&mut self, records: &Records, file_bytes: u64, status: &DiskStatus) {
+        let Some((_, ledger)) = records.ledger() else { return };
+        let live = ledger.total().bytes;
+        let excess = file_bytes.saturating_sub(live);
+        self.overhead = self.overhead.min(excess).min(live);
+
+        let tolerated = if status.is_nearly_full() { 0 } else { live / 2 + SLACK_BYTES };
+        let is_worthwhile = excess > tolerated.max(self.overhead + live / 8 + SMALL_SLACK_BYTES);
+        self.is_urgent = excess > 2 * tolerated;
+        if is_worthwhile || records.is_rewriting() {
+            self.owed = self.owed.max(1);
+        }
+    }
+
+    /// Returns whether a step has changed the files.
+    pub(super) fn take_outcome(&mut self, status: &mut DiskStatus, now: Time) -> bool {
+        let Some(outcome) = self.chore.take() else { return false };
+        self.awaits_scans = matches!(outcome, Ok(Rewritten::AwaitsScans));
+
+        let pause = match &outcome {
+            Ok(Rewritten::Part(bytes)) => {
+                status.rewritten_bytes = Some(*bytes);
+                Duration::from_nanos(if self.is_urgent { 0 } else { now.0 - self.step_began.0 })
+            }
+            Ok(Rewritten::AwaitsScans) => SCAN_CHECK,
+            Ok(Rewritten::All) => {
+                tracing::info!(target: "vsr::actors", "rewrote the actors on disk");
+                status.rewritten_bytes = None;
+                self.owed = self.owed.saturating_sub(1);
+                self.overhead = u64::MAX;
+                Duration::ZERO
+            }
+            Err(error) => {
+                tracing::warn!(target: "vsr::actors", error = %ErrorChain(error), "cannot rewrite the actors on disk");
+                retry_pause(error)
+            }
+        };
+        self.chore.due = (self.owed > 0).then(|| now.after(pause));
+        outcome.is_ok() && !self.awaits_scans
+    }
+
+    pub(super) fn start_job(&mut self, records: &Arc<Records>, step: RewriteStep, core: &Replica, now: Now) {
+        if self.is_idle() || self.chore.is_running() || self.chore.due.is_some_and(|due| due > now.monotonic)
+        {
+            return;
+        }
+
+        let own = core.status().replica;
+        let members = || core.membership().into_iter().flat_map(|members| members.everybody());
+        let rank = members().filter(|member| member.id < own).count();
+        if let Some(wait) = until_turn(rank as u64, members().count() as u64, now.unix) {
+            self.chore.due = Some(now.monotonic.after(wait));
+            return;
+        }
+
+        let records = records.clone();
+        self.step_began = now.monotonic;
+        self.chore.start(move || records.rewrite(step));
+    }
+}
+
+/// Returns `None` during the turn of this replica.
+fn until_turn(rank: u64, replicas: u64, unix: u64) -> Option<Duration> {
+    let turn = TURN.as_nanos() as u64;
+    let round = turn * replicas.max(rank + 1);
+    let since_turn_began = (unix % round + round - rank * turn) % round;
+    (since_turn_began >= turn).then(|| Duration::from_nanos(round - since_turn_began))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_is_always_the_turn_of_exactly_one_replica() {
+        for replicas in 1..=5 {
+            for unix in (0..100).map(|step| step * 333_333_333) {
+                let waits: Vec<_> = (0..replicas).map(|rank| until_turn(rank, replicas, unix)).collect();
+                assert_eq!(waits.iter().filter(|wait| wait.is_none()).count(), 1);
+
+                for (rank, wait) in (0..).zip(waits) {
+                    assert_eq!(
+                        until_turn(rank, replicas, unix + wait.unwrap_or_default().as_nanos() as u64),
+                        None
+                    );
+                }
+            }
+        }
+    }
+}
