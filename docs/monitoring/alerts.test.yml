@@ -365,6 +365,28 @@ tests:
           - { labels: '{alertname="VsrEventSpaceNear"}', value: 1 }
           - { labels: '{alertname="VsrActorRecordsDamaged"}', value: 1 }
 
+  - name: a volume fills up, and an erasure does not end
+    interval: 5m
+    input_series:
+      - { series: 'vsr_actor_volume_bytes{job="shop", instance="a", group="0", replica="0"}', values: 100x300 }
+      - { series: 'vsr_actor_volume_reserve_bytes{job="shop", instance="a", group="0", replica="0"}', values: 2x300 }
+      - { series: 'vsr_actor_volume_free_bytes{job="shop", instance="a", group="0", replica="0"}', values: 18x5 16x5 1x290 }
+      - { series: 'vsr_actor_erasure_pending{job="shop", instance="a", group="0", replica="0"}', values: 1x300 }
+    promql_expr_test:
+      - expr: &disk group by (alertname) (ALERTS{alertstate="firing", alertname=~"VsrVolume.*|VsrErasure.*"})
+        eval_time: 25m
+        exp_samples: []
+      - expr: *disk
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="VsrVolumeFilling"}', value: 1 }
+      - expr: *disk
+        eval_time: 24h10m
+        exp_samples:
+          - { labels: '{alertname="VsrVolumeFilling"}', value: 1 }
+          - { labels: '{alertname="VsrVolumeNearlyFull"}', value: 1 }
+          - { labels: '{alertname="VsrErasureOverdue"}', value: 1 }
+
   - name: an index fails until its actor changes
     interval: 1m
     input_series:

@@ -234,6 +234,29 @@ groups:
           summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has damaged actors on its disk
           description: No call has needed them yet, but this replica can give no backup and repair no other. Check the disk, and replace the replica's storage.
 
+      - alert: VsrVolumeFilling
+        expr: vsr_actor_volume_free_bytes < vsr_actor_volume_reserve_bytes + 0.15 * vsr_actor_volume_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is filling up
+          description: Enlarge it, shorten the retentions, or delete actors. Below its reserve, new work is refused.
+
+      - alert: VsrVolumeNearlyFull
+        expr: vsr_actor_volume_free_bytes < vsr_actor_volume_reserve_bytes
+        labels: { severity: critical }
+        annotations:
+          summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is below its reserve
+          description: As the primary, it refuses new work. Enlarge the volume, or delete actors.
+
+      - alert: VsrErasureOverdue
+        expr: vsr_actor_erasure_pending == 1
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has not finished an erasure for a day
+          description: Its files may still have deleted actors. Look for errors of the disk in its log, and for a backup that does not end.
+
       - alert: VsrWorkflowsStuck
         expr: max by (job, cluster, group, workflow) ((vsr_workflows_stuck + vsr_workflows_undo_failed and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 5m
