@@ -10,6 +10,7 @@ use crate::{
 use std::{
     ops::RangeInclusive,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
+    thread,
 };
 use tokio::time::timeout;
 use vsr_actor::{
@@ -32,7 +33,14 @@ pub(crate) enum Reading {
     HangsIndex,
     RequestsTaskId,
     HasTaskId,
+    /// Its index returns, but only after the timeout.
+    SlowsIndex,
+    /// Sends `SlowsIndex` to this many gauges.
+    Spreads(usize),
 }
+
+/// How often a handler has run for `SlowsIndex`, including the runs whose results were discarded.
+static SLOW_RUNS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Gauge {
@@ -48,8 +56,13 @@ impl Actor for Gauge {
 
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, reading: Reading) {
         self.reading = reading;
-        if reading == Reading::RequestsTaskId {
-            cx.effect(ReadTaskId);
+        match reading {
+            Reading::RequestsTaskId => cx.effect(ReadTaskId),
+            Reading::SlowsIndex => _ = SLOW_RUNS.fetch_add(1, Relaxed),
+            Reading::Spreads(count) => {
+                (0..count).for_each(|number| cx.send::<Self>(culprit(number), Reading::SlowsIndex));
+            }
+            _ => {}
         }
     }
 
@@ -75,6 +88,10 @@ impl Index for ByValue {
 
     fn keys(_: &str, gauge: &Gauge) -> impl IntoIterator<Item = u64> {
         hang_if(gauge.reading == Reading::HangsIndex);
+        if gauge.reading == Reading::SlowsIndex {
+            thread::sleep(TIMEOUT * 3 / 2);
+        }
+
         if let Reading::Valid(value) = gauge.reading { Some(value) } else { None }
     }
 }
@@ -198,6 +215,25 @@ async fn an_index_recovers_after_its_culprit_is_repaired() {
 
     gauge.request(Reading::Valid(1)).await.unwrap();
     assert_eq!(failed_actors().await, 0);
+}
+
+#[tokio::test]
+async fn a_slow_index_does_not_make_earlier_deliveries_run_again_and_again() {
+    const CULPRITS: usize = 10;
+    // A run that times out, one without the index, and one to spare.
+    const RUNS_MAX: u64 = 3 * CULPRITS as u64;
+
+    let directory = Directory::default();
+    let (_replica, system) = start::<1>(&directory).await;
+    system.actor::<Gauge>(BYSTANDER).request(Reading::Spreads(CULPRITS)).await.unwrap();
+
+    wait_until("each culprit has its message", async || {
+        let gauges = system.stats().await.unwrap().actors[Gauge::NAME];
+        let runs = SLOW_RUNS.load(Relaxed);
+        assert!(runs <= RUNS_MAX, "{runs} runs for {CULPRITS} messages");
+        gauges == 1 + CULPRITS as u64
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 
 mod account;
 mod asks;
+mod customers;
 mod effect_limits;
 mod format_switch;
 mod group;
@@ -18,6 +19,7 @@ mod starts;
 
 use account::{Account, Echo};
 use asks::{Order, Receipt, ReceiptWithBalance, Wallet};
+use customers::{NewCart, NewCustomer, NewTill, OldCart, OldCustomer, OldTill};
 use effect_limits::Invoice;
 use format_switch::Savings;
 use group::Binary;
@@ -42,6 +44,7 @@ type Types1 = (
     OldProfile,
     Invoice,
     Run<Export>,
+    (OldCart, OldCustomer, OldTill),
 );
 type Types2 = (
     Account<v2::State>,
@@ -50,6 +53,7 @@ type Types2 = (
     Wallet<ReceiptWithBalance>,
     Savings<true>,
     NewProfile,
+    (NewCart, NewCustomer, NewTill),
 );
 type Types3 = (Account<v3::State>, Echo<v3::State>);
 type Types4 = (Account<v4::State>, Echo<v4::State>);
