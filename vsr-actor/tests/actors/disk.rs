@@ -11,11 +11,11 @@ use vsr_actor::{
     vsr_core::ClusterId,
 };
 
-const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v3");
+pub(super) const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v3");
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v3.backup");
 
-const ID: ReplicaId = ReplicaId(0);
-const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const ID: ReplicaId = ReplicaId(0);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
 const PROBES: u64 = 40;
 
 /// No actor fits into the cache, and idle hours pass quickly.
@@ -32,7 +32,7 @@ async fn group(directory: &Directory) -> (Cluster<Machine>, ActorSystem) {
     (cluster, system)
 }
 
-async fn start_alone<M: StateMachine + Default>(
+pub(super) async fn start_alone<M: StateMachine + Default>(
     directory: &Path,
     config: Config,
 ) -> Result<Handle<M>, ReplicaError> {
@@ -50,7 +50,7 @@ async fn alone(directory: &Path) -> (Handle<Machine>, ActorSystem) {
     (replica, system)
 }
 
-fn data_of(directory: &Directory, id: ReplicaId) -> PathBuf {
+pub(super) fn data_of(directory: &Directory, id: ReplicaId) -> PathBuf {
     directory.0.join(format!("replica-{}", id.0))
 }
 
@@ -77,7 +77,7 @@ async fn fill(system: &ActorSystem) {
     }
 }
 
-async fn assert_filled(system: &ActorSystem) {
+pub(super) async fn assert_filled(system: &ActorSystem) {
     let stats = system.stats().await.unwrap();
     assert_eq!([stats.actors["probe"], stats.timers, stats.idempotency_keys, stats.events / 2], [PROBES; 4]);
     let keys = system.list::<Probe>(None).await.unwrap();
@@ -110,12 +110,12 @@ pub(super) async fn pass_checkpoints(system: &ActorSystem) {
     sleep(SECOND).await;
 }
 
-fn files_in(directory: &Path) -> Vec<PathBuf> {
+pub(super) fn files_in(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
     entries.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     for file in files_in(from).into_iter().filter(|file| !file.ends_with("lock")) {
         let copy = to.join(file.strip_prefix(from).unwrap());
         fs::create_dir_all(copy.parent().unwrap()).unwrap();

@@ -13,15 +13,25 @@ mod deploys;
 mod disk;
 #[cfg(feature = "disk")]
 mod disk_faults;
+#[cfg(feature = "disk")]
+mod disk_group;
+#[cfg(feature = "disk")]
+mod disk_reserve;
+#[cfg(feature = "disk")]
+mod disk_space;
 mod effect_commands;
 mod effect_fields;
 mod effect_scheduling;
 mod effects;
+#[cfg(feature = "disk")]
+mod erasure;
 mod events;
 mod feeds;
 mod fields;
 mod format;
 mod format_1;
+#[cfg(all(feature = "disk", target_os = "linux"))]
+mod full_volume;
 mod indexes;
 mod isolation;
 mod large;

@@ -149,3 +149,18 @@ fn an_operator_is_told_which_orders_a_discard_fails_and_finds_their_unread_signa
     shop.await_output("workflows show order a", "unread signal done 0s - false");
     assert_eq!(shop.ok("workflows list order --committed --json"), "");
 }
+
+#[test]
+fn an_operator_erases_what_was_deleted_and_follows_the_erasure() {
+    let (shop, _server) = Shop::small();
+    let (has_succeeded, output) = shop.run("actors erase --follow");
+    assert!(!has_succeeded && output.contains("the group has begun no erasure yet"), "{output}");
+
+    shop.ok("actors delete product desk");
+    let erased = shop.ok("actors erase");
+    assert!(erased.contains("All replicas do the same"), "{erased}");
+
+    let followed = shop.ok("actors erase --follow");
+    assert!(followed.starts_with("this replica has erased what was deleted before 2"), "{followed}");
+    assert!(erased.contains(&followed), "{followed} is about another erasure than {erased}");
+}

@@ -7,4 +7,5 @@ mod history;
 #[cfg(target_os = "linux")]
 mod real_disks;
 mod records;
+mod rewrites;
 mod space;

@@ -1,5 +1,6 @@
 //! Workflows in a group. Each test brings its own code for one type.
 
+mod backups;
 mod calls;
 mod cancellation;
 mod children;
@@ -29,7 +30,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Flow(u64);
+pub(super) struct Flow(pub(super) u64);
 
 impl Workflow for Flow {
     const NAME: &str = "flow";
@@ -40,7 +41,7 @@ impl Workflow for Flow {
 
 type Cx = WorkflowContext<Flow>;
 type Ended = Result<String, WorkflowError>;
-type Flows = Actors<(Probe, Counter, Run<Flow>)>;
+pub(super) type Flows = Actors<(Probe, Counter, Run<Flow>)>;
 
 /// An actor that can reply with an error. The tests mock its handler.
 #[derive(Default, Serialize, Deserialize)]

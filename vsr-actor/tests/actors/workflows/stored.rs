@@ -10,7 +10,7 @@ const BACKUP_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/work
 const ID: ReplicaId = ReplicaId(0);
 
 /// Leaves every kind of operation in the journal, and ends in a child and a step that wait.
-async fn code(input: u64, cx: Cx, world: World) -> Ended {
+pub(super) async fn code(input: u64, cx: Cx, world: World) -> Ended {
     if input == 0 {
         return cx.signal(Duration::MAX).await.map(Option::unwrap);
     }

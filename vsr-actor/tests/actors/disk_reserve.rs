@@ -1,0 +1,121 @@
+//! A volume with less free space than `disk_reserve_bytes` takes no new work, and serves everything else.
+
+use super::{
+    disk_group::{DiskGroup, calm, disk_of, files_with, is_refused_for_space, wait_until},
+    workflows::{Flow, Flows},
+    *,
+};
+use crate::common::{
+    Directory,
+    machines::{IDS, Machines},
+};
+
+/// No volume has this much room.
+const UNREACHABLE_RESERVE: Option<u64> = Some(u64::MAX);
+
+const CUSTOMER: &str = "ada@example.com";
+
+async fn keyed_call(system: &ActorSystem, key: &str) -> Result<usize, ActorError> {
+    system.probe("bob").with_idempotency_key(key).request(vec![Note(2)]).await
+}
+
+/// Stores two actors and a running workflow, and restarts the group without room.
+async fn nearly_full(replicas: usize, directory: &Directory) -> DiskGroup {
+    let group = DiskGroup::start(replicas, &directory.0, calm()).await;
+    group.system.run(CUSTOMER, [Note(1)]).await;
+    keyed_call(&group.system, "accepted").await.unwrap();
+    group.system.workflow("running").start(Flow(0)).await.unwrap();
+    group.erase_everywhere().await;
+    group.cluster.shutdown().await.unwrap();
+
+    let mut config = calm();
+    config.disk_reserve_bytes = UNREACHABLE_RESERVE;
+    let group = DiskGroup::start(replicas, &directory.0, config).await;
+    group.system.until(|stats| stats.disk.is_nearly_full()).await;
+    group
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_work_is_refused_with_its_remedy() {
+    for replicas in [1, 3] {
+        let directory = Directory::new();
+        let group = nearly_full(replicas, &directory).await;
+        let system = &group.system;
+
+        let text = system.failure("new", [Note(1)]).await.to_string();
+        assert!(text.contains("its disk is nearly full, so enlarge that or delete actors"), "{text}");
+
+        for step in [Grow(1), Publish(1), Charge(1), send("bob", []), timer("later", 1000, [])] {
+            let outcome = system.probe(CUSTOMER).request(vec![step.clone()]).await;
+            assert!(outcome.as_ref().is_err_and(is_refused_for_space), "{step:?}: {outcome:?}");
+        }
+
+        let outcome = system.workflow("new").start(Flow(0)).await;
+        assert!(outcome.as_ref().is_err_and(is_refused_for_space), "{outcome:?}");
+        assert_eq!(system.stats().await.unwrap().actors["probe"], 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_repeats_and_signals_are_served() {
+    for replicas in [1, 3] {
+        let directory = Directory::new();
+        let group = nearly_full(replicas, &directory).await;
+        assert_eq!(keyed_call(&group.system, "accepted").await, Ok(1));
+        assert_eq!(group.system.notes("bob").await, [2]);
+
+        let flow = group.system.workflow("running");
+        assert_eq!(flow.start(Flow(0)).await, Ok(false));
+        flow.signal("approved".into()).await.unwrap();
+        assert_eq!(timeout(60 * SECOND, flow.result()).await.unwrap(), Ok(Ok("approved".into())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_and_an_erasure_are_served() {
+    for replicas in [1, 3] {
+        let directory = Directory::new();
+        let group = nearly_full(replicas, &directory).await;
+
+        group.system.run(CUSTOMER, [Delete]).await;
+        assert_eq!(group.system.delete_actor("probe", "bob").await, Ok(true));
+        group.system.delete_workflow("flow", "running").await.unwrap();
+        assert_eq!(group.system.stats().await.unwrap().actors.values().sum::<u64>(), 0);
+        assert!(!files_with(CUSTOMER, &directory.0).is_empty());
+
+        group.erase_everywhere().await;
+        assert_eq!(files_with(CUSTOMER, &directory.0), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_call_succeeds_with_the_same_key_once_there_is_room() {
+    let directory = Directory::new();
+    let group = nearly_full(1, &directory).await;
+    assert!(is_refused_for_space(&keyed_call(&group.system, "refused").await.unwrap_err()));
+    group.cluster.shutdown().await.unwrap();
+
+    let group = DiskGroup::start(1, &directory.0, calm()).await;
+    assert_eq!(keyed_call(&group.system, "refused").await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_alone_is_short_of_space_hands_over() {
+    // One of them is the first primary.
+    for short in IDS {
+        let mut machines = Machines::new();
+        let mut replicas = Vec::new();
+        for id in IDS {
+            machines.config.disk_reserve_bytes = if id == short { UNREACHABLE_RESERVE } else { Some(0) };
+            replicas.push(machines.start::<Flows>(id).await);
+        }
+
+        let replica = replicas.iter().find(|replica| replica.id() == short).unwrap();
+        let system = ActorSystem::new(replica.client());
+        system.run("nobody", [Delete]).await;
+        wait_until("it is nearly full", async || disk_of(replica).await.is_nearly_full()).await;
+
+        wait_until("it is a backup", async || !replica.status().protocol.is_primary).await;
+        assert_eq!(system.run("new", [Note(1)]).await, 1);
+    }
+}
