@@ -84,6 +84,15 @@ enum Command {
     Indexes(actors::indexes::Options),
     /// The migration of five million actors to a new version, deployed in the same way: its cost for calls.
     Migration(actors::migration::Options),
+    /// An erasure of 500 MB of actors, deployed in the same way: its cost for calls.
+    Rewrite(actors::rewrite::Options),
+    /// 90 virtual days of orders in a group of one: the growth of its files, its memory and its reads.
+    Ageing(actors::ageing::Options),
+    /// The memory that it takes to verify a backup of 4 GB. It needs about 10 GB of disk.
+    Verify(actors::verify::Options),
+    /// The measured process of `verify`.
+    #[command(hide = true)]
+    VerifyOnce(actors::verify::Once),
     /// Calls through the HTTP gateway, deployed in the same way, against Restate if it is installed.
     Gateway(actors::gateway::Options),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
@@ -141,6 +150,10 @@ fn main() -> ExitCode {
         Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
         Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
         Command::Migration(options) => actors::migration::run(&options).map_err(|error| error.to_string()),
+        Command::Rewrite(options) => actors::rewrite::run(&options).map_err(|error| error.to_string()),
+        Command::Ageing(options) => actors::ageing::run(&options).map_err(|error| error.to_string()),
+        Command::Verify(options) => actors::verify::run(&options).map_err(|error| error.to_string()),
+        Command::VerifyOnce(options) => actors::verify::once(&options).map_err(|error| error.to_string()),
         Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),

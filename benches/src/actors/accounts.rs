@@ -66,6 +66,11 @@ pub(super) trait WithTotals: StateMachine + Default {
     const NAME: &str;
 
     fn totals(&self) -> Totals;
+
+    /// Returns the last erasure that this replica has finished.
+    fn erased_through(&self) -> Option<u64> {
+        None
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

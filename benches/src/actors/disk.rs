@@ -96,10 +96,14 @@ impl WithTotals for Orders {
         let stats = self.stats();
         Totals::after_deposits(stats.actors.values().sum(), stats.messages_total)
     }
+
+    fn erased_through(&self) -> Option<u64> {
+        self.stats().disk.erased_through
+    }
 }
 
 #[derive(Clone)]
-struct Shopper {
+pub(super) struct Shopper {
     system: ActorSystem,
     orders: u64,
     uses_keys: bool,
@@ -120,13 +124,13 @@ impl Caller for Shopper {
     }
 }
 
-struct Shop {
-    replicas: Replicas<Orders>,
+pub(super) struct Shop {
+    pub(super) replicas: Replicas<Orders>,
     shopper: Shopper,
 }
 
 impl Shop {
-    async fn start(directory: &Path) -> Fallible<Self> {
+    pub(super) async fn start(directory: &Path) -> Fallible<Self> {
         let replicas = Replicas::<Orders>::start(directory).await?;
         let shopper = Shopper {
             system: ActorSystem::new(replicas.client()),
@@ -137,7 +141,7 @@ impl Shop {
         Ok(Self { replicas, shopper })
     }
 
-    async fn create(&mut self, orders: Range<u64>) -> Fallible<()> {
+    pub(super) async fn create(&mut self, orders: Range<u64>) -> Fallible<()> {
         self.shopper.orders = orders.end;
         let mut tasks = JoinSet::new();
         for first in 0..CREATORS {
@@ -151,6 +155,11 @@ impl Shop {
             });
         }
         Ok(tasks.join_all().await.into_iter().collect::<Result<(), _>>()?)
+    }
+
+    /// Returns a caller of the hot set.
+    pub(super) fn hot_shopper(&self) -> Shopper {
+        Shopper { orders: self.shopper.orders.min(HOT_SET), ..self.shopper.clone() }
     }
 
     /// Returns the calls per second to the first orders.
@@ -199,7 +208,7 @@ impl Shop {
     }
 
     /// Checks that every replica has handled each call once.
-    async fn check(&mut self) -> Fallible<()> {
+    pub(super) async fn check(&mut self) -> Fallible<()> {
         self.replicas
             .check(Totals::after_deposits(self.shopper.orders, self.shopper.calls.load(Relaxed)))
             .await
@@ -215,7 +224,7 @@ pub(crate) fn run_keys(options: &KeyOptions) -> Fallible<()> {
     measure(keys(options.disk.fresh()?.path(), seconds(options.seconds)?))
 }
 
-fn measure(benchmark: impl Future<Output = Fallible<()>>) -> Fallible<()> {
+pub(super) fn measure(benchmark: impl Future<Output = Fallible<()>>) -> Fallible<()> {
     println!(
         "{}\n3 processes, TCP, FileLog, default settings; the first also has the callers",
         Machine::this()

@@ -3,7 +3,10 @@
 use crate::group::Figures;
 use clap::ValueEnum;
 use std::{path::PathBuf, time::Duration};
-use vsr_benches::callers;
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::Fallible,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Subject {
@@ -62,6 +65,25 @@ pub(super) struct Restate {
 pub(super) async fn wait(time: Duration) -> Result<(), String> {
     tokio::time::sleep(time).await;
     Ok(())
+}
+
+/// Prints and returns the calls per second in one phase of a benchmark.
+pub(super) async fn rate_during(
+    phase: &str,
+    caller: &(impl Caller + Clone),
+    until: impl Future<Output = Result<(), String>>,
+) -> Fallible<f64> {
+    const CALLERS: usize = 256;
+
+    let (figures, _) = callers::run_during(vec![caller.clone(); CALLERS], WARM_UP, until, None).await?;
+    let rate = figures.operations as f64 / figures.seconds;
+    println!(
+        "{phase}: {rate:.0} calls a second for {:.1} s, p99 {:.1} ms, at worst {:.0} ms",
+        figures.seconds,
+        figures.p99_us / 1e3,
+        figures.max_us / 1e3
+    );
+    Ok(rate)
 }
 
 /// Returns the callers' figures by their names in the results.

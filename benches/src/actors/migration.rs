@@ -2,23 +2,19 @@
 
 use super::{
     accounts::{Totals, WithTotals, key},
-    measurement::wait,
+    bulk::call_each,
+    measurement::{rate_during, wait},
     replicas::Replicas,
 };
 use crate::{group::said, options::Disk};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, path::Path, time::Duration};
-use tokio::{runtime::Runtime, task::JoinSet, time::sleep};
+use tokio::{runtime::Runtime, time::sleep};
 use vsr_actor::actors::{Actor, ActorContext, ActorSystem, Actors};
-use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
-    deployment::Fallible,
-    results::Machine,
-};
+use vsr_benches::{callers::Caller, deployment::Fallible, results::Machine};
 
 /// The calls go to this many of the actors.
 const BUSY: u64 = 100_000;
-const CALLERS: usize = 256;
 const BASELINE: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(200);
 
@@ -82,24 +78,16 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 
 /// Creates the actors, and returns the rate of calls.
 async fn first_release(directory: &Path, count: u64) -> Fallible<f64> {
-    const CREATORS: usize = 1024;
     let mut replicas = Replicas::<Wallets<0>>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
 
-    let mut creators = JoinSet::new();
-    for first in 0..CREATORS as u64 {
-        let system = system.clone();
-        creators.spawn(async move {
-            for number in (first..count).step_by(CREATORS) {
-                system.actor::<Wallet>(key(number)).request(1).await.map_err(said)?;
-            }
-            Ok::<_, String>(())
-        });
-    }
-    creators.join_all().await.into_iter().collect::<Result<(), _>>()?;
+    call_each(&system, 0..count, |system, number| async move {
+        system.actor::<Wallet>(key(number)).request(1).await
+    })
+    .await?;
     replicas.settle().await?;
 
-    let rate = rate("before", &system, wait(BASELINE)).await?;
+    let rate = rate_during("before", &Depositor(system), wait(BASELINE)).await?;
     replicas.primary().shutdown().await?;
     Ok(rate)
 }
@@ -121,31 +109,15 @@ async fn second_release(directory: &Path, count: u64, before: f64) -> Fallible<(
         }
         Ok(())
     };
-    let during = rate("during the migration", &system, migrated).await?;
+    let during = rate_during("during the migration", &Depositor(system.clone()), migrated).await?;
     let failovers = local.status().protocol.view.0 - view.0;
 
     replicas.check(Totals::after_deposits(count, 0)).await?;
     replicas.settle().await?;
-    let after = rate("after", &system, wait(BASELINE)).await?;
+    let after = rate_during("after", &Depositor(system), wait(BASELINE)).await?;
     println!(
         "{:.2} of the mean rate before and after, target 0.5; {failovers} failovers",
         during / before.midpoint(after)
     );
     Ok(())
-}
-
-async fn rate(
-    phase: &str,
-    system: &ActorSystem,
-    until: impl Future<Output = Result<(), String>>,
-) -> Fallible<f64> {
-    let (figures, _) =
-        callers::run_during(vec![Depositor(system.clone()); CALLERS], WARM_UP, until, None).await?;
-    let rate = figures.operations as f64 / figures.seconds;
-    println!(
-        "{phase}: {rate:.0} calls a second for {:.0} s, p99 {:.1} ms",
-        figures.seconds,
-        figures.p99_us / 1e3
-    );
-    Ok(rate)
 }

@@ -3,7 +3,9 @@
 //! Each measurement starts a new group. The callers and watchers run in the primary's process.
 
 mod accounts;
+pub(crate) mod ageing;
 mod bank;
+mod bulk;
 pub(crate) mod disk;
 mod documents;
 mod effects;
@@ -15,6 +17,8 @@ pub(crate) mod once;
 mod replicas;
 mod report;
 mod restate;
+pub(crate) mod rewrite;
+pub(crate) mod verify;
 pub(crate) mod workflows;
 
 use crate::{child, options::Places};

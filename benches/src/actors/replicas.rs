@@ -35,6 +35,7 @@ enum Question {
     Sample,
     /// Asks for the totals once this op-number is applied.
     Totals(u64),
+    ErasedThrough,
 }
 
 /// The state of one replica and its process.
@@ -100,6 +101,12 @@ impl<M: WithTotals> Replicas<M> {
         Ok(())
     }
 
+    /// Returns the last erasure that every replica has finished.
+    pub(super) async fn erased_through(&mut self) -> Fallible<Option<u64>> {
+        let [second, third] = self.ask(&Question::ErasedThrough)?;
+        Ok(erased_through(&self.0.primary).await?.min(second).min(third))
+    }
+
     fn ask<T: for<'a> Deserialize<'a>>(&mut self, question: &Question) -> Fallible<[T; 2]> {
         let [second, third] = self.0.ask_backups(&serde_json::to_string(question)?)?;
         Ok([serde_json::from_str(&second)?, serde_json::from_str(&third)?])
@@ -123,6 +130,7 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
 
 async fn answer<M: WithTotals>(replica: &Replica<M>, question: &str) -> Fallible<String> {
     Ok(match serde_json::from_str(question)? {
+        Question::ErasedThrough => serde_json::to_string(&erased_through(replica).await?)?,
         Question::Sample => serde_json::to_string(&sample(replica)?)?,
         Question::Totals(op) => serde_json::to_string(&totals(replica, op).await?)?,
     })
@@ -138,6 +146,10 @@ fn sample<M: WithTotals>(replica: &Replica<M>) -> Fallible<Sample> {
         resident_mib: resident_mib()?,
         peak_mib: peak_resident_mib()?,
     })
+}
+
+async fn erased_through<M: WithTotals>(replica: &Replica<M>) -> Fallible<Option<u64>> {
+    Ok(replica.handle.client().read_stale(M::erased_through).await?.value)
 }
 
 async fn totals<M: WithTotals>(replica: &Replica<M>, op: u64) -> Fallible<Totals> {
