@@ -227,6 +227,14 @@ impl Sessions {
         if taken { self.id_of(session.slot as usize) } else { session }
     }
 
+    /// Drops the replies of the sessions that have had no request after `op`.
+    pub(crate) fn forget_replies(&mut self, op: OpNumber) {
+        for session in self.slots.iter_mut().filter(|session| session.last_op <= op && session.kept.len() > 0)
+        {
+            session.change().kept.keep(0);
+        }
+    }
+
     fn oldest(&self) -> usize {
         let slots = 0..self.slots.len();
         slots.min_by_key(|slot| self.slots[*slot].last_op).expect("a full table has at least one slot")

@@ -101,8 +101,10 @@ pub trait Engine: Send + Sync {
 pub struct RewriteStep {
     /// The memory for the records that it moves.
     pub bytes: u64,
-    /// Whether old files are removed as early as possible, although that ends the scans in progress.
+    /// Whether old files are removed as early as possible.
     pub is_short_of_space: bool,
+    /// Whether it ends the scans that need those files, instead of waiting for them.
+    pub ends_scans: bool,
 }
 
 /// How far a [rewrite](Engine::rewrite) has come.
@@ -110,7 +112,7 @@ pub struct RewriteStep {
 pub enum Rewritten {
     /// The new files have this many bytes so far.
     Part(u64),
-    /// All records have moved, but a scan still needs the old files.
+    /// Old files must go first, but a scan still needs them.
     AwaitsScans,
     /// The old files are gone.
     All,
@@ -240,7 +242,9 @@ pub enum EngineError {
     #[error("cannot read the stored records: {0}")]
     Unreadable(String),
     /// A failed write, or the end of the engine, has closed the files that this read needs.
-    #[error("the records were closed during a read: start it again")]
+    #[error(
+        "the records were closed during a read, after a failed write or to free their space: start it again"
+    )]
     Closed,
 }
 

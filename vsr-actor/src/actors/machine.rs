@@ -151,7 +151,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             unreadable_reasons: self.findings.reasons.clone(),
             lost_threads,
             crash_culprits,
-            disk: self.disk_status,
+            disk: self.disk_status.clone(),
             last_erasure: self.state.head.erasures.last,
             has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)

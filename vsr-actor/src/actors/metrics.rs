@@ -1,8 +1,9 @@
 //! Copies the numbers of a replica's actors into its metrics. Sampling them costs nothing per message.
 
 use super::{
-    ActorTypes, Actors, Stats,
+    ActorSystem, ActorTypes, Actors, Position, Stats,
     limits::usage,
+    operation::Command,
     state::effects::{EffectTable, Kind},
     type_list::for_each,
 };
@@ -36,6 +37,8 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
             actors.state.limited_dead_letters(),
         )
     };
+    let system = ActorSystem::new(client.clone()).with_deadline(SAMPLE_INTERVAL);
+    let mut position = Position::default();
     let mut stalls = Stalls::default();
     loop {
         if let Ok(sample) = client.read_stale(read).await {
@@ -48,10 +51,21 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
                 is_damaged,
             );
             gauges.set_usage(usages(&stats, &table, queue_bytes, dead_letters));
+            nudge_erasure(&system, &stats, std::mem::replace(&mut position, stats.position)).await;
             gauges.set_stalled(stalls.sample(&table, stats.limits.effects_max));
             gauges.set_effects(by_name(&table, &names, &stats, replica.replicated_time()), &stats);
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Each checkpoint of an erasure needs another operation. A quiet group ticks rarely once the erasure is old, as for a
+/// replica that was away, and not at all while deliveries are held.
+async fn nudge_erasure(system: &ActorSystem, stats: &Stats, earlier: Position) {
+    let is_erasing = stats.is_on_disk && stats.disk.erased_through < stats.last_erasure;
+    if is_erasing && stats.disk.obstacle.is_none() && stats.position == earlier {
+        // The next sample tries again.
+        _ = system.execute(Command::Claim).await;
     }
 }
 

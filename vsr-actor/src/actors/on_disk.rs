@@ -6,6 +6,7 @@ use crate::{
     util::random::entropy,
 };
 use std::{io::Read, sync::Arc};
+use vsr_core::OpNumber;
 use vsr_disk::{Checkpoint, Home, Records, Stream};
 
 /// Where the checkpoints of the actors go.
@@ -76,6 +77,13 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
 
     fn erasure(&self) -> Option<u64> {
         self.state.head.erasures.last
+    }
+
+    fn erased_replies(&self) -> OpNumber {
+        let head = &self.state.head;
+        let position = head.erasures.replies_through;
+        // A group that was seeded from another starts with low numbers again.
+        OpNumber(if head.history.contains(position) { position.op } else { 0 })
     }
 
     fn disk_status(&mut self) -> &mut DiskStatus {

@@ -306,7 +306,7 @@ impl ActorSystem {
         if stats.has_results { Ok(stats) } else { Err(Failure::needs_format_2(feature).into()) }
     }
 
-    async fn execute(&self, command: Command) -> Result<u64, ActorError> {
+    pub(super) async fn execute(&self, command: Command) -> Result<u64, ActorError> {
         Ok(decode(&self.connection.execute(command, Bytes::new()).await?)?)
     }
 }

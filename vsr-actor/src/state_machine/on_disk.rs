@@ -9,6 +9,7 @@ pub use vsr_disk::{ReadError, Shelf};
 use crate::util::tasks::Boxed;
 use serde::{Deserialize, Serialize};
 use std::{error::Error, sync::Arc};
+use vsr_core::OpNumber;
 use vsr_disk::{Checkpoint, Home, Records};
 
 pub type Failed = Box<dyn Error + Send + Sync>;
@@ -31,11 +32,13 @@ pub trait OnDisk {
     fn may_rewrite(&self) -> bool;
     /// Identifies the last erasure that the group has begun.
     fn erasure(&self) -> Option<u64>;
+    /// That erasure includes the replies of the sessions that have been idle since this operation.
+    fn erased_replies(&self) -> OpNumber;
     fn disk_status(&mut self) -> &mut DiskStatus;
 }
 
 /// The data directory of one replica. The sizes are at most a minute old, and 0 if they are not known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct DiskStatus {
@@ -51,6 +54,8 @@ pub struct DiskStatus {
     pub rewritten_bytes: Option<u64>,
     /// The replicated time at which the last [erasure](crate::actors::ActorSystem::erase) began that it has finished.
     pub erased_through: Option<u64>,
+    /// Why a rewrite or an erasure makes no progress.
+    pub obstacle: Option<String>,
 }
 
 impl DiskStatus {

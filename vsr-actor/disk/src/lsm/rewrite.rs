@@ -42,6 +42,9 @@ impl Generations {
 
         let is_worthwhile = *passed > old.file_bytes()? / FREED_SHARE && !old.has_scans();
         if !layout.boundary.is_empty() && (is_worthwhile || step.is_short_of_space) {
+            if old.has_scans() && !step.ends_scans {
+                return Ok(Rewritten::AwaitsScans);
+            }
             free_moved(old, &layout.boundary)?;
             *passed = 0;
         }
@@ -77,7 +80,7 @@ impl Generations {
 
     fn remove_old_trees(&self, layout: &Layout, step: RewriteStep) -> Result<Rewritten, EngineError> {
         if let Some(old) = &layout.old {
-            if old.has_scans() && !step.is_short_of_space {
+            if old.has_scans() && !step.ends_scans {
                 return Ok(Rewritten::AwaitsScans);
             }
             old.close_scans();

@@ -18,6 +18,9 @@ const DAMAGED: &str = "damaged";
 /// Has the last finished erasure, as a number in a line of text.
 const ERASED: &str = "erased";
 
+/// A force moves the earlier files to a directory beside the shelf, whose name starts like this.
+const BEFORE_FORCE: &str = "before-e";
+
 /// A [`Shelf`] in a directory, which it creates with its first engine.
 #[derive(Debug)]
 pub struct DirectoryShelf {
@@ -47,6 +50,19 @@ impl DirectoryShelf {
             names.extend(name.filter(|name| self.place(*name) == entry.path()));
         }
         Ok(names)
+    }
+
+    fn parent(&self) -> &Path {
+        self.directory.parent().unwrap_or(&self.directory)
+    }
+
+    fn left_by_forces(&self) -> io::Result<Vec<PathBuf>> {
+        let mut paths = Vec::new();
+        for entry in fs::read_dir(self.parent())? {
+            let entry = entry?;
+            paths.extend(entry.file_name().to_string_lossy().starts_with(BEFORE_FORCE).then(|| entry.path()));
+        }
+        Ok(paths)
     }
 
     /// Fails if the shelf is closed, and otherwise keeps it open until the guard is dropped.
@@ -131,12 +147,13 @@ impl Shelf for DirectoryShelf {
     }
 
     fn space(&self) -> io::Result<Space> {
-        let parent = self.directory.parent().unwrap_or(&self.directory);
+        let parent = self.parent();
+        let earlier: u64 = self.left_by_forces()?.iter().map(|path| bytes_in(path, u8::MAX)).sum();
         let volume = fs4::statvfs(&self.directory).or_else(|_| fs4::statvfs(parent))?;
         let engines = bytes_in(&self.directory, u8::MAX);
         Ok(Space {
             engines,
-            files: engines + bytes_in(parent, 0),
+            files: engines + earlier + bytes_in(parent, 0),
             free: volume.available_space(),
             volume: volume.total_space(),
         })
@@ -149,6 +166,12 @@ impl Shelf for DirectoryShelf {
     fn note_erased(&self, name: u64, erasure: u64) -> io::Result<()> {
         if let Some(other) = self.names()?.into_iter().find(|other| *other != name) {
             return Err(io::Error::other(format!("{:?} still has replaced records", self.place(other))));
+        }
+
+        if let Some(path) = self.left_by_forces()?.first() {
+            return Err(io::Error::other(format!(
+                "{path:?} has the data from before a force: delete it, or move it away"
+            )));
         }
 
         let _open = self.keep_open()?;

@@ -65,7 +65,11 @@ pub(super) async fn answer(
         finished: own.disk.erased_through,
         rewritten_bytes: own.disk.rewritten_bytes,
         stored_bytes: own.stored_bytes,
-        obstacle: replica.status().storage_stalled.map(|error| ErrorChain(&error).to_string()),
+        obstacle: replica
+            .status()
+            .storage_stalled
+            .map(|error| ErrorChain(&error).to_string())
+            .or(own.disk.obstacle),
     };
     serde_json::to_string(&progress).map_err(|error| error.to_string())
 }
@@ -81,18 +85,19 @@ pub(super) fn run(program: &Program, client: &AdminClient, only_follows: bool) -
         let erasure = latest.begun;
 
         let mut report = progress::reporter();
+        let mut shown = String::new();
         while latest.finished < Some(erasure) {
-            if let Some(obstacle) = latest.obstacle {
-                return Err(format!(
-                    "{obstacle}. The erasure continues afterwards: see `actors erase --follow`"
-                )
-                .into());
+            if let Some(obstacle) = latest.obstacle.filter(|obstacle| *obstacle != shown) {
+                eprintln!("waiting: {obstacle}");
+                shown = obstacle;
             }
             if let Some(bytes) = latest.rewritten_bytes {
                 report(bytes.min(latest.stored_bytes), latest.stored_bytes);
             }
             tokio::time::sleep(POLL).await;
-            latest = ask(Request::Follow).await?;
+            latest = ask(Request::Follow)
+                .await
+                .map_err(|error| format!("{error}. The erasure continues: see `actors erase --follow`"))?;
         }
         drop(report);
 

@@ -56,7 +56,13 @@ pub(super) fn check_call(
 
 /// Whether a call needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
 #[cold]
-pub(super) fn is_new_work(head: &Head, actor: &ActorId, old: Option<&[u8]>, outputs: &Outputs) -> bool {
+pub(super) fn is_new_work(
+    head: &Head,
+    actor: &ActorId,
+    old: Option<&[u8]>,
+    outputs: &Outputs,
+    has_new_key: bool,
+) -> bool {
     if outputs.deletes {
         return false;
     }
@@ -68,7 +74,8 @@ pub(super) fn is_new_work(head: &Head, actor: &ActorId, old: Option<&[u8]>, outp
     let adds = |output: &Output| {
         matches!(output, Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. })
     };
-    outputs.bytes.len() > ActorRecord::of(old).state.len() || outputs.list.iter().any(adds)
+    outputs.bytes.len() + usize::from(has_new_key) > ActorRecord::of(old).state.len()
+        || outputs.list.iter().any(adds)
 }
 
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.

@@ -46,6 +46,8 @@ pub(super) struct Engine<'a> {
     pub(super) commit: &'a Commit,
     pub(super) slice: &'a Slice,
     cursor: Cursor,
+    /// Whether the request stores its reply under an idempotency key.
+    has_new_key: bool,
 }
 
 /// Why a request has no reply.
@@ -91,7 +93,7 @@ impl<'a> Engine<'a> {
         fork.has_met_culprit = false;
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
-        let mut engine = Self { fork, committed, commit, slice, cursor };
+        let mut engine = Self { fork, committed, commit, slice, cursor, has_new_key: false };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
         }
@@ -229,6 +231,7 @@ impl<'a> Engine<'a> {
         if let Some(idempotency) = idempotency {
             let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else { return Ok(()) };
             new_key = Some(key);
+            self.has_new_key = true;
         }
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
@@ -336,7 +339,10 @@ impl<'a> Engine<'a> {
             (actor_type.handle)(call, &mut record, Delivery { message, versions: *versions, source, indexes })
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
-            if is_request && self.committed.is_nearly_full && is_new_work(head, to, old, &outputs) {
+            if is_request
+                && self.committed.is_nearly_full
+                && is_new_work(head, to, old, &outputs, self.has_new_key)
+            {
                 Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()))
             } else if is_request {
                 check_call(head, to, &outputs.list, !self.slice.holds_deliveries)

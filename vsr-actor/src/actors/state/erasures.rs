@@ -1,21 +1,29 @@
 //! When the replicas erase what was deleted. The schedule is replicated, so a replica that was away does it on its return.
 
+use crate::actors::Position;
 use serde::{Deserialize, Serialize};
 
 const SECOND: u64 = 1_000_000_000;
 const INTERVAL: u64 = 7 * 24 * 3600 * SECOND;
 
+/// No client waits this long for a reply.
+const REPLY_AGE_MIN: u64 = 3600 * SECOND;
+
 /// An erasure takes several checkpoints, each after another operation. So a quiet group ticks, with pauses of one part
 /// in this many of the erasure's age, within these bounds.
 const PAUSE_SHARE: u64 = 8;
 const PAUSE_MIN: u64 = SECOND / 4;
-const PAUSE_MAX: u64 = 4 * 3600 * SECOND;
+const PAUSE_MAX: u64 = 3600 * SECOND;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct Erasures {
     /// The time at which the last one began. No two have the same.
     pub(in crate::actors) last: Option<u64>,
     pub(in crate::actors) next_due: u64,
+    /// The last erasure includes the replies of the sessions that have been idle since this operation.
+    pub(in crate::actors) replies_through: Position,
+    /// The time and the operation of an erasure whose replies a later one will include.
+    mark: (u64, Position),
 }
 
 impl Erasures {
@@ -23,7 +31,13 @@ impl Erasures {
         self.next_due = now.saturating_add(INTERVAL);
     }
 
-    pub(super) fn begin(&mut self, now: u64) -> u64 {
+    pub(super) fn begin(&mut self, now: u64, position: Position) -> u64 {
+        let (marked_at, marked) = self.mark;
+        if now.saturating_sub(marked_at) >= REPLY_AGE_MIN {
+            self.replies_through = marked;
+            self.mark = (now, position);
+        }
+
         self.schedule(now);
         *self.last.insert(self.last.map_or(now, |last| now.max(last + 1)))
     }

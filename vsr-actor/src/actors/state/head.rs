@@ -192,7 +192,9 @@ impl Head {
             Command::DiscardEffects(id) => return self.effects.discard(*id),
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
-            Command::Erase if self.has_format_6 => return self.erasures.begin(self.time),
+            Command::Erase if self.has_format_6 => {
+                return self.erasures.begin(self.time, self.history.head());
+            }
             Command::Erase => {}
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {

@@ -55,7 +55,7 @@ impl History {
         self.head
     }
 
-    pub(super) fn contains(&self, position: Position) -> bool {
+    pub(in crate::actors) fn contains(&self, position: Position) -> bool {
         let mut ends = self.earlier.iter().chain([&self.head]).rev();
         position == Position::START || ends.any(|end| end.era == position.era && position <= *end)
     }

@@ -40,7 +40,9 @@ impl Checkpoints {
         if self.erasing.current.is_none() {
             let wanted =
                 machine.erasure().filter(|erasure| Some(*erasure) != machine.disk_status().erased_through);
-            self.erasing.current = wanted.map(|erasure| (erasure, Stage::Saving(core.last_applied())));
+            let Some(erasure) = wanted else { return };
+            core.forget_replies(machine.erased_replies());
+            self.erasing.current = Some((erasure, Stage::Saving(core.last_applied())));
         }
         let Some((erasure, stage)) = &mut self.erasing.current else { return };
         let Some(records) = &self.records else { return core.request_snapshot() };
@@ -74,10 +76,15 @@ impl Checkpoints {
             Some(Ok(())) => {
                 tracing::info!(target: "vsr::actors", "erased the deleted actors from the data directory");
                 machine.disk_status().erased_through = Some(erasure);
+                machine.disk_status().obstacle = None;
                 self.erasing.current = None;
             }
+            // The obstacle must not hold up the rest of a newer erasure.
+            Some(Err(_)) if machine.erasure() != Some(erasure) => self.erasing.current = None,
             Some(Err(error)) => {
-                tracing::warn!(target: "vsr::actors", %error, "cannot finish the erasure");
+                if machine.disk_status().obstacle.replace(error.to_string()).is_none() {
+                    tracing::warn!(target: "vsr::actors", %error, "cannot finish the erasure");
+                }
                 // A flush also removes the engines that are not needed.
                 self.flush.due.get_or_insert(now);
                 self.erasing.chore.due = Some(now.after(COMPACTION_RETRY));

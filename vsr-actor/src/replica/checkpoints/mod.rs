@@ -29,7 +29,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{BlobError, Now, OpNumber, Replica, Snapshot, Time};
-use vsr_disk::{Checkpoint, EngineError, Home, Records, RewriteStep, Shelf, Whole};
+use vsr_disk::{Checkpoint, EngineError, Home, Records, Shelf, Whole};
 
 /// Each of the two caches gets one part in this many of the memory. As much again is set aside, because several
 /// threads fill it, and the allocator keeps the evicted entries of each.
@@ -239,8 +239,9 @@ impl Checkpoints {
         let engine_bytes = self.space.take_outcome(status, config);
         self.space.start_job(&self.shelf, status, time, core.last_applied());
 
-        let status = *status;
-        if (status.is_nearly_full() || self.rewriting.awaits_scans) && time >= self.next_eager_checkpoint {
+        if (status.is_nearly_full() || self.rewriting.awaits_scans.is_some())
+            && time >= self.next_eager_checkpoint
+        {
             self.next_eager_checkpoint = time.after(EAGER_CHECKPOINTS);
             core.request_snapshot();
         }
@@ -250,15 +251,10 @@ impl Checkpoints {
         let is_settled = self.flushed > OpNumber(0);
         let Some(records) = self.records.as_ref().filter(|_| machine.may_rewrite()) else { return };
         if let Some(bytes) = engine_bytes.filter(|_| is_settled) {
-            self.rewriting.consider(records, bytes, &status);
+            self.rewriting.consider(records, bytes, machine.disk_status());
         }
         let bytes = (config.actor_memory_bytes / REWRITE_SHARE).clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX);
-        self.rewriting.start_job(
-            records,
-            RewriteStep { bytes, is_short_of_space: status.is_nearly_full() },
-            core,
-            now,
-        );
+        self.rewriting.start_job(records, bytes, machine.disk_status(), core, now);
     }
 
     /// Starts no more jobs that write, because the replica stops.
@@ -364,11 +360,11 @@ impl ReplicaTask {
         let cannot_read = self.executing.has_failed_read()
             && checkpoints.stall.have_reads_failed_for(config.heartbeat_timeout, time);
         let is_stuck = cannot_read
-            || checkpoints.space.owes_hand_over && core.status().unready.is_none()
             || is_held && self.background.snapshots.failed.is_some()
             || self.executing.waits_for_disk();
-        if is_stuck && core.is_primary() && time >= checkpoints.next_hand_over {
-            checkpoints.space.owes_hand_over = false;
+        let is_short = machine.disk_status().is_nearly_full() && core.status().unready.is_none();
+        let may_hand_over = core.is_primary() && time >= checkpoints.next_hand_over;
+        if may_hand_over && (is_stuck || is_short && checkpoints.space.take_hand_over(time)) {
             checkpoints.next_hand_over = time.after(HAND_OVER_INTERVAL);
             tracing::warn!(target: "vsr::actors", "calls wait for this primary's disk, so it hands over if it can");
             drop(core.hand_over(now, None, &mut self.effects));

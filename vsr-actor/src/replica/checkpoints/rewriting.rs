@@ -18,6 +18,12 @@ const TURN: Duration = Duration::from_secs(3);
 /// How often a rewrite checks whether scans still need the old files.
 const SCAN_CHECK: Duration = Duration::from_secs(1);
 
+/// How long it waits for them, on a volume that is nearly full and otherwise. They fail after that.
+const SHORT_PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(12 * 3600);
+
+const SCANNED: &str = "a backup, a transfer or a scan still reads the old files";
+
 pub(super) struct Rewriting {
     pub(super) chore: Chore<Result<Rewritten, EngineError>>,
     /// How many rewrites must still end.
@@ -27,8 +33,8 @@ pub(super) struct Rewriting {
     is_urgent: bool,
     /// By how much the files have exceeded the records at least, since the last rewrite. Another would not free that.
     overhead: u64,
-    /// Whether a scan keeps the old files.
-    pub(super) awaits_scans: bool,
+    /// Since when a scan keeps the old files.
+    pub(super) awaits_scans: Option<Time>,
 }
 
 impl Rewriting {
@@ -39,7 +45,7 @@ impl Rewriting {
             step_began: Time(0),
             is_urgent: false,
             overhead: 0,
-            awaits_scans: false,
+            awaits_scans: None,
         }
     }
 
@@ -70,7 +76,12 @@ impl Rewriting {
     /// Returns whether a step has changed the files.
     pub(super) fn take_outcome(&mut self, status: &mut DiskStatus, now: Time) -> bool {
         let Some(outcome) = self.chore.take() else { return false };
-        self.awaits_scans = matches!(outcome, Ok(Rewritten::AwaitsScans));
+        self.awaits_scans =
+            matches!(outcome, Ok(Rewritten::AwaitsScans)).then(|| self.awaits_scans.unwrap_or(now));
+        status.obstacle = match &outcome {
+            Ok(_) => self.awaits_scans.map(|_| SCANNED.into()),
+            Err(error) => Some(ErrorChain(error).to_string()),
+        };
 
         let pause = match &outcome {
             Ok(Rewritten::Part(bytes)) => {
@@ -91,10 +102,17 @@ impl Rewriting {
             }
         };
         self.chore.due = (self.owed > 0).then(|| now.after(pause));
-        outcome.is_ok() && !self.awaits_scans
+        outcome.is_ok() && self.awaits_scans.is_none()
     }
 
-    pub(super) fn start_job(&mut self, records: &Arc<Records>, step: RewriteStep, core: &Replica, now: Now) {
+    pub(super) fn start_job(
+        &mut self,
+        records: &Arc<Records>,
+        bytes: u64,
+        status: &DiskStatus,
+        core: &Replica,
+        now: Now,
+    ) {
         if self.is_idle() || self.chore.is_running() || self.chore.due.is_some_and(|due| due > now.monotonic)
         {
             return;
@@ -107,6 +125,14 @@ impl Rewriting {
             self.chore.due = Some(now.monotonic.after(wait));
             return;
         }
+
+        let patience = if status.is_nearly_full() { SHORT_PATIENCE } else { PATIENCE };
+        let step = RewriteStep {
+            bytes,
+            // The rewrite itself must not take the volume below its reserve.
+            is_short_of_space: status.free_bytes / 2 < status.reserve_bytes,
+            ends_scans: self.awaits_scans.is_some_and(|since| since.after(patience) <= now.monotonic),
+        };
 
         let records = records.clone();
         self.step_began = now.monotonic;

@@ -14,16 +14,20 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 const RESERVE_MIN: u64 = 256 << 20;
 const RESERVE_MAX: u64 = 1536 << 20;
 
+/// The others may be just as full, so the pause between two handovers grows within these bounds.
+const HAND_OVER_PAUSE_MIN: Duration = Duration::from_secs(30);
+const HAND_OVER_PAUSE_MAX: Duration = Duration::from_secs(1800);
+
 pub(super) struct SpaceWatch {
     pub(super) chore: Chore<io::Result<Space>>,
-    /// Whether the volume has become nearly full, and the replica has not yet handed over for that reason.
-    pub(super) owes_hand_over: bool,
+    /// When the replica last handed over for lack of space, and how long it then stays the primary at least.
+    handed_over: Option<(Time, Duration)>,
     measured: Option<(Time, OpNumber)>,
 }
 
 impl SpaceWatch {
     pub(super) fn new() -> Self {
-        Self { chore: Chore::new(), owes_hand_over: false, measured: None }
+        Self { chore: Chore::new(), handed_over: None, measured: None }
     }
 
     pub(super) fn measure_soon(&mut self) {
@@ -32,8 +36,7 @@ impl SpaceWatch {
 
     /// Returns the size of the engines, if a measurement has ended and is not outdated already.
     pub(super) fn take_outcome(&mut self, status: &mut DiskStatus, config: &Config) -> Option<u64> {
-        // No work is refused on a guess.
-        let space = self.chore.take()?.unwrap_or_default();
+        let space = self.chore.take()?.ok()?;
         let usual_reserve = (RESERVE_MIN + space.engines).min(RESERVE_MAX).min(space.volume / 2);
 
         let was_nearly_full = status.is_nearly_full();
@@ -42,13 +45,25 @@ impl SpaceWatch {
         status.free_bytes = space.free;
         status.reserve_bytes = config.disk_reserve_bytes.unwrap_or(usual_reserve).min(space.volume);
         if status.is_nearly_full() != was_nearly_full {
-            self.announce(status);
+            Self::announce(status);
         }
         self.measured.map(|_| space.engines)
     }
 
-    fn announce(&mut self, status: &DiskStatus) {
-        self.owes_hand_over = status.is_nearly_full();
+    /// Returns whether a primary whose volume is nearly full should hand over now.
+    pub(super) fn take_hand_over(&mut self, now: Time) -> bool {
+        let pause = match self.handed_over {
+            Some((time, pause)) if now < time.after(pause) => return false,
+            Some((time, pause)) if now < time.after(2 * HAND_OVER_PAUSE_MAX) => {
+                (2 * pause).min(HAND_OVER_PAUSE_MAX)
+            }
+            _ => HAND_OVER_PAUSE_MIN,
+        };
+        self.handed_over = Some((now, pause));
+        true
+    }
+
+    fn announce(status: &DiskStatus) {
         let DiskStatus { free_bytes, reserve_bytes, .. } = *status;
         if !status.is_nearly_full() {
             tracing::info!(target: "vsr::actors", free_bytes, "the volume has room again");

@@ -86,8 +86,8 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
     assert_eq!(
         [output, world.keys("ship").concat()],
         [
-            "hello again 0b789807f5cdbd0d-90669026df46040c 323 30238bb3370d557c-90669026df46040c",
-            "feb073623943fa20-0"
+            "hello again 7333c28d4671abc9-90669026df46040c 539 721349d4c158ea24-90669026df46040c",
+            "bc80b105cf164578-0"
         ]
     );
     replica.shutdown().await.unwrap();

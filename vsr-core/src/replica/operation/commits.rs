@@ -379,6 +379,14 @@ impl Replica {
         }
     }
 
+    /// Drops this replica's copy of the replies of the sessions that have had no request after `op`, so that later
+    /// snapshots lack them. A repeated request is still not executed again, but learns that its reply is gone.
+    ///
+    /// The snapshots of the replicas may then differ, so this is only for a host that takes checkpoints.
+    pub fn forget_replies(&mut self, op: OpNumber) {
+        self.sessions.forget_replies(op.min(self.commits.applied));
+    }
+
     /// Retries a failed snapshot now, because the host knows that the cause has passed.
     pub fn retry_snapshot(&mut self) {
         if self.snapshot_is_owed() {
