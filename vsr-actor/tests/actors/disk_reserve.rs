@@ -57,6 +57,16 @@ async fn new_work_is_refused_with_its_remedy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_call_that_adds_only_an_idempotency_key_is_refused() {
+    let directory = Directory::new();
+    let group = nearly_full(1, &directory).await;
+    assert_eq!(group.system.run(CUSTOMER, []).await, 1);
+
+    let outcome = group.system.probe(CUSTOMER).with_idempotency_key("new").request(Vec::new()).await;
+    assert!(outcome.as_ref().is_err_and(is_refused_for_space), "{outcome:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn reads_repeats_and_signals_are_served() {
     for replicas in [1, 3] {
         let directory = Directory::new();
@@ -117,5 +127,31 @@ async fn a_primary_that_alone_is_short_of_space_hands_over() {
 
         wait_until("it is a backup", async || !replica.status().protocol.is_primary).await;
         assert_eq!(system.run("new", [Note(1)]).await, 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_primary() {
+    let mut machines = Machines::new();
+    machines.config.disk_reserve_bytes = Some(0);
+    let others = [machines.start::<Flows>(IDS[0]).await, machines.start(IDS[1]).await];
+    machines.config.disk_reserve_bytes = UNREACHABLE_RESERVE;
+    let short = machines.start::<Flows>(IDS[2]).await;
+
+    let system = ActorSystem::new(short.client());
+    system.run("nobody", [Delete]).await;
+    wait_until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
+
+    let primary = || others.iter().find(|replica| replica.status().protocol.is_primary);
+    wait_until("another one leads", async || primary().is_some()).await;
+
+    for round in 1..=3 {
+        let view = short.status().protocol.view;
+        // The call reports a failure if the role comes back before it has seen the successor lead.
+        _ = primary().unwrap().hand_over(Some(short.id())).await;
+        assert!(short.status().protocol.view > view);
+
+        wait_until("it has handed over", async || primary().is_some()).await;
+        assert_eq!(system.run("new", [Note(1)]).await, round);
     }
 }

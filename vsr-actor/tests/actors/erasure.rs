@@ -8,8 +8,11 @@ use super::{
 };
 use crate::common::Directory;
 use futures_util::future::join_all;
-use std::{cell::Cell, path::Path};
-use vsr_actor::actors::{DiskLimits, workflows::Run};
+use std::{cell::Cell, fs, path::Path};
+use vsr_actor::{
+    FileLog,
+    actors::{DiskLimits, workflows::Run},
+};
 
 const ACTOR_KEY: &str = "ada@example.com";
 const ACTOR_STATE: &str = "passport";
@@ -206,6 +209,96 @@ async fn an_erasure_continues_after_a_crash_of_all_replicas() {
         }
         assert_erased(&group, &directory).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_returns_hours_later_does_not_wait_for_the_ticks_of_a_quiet_group() {
+    let directory = Directory::new();
+    let group = group_with_personal_data(3, &directory, drowsy()).await;
+    let primary = group.cluster.primary().await.unwrap();
+    let away = *group.cluster.ids().iter().find(|id| **id != primary).unwrap();
+    group.cluster.crash(away).await.unwrap();
+
+    delete_personal_data(&group.system).await;
+    let erasure = group.system.erase().await.unwrap();
+    group.idle_for(12 * HOUR).await;
+
+    group.cluster.restart(away).await.unwrap();
+    // A replica's own runner supplies the operations that its checkpoints need.
+    tokio::spawn(Effects::new().run(group.cluster.handle(away).unwrap()));
+    group.until_erased(away, erasure).await;
+    assert_erased(&group, &directory).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_holds_its_deliveries_erases_on_command() {
+    let directory = Directory::new();
+    let mut config = calm();
+    config.hold_deliveries = true;
+    let group = DiskGroup::start(1, &directory.0, config).await;
+    tokio::spawn(Effects::new().run(group.cluster.handle(ID).unwrap()));
+
+    group.system.run(ACTOR_KEY, [Note(1)]).await;
+    group.system.run(ACTOR_KEY, [Delete]).await;
+    // The first operations of the runners must not drive the erasure.
+    group.idle_for(10 * SECOND).await;
+    assert!(!files_with(ACTOR_KEY, &directory.0).is_empty(), "nothing is left to erase");
+
+    group.erase_everywhere().await;
+    assert_eq!(files_with(ACTOR_KEY, &directory.0), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_reply_to_a_client_that_has_gone_leaves_with_the_second_erasure() {
+    let directory = Directory::new();
+    let group = DiskGroup::start(1, &directory.0, drowsy()).await;
+    group.system.actor::<Counter>(ACTOR_KEY).request(spelling(ACTOR_STATE)).await.unwrap();
+    group.cluster.shutdown().await.unwrap();
+
+    // The reply is also an event, which must expire first.
+    let group = DiskGroup::start(1, &directory.0, drowsy()).await;
+    let mut limits = DiskLimits::default();
+    limits.event_retention = SECOND;
+    group.system.set_disk_limits(limits).await.unwrap();
+    group.system.delete_actor("counter", ACTOR_KEY).await.unwrap();
+    sleep(2 * SECOND).await;
+
+    group.erase_everywhere().await;
+    assert!(!files_with(ACTOR_STATE, &directory.0).is_empty(), "the client may still want its reply");
+
+    group.idle_for(HOUR).await;
+    group.erase_everywhere().await;
+    assert_eq!(files_with(ACTOR_STATE, &directory.0), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erasure_waits_until_the_files_from_before_a_force_are_removed() {
+    let directory = Directory::new();
+    let replica = start_alone::<Machine>(&directory.0, calm()).await.unwrap();
+    ActorSystem::new(replica.client()).run(ACTOR_KEY, [Note(1)]).await;
+    replica.shutdown().await.unwrap();
+    FileLog::new(&directory.0).force(Machine::default()).await.unwrap();
+
+    let replica = start_alone::<Machine>(&directory.0, calm()).await.unwrap();
+    let system = ActorSystem::new(replica.client());
+    system.run(ACTOR_KEY, [Delete]).await;
+    let erasure = system.erase().await.unwrap();
+
+    let disk = system.until(|stats| stats.disk.obstacle.is_some()).await.disk;
+    assert_eq!(disk.erased_through, None);
+
+    let obstacle = disk.obstacle.unwrap();
+    let earlier = fs::read_dir(&directory.0)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().display().to_string())
+        .find(|name| name.starts_with("before-e"))
+        .unwrap();
+    assert!(obstacle.contains(&earlier), "{obstacle}");
+
+    fs::remove_dir_all(directory.0.join(earlier)).unwrap();
+    let stats = system.until(|stats| stats.disk.erased_through == Some(erasure)).await;
+    assert_eq!(stats.disk.obstacle, None);
+    assert_eq!(files_with(ACTOR_KEY, &directory.0), [""; 0]);
 }
 
 /// Returns the names of the directories that have a tree of records.
