@@ -10,6 +10,7 @@ mod disk;
 mod durable;
 mod failover;
 mod floor;
+mod gateway_limits;
 mod group;
 mod load;
 mod machine;
@@ -95,6 +96,15 @@ enum Command {
     VerifyOnce(actors::verify::Once),
     /// Calls through the HTTP gateway, deployed in the same way, against Restate if it is installed.
     Gateway(actors::gateway::Options),
+    /// Three servers whose gateway gets the largest bodies, reads of the largest states and slow calls, on all
+    /// its connections: failovers and memory.
+    GatewayLimits(gateway_limits::Options),
+    /// One server of `gateway-limits`.
+    #[command(hide = true)]
+    Serve {
+        #[arg(allow_hyphen_values = true)]
+        flags: Vec<String>,
+    },
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
     /// without a protocol (the floor).
     Durable(durable::Options),
@@ -155,6 +165,8 @@ fn main() -> ExitCode {
         Command::Verify(options) => actors::verify::run(&options).map_err(|error| error.to_string()),
         Command::VerifyOnce(options) => actors::verify::once(&options).map_err(|error| error.to_string()),
         Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),
+        Command::GatewayLimits(options) => gateway_limits::run(&options).map_err(|error| error.to_string()),
+        Command::Serve { .. } => return gateway_limits::service::serve(),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),

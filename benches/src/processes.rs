@@ -22,6 +22,13 @@ impl Process {
         processor_time(&self.0.id()?.to_string())
     }
 
+    /// Returns the most memory that it has had, if the operating system reports it.
+    pub(crate) fn peak_resident_mib(&self) -> Option<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.0.id()?)).ok()?;
+        let kib: u64 = status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
+        Some(kib >> 10)
+    }
+
     /// Kills the process with SIGKILL, and waits until it has exited.
     pub(crate) async fn kill(&mut self) -> Result<(), String> {
         self.0.kill().await.map_err(|error| format!("cannot kill a server: {error}"))
