@@ -1,5 +1,15 @@
 //! The router on an in-process cluster, in virtual time. `examples/orders` tests it on real connections.
 
+mod bank;
+mod bodies;
+mod budgets;
+mod callers;
+mod floats;
+mod listings;
+mod repeats;
+mod streams;
+mod waits;
+
 use axum::{Router, body::Body, http::Request, response::Response};
 use futures_util::stream;
 use http_body_util::BodyExt;
@@ -109,12 +119,7 @@ impl Site {
     }
 
     async fn send(&self, line: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Response {
-        let (method, path) = line.split_once(' ').unwrap();
-        let all =
-            headers.iter().chain(&[("authorization", "Bearer ada"), ("content-type", "application/json")]);
-        let request = all.fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
-        let request = request.method(method).uri(format!("/api{path}")).body(body.into()).unwrap();
-        self.router.clone().oneshot(request).await.unwrap()
+        send(&self.router, line, headers, body.into()).await
     }
 
     async fn ask(&self, line: &str, body: impl Into<Body>) -> (u16, Value) {
@@ -125,6 +130,14 @@ impl Site {
         let line = format!("POST /wallet/add?key={}", utf8_percent_encode(key, NON_ALPHANUMERIC));
         parsed(self.send(&line, headers, json!({ "cents": cents }).to_string()).await).await
     }
+}
+
+async fn send(router: &Router, line: &str, headers: &[(&str, &str)], body: Body) -> Response {
+    let (method, path) = line.split_once(' ').unwrap();
+    let all = headers.iter().chain(&[("authorization", "Bearer ada"), ("content-type", "application/json")]);
+    let request = all.fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
+    let request = request.method(method).uri(format!("/api{path}")).body(body).unwrap();
+    router.clone().oneshot(request).await.unwrap()
 }
 
 async fn parsed(response: Response) -> (u16, Value) {
@@ -251,6 +264,7 @@ async fn a_stream_resumes_reports_a_gap_and_ends_once_its_caller_is_refused() {
     for (key, cents) in [("a", 1), ("b", 7), ("a", 1)] {
         site.add(key, cents, &[]).await;
     }
+    assert!(next(&mut all).await.unwrap().contains("event: start"));
     let first = next(&mut all).await.unwrap();
     assert!(first.contains(r#"data: {"key":"a","event":1,"time":"2"#), "{first}");
     let id = first.lines().find_map(|line| line.strip_prefix("id: ")).unwrap();

@@ -1,0 +1,77 @@
+//! Large bodies and answers wait for room, and small ones pass them.
+
+use super::{bank::*, *};
+use futures_util::StreamExt;
+use std::pin::pin;
+use tokio::time::Instant;
+
+const WRITE: &str = "POST /note/write?key=large";
+const READ: &str = "GET /note/state?key=large";
+
+const LARGE_BYTES: usize = 20_000;
+const ROOM_FOR_ONE: usize = 30_000;
+
+async fn start(budget: usize) -> Bank {
+    let routes = gateway().call::<Note, String>("write", |text| text).state::<Note>();
+    Bank::start(routes.in_flight_bytes_max(budget)).await
+}
+
+fn large() -> String {
+    json!("x".repeat(LARGE_BYTES)).to_string()
+}
+
+/// A large body whose end never comes.
+fn unfinished() -> Body {
+    Body::from_stream(chunked(&large()).into_data_stream().chain(stream::pending()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_body_waits_until_another_has_gone_and_a_small_one_does_not() {
+    let bank = start(ROOM_FOR_ONE).await;
+    let mut first = Box::pin(bank.ask(WRITE, unfinished()));
+    assert!(timeout(SECOND, &mut first).await.is_err());
+
+    let mut second = pin!(bank.ask(WRITE, large()));
+    assert!(timeout(SECOND, &mut second).await.is_err());
+    assert_eq!(timeout(SECOND, bank.ask(WRITE, r#""small""#)).await.unwrap().0, 200);
+
+    drop(first);
+    assert_eq!(timeout(SECOND, second).await.unwrap().0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_that_finds_no_room_gets_503_and_changes_nothing() {
+    let bank = start(ROOM_FOR_ONE).await;
+    // It is not polled again, so it keeps its room beyond its own timeout.
+    let mut first = pin!(bank.ask(WRITE, unfinished()));
+    assert!(timeout(SECOND, &mut first).await.is_err());
+
+    let began = Instant::now();
+    assert_problem(bank.ask(WRITE, large()).await, 503, "unavailable");
+    assert_eq!(began.elapsed().as_secs(), 10);
+    assert_eq!(bank.ask(READ, "").await.1["state"], "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_answer_keeps_its_room_from_large_reads_only() {
+    let bank = start(ROOM_FOR_ONE).await;
+    bank.ask(WRITE, large()).await;
+    let unread = bank.send(READ, &[], "").await;
+
+    assert_problem(bank.ask(READ, "").await, 503, "unavailable");
+    assert_eq!(bank.ask("GET /note/state?key=small", "").await.0, 200);
+    assert_eq!(bank.ask(WRITE, large()).await.0, 200);
+
+    assert_eq!(parsed(unread).await.0, 200);
+    assert_eq!(bank.ask(READ, "").await.0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_exceeds_the_whole_budget_passes_alone() {
+    let bank = start(LARGE_BYTES / 2).await;
+
+    for body in [chunked(&large()), large().into()] {
+        assert_eq!(bank.ask(WRITE, body).await.0, 200);
+        assert_eq!(bank.ask(READ, "").await.1["state"].to_string(), large());
+    }
+}

@@ -1,0 +1,111 @@
+//! No answer makes a client do something twice, and none has the text of a panic.
+
+use super::{bank::*, *};
+use tokio::time::sleep;
+use vsr_actor::actors::EffectConfig;
+
+#[tokio::test(start_paused = true)]
+async fn a_handled_call_whose_reply_is_not_json_invites_no_repeat() {
+    let bank = Bank::start(gateway().call::<Hall, u8>("sell", |seats| seats)).await;
+
+    assert_problem(bank.ask("POST /hall/sell?key=a", "1").await, 406, "handled-without-reply");
+    assert_eq!(bank.state::<Hall>("a").await.sold, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_honours_its_idempotency_key_after_the_workflow_has_expired() {
+    let bank = Bank::start(gateway().workflow::<Payout>()).await;
+    bank.run(Effects::new().workflow(|payout: Payout, cx| cx.call::<Wallet>("ada", payout.0)));
+
+    for _ in 0..2 {
+        assert_eq!(
+            bank.ask_with("POST /payout/start?key=17", ONCE, "50").await,
+            (200, json!({ "changed": true }))
+        );
+        sleep(2 * Payout::RETENTION).await;
+        assert_problem(bank.ask("GET /payout/status?key=17", "").await, 404, "no-workflow");
+    }
+    assert_eq!(bank.state::<Wallet>("ada").await.cents, 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn strict_requires_a_key_where_a_repeat_would_count_and_its_document_says_so() {
+    let lenient = gateway()
+        .call::<Wallet, ()>("tip", |()| 1)
+        .query::<Wallet, i64>()
+        .workflow::<Review>()
+        .workflow::<Payout>();
+    let bank = Bank::start(lenient.clone().strict()).await;
+    let (_, document) = bank.ask("GET /openapi.json", "").await;
+    assert!(document["info"]["description"].as_str().unwrap().contains("refused"));
+
+    for (path, body, needs_key) in [
+        ("/wallet/tip", "", true),
+        ("/wallet/times", "2", false),
+        ("/payout/start", "1", true),
+        ("/review/start", "1", false),
+        ("/review/signal", "true", true),
+        ("/review/cancel", "", false),
+    ] {
+        assert_eq!(requires_key(&document, path), needs_key, "{path}");
+        assert!(!requires_key(&lenient.openapi(), path), "{path}");
+
+        let line = format!("POST {path}?key=a");
+        match bank.ask(&line, body).await {
+            answer if needs_key => assert_problem(answer, 400, "no-idempotency-key"),
+            (status, _) => assert_eq!(status, 200, "{path}"),
+        }
+        for _ in 0..2 {
+            assert_eq!(bank.ask_with(&line, ONCE, body).await.0, 200, "{path}");
+        }
+    }
+    assert_eq!(bank.state::<Wallet>("a").await.cents, 1);
+}
+
+fn requires_key(document: &Value, path: &str) -> bool {
+    let parameters = document["paths"][path]["post"]["parameters"].as_array().unwrap();
+    parameters.iter().any(|parameter| parameter["name"] == "Idempotency-Key" && parameter["required"] == true)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(from = "String")]
+struct Price(i64);
+
+impl From<String> for Price {
+    fn from(text: String) -> Self {
+        Self(text.replace('.', "").parse().expect("private data"))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_in_the_parser_of_a_body_is_answered() {
+    let routes = gateway()
+        .call::<Wallet, Price>("add", |price| price.0)
+        .start_as("start", |_, price: Price| Payout(price.0));
+    let bank = Bank::start(routes).await;
+
+    for line in ["POST /wallet/add?key=a", "POST /payout/start?key=a"] {
+        let answer = bank.ask(line, r#""1,50""#).await;
+        assert!(!answer.1.to_string().contains("private"), "{answer:?}");
+        assert_problem(answer, 500, "internal");
+        assert_eq!(bank.ask(line, r#""1.50""#).await.0, 200);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_text_of_a_panic_in_a_step_stays_private() {
+    let bank = Bank::start(gateway().workflow::<Payout>().workflow_events::<Payout>()).await;
+    let mut config = EffectConfig::default();
+    config.attempts_max = Some(2);
+    let pay = |_: Payout, cx: WorkflowContext<Payout>| cx.step("pay", |_| async { panic!("private data") });
+    bank.run(Effects::new().workflow(pay).step_config::<Payout>("pay", config));
+
+    let stream = bank.send("GET /payout/all-events", &[], "").await;
+    bank.ask("POST /payout/start?key=17", "50").await;
+    let (status, result) = bank.ask("GET /payout/result?key=17", "").await;
+
+    assert_eq!(status, 409);
+    for text in [result.to_string(), heard(stream).await] {
+        assert!(text.contains("panic") && !text.contains("private"), "{text}");
+    }
+}
