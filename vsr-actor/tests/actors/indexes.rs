@@ -15,6 +15,9 @@ use vsr_actor::{
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v5.backup");
 const ID: ReplicaId = ReplicaId(0);
 
+/// The build that indexes tags in upper case, but still has the `REVISION` of build 2.
+const FORGETFUL: u32 = 3;
+
 /// Build 0 has no index, and the index of build 1 panics for the tag `bug`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Post<const BUILD: u32> {
@@ -50,13 +53,15 @@ struct ByTag<const BUILD: u32>;
 
 impl<const BUILD: u32> Index for ByTag<BUILD> {
     const NAME: &str = "by-tag";
-    const REVISION: u32 = BUILD;
+    const REVISION: u32 = if BUILD == FORGETFUL { 2 } else { BUILD };
     type Actor = Post<BUILD>;
     type Key = (String, Reverse<i32>);
 
     fn keys(_: &str, post: &Post<BUILD>) -> impl IntoIterator<Item = Self::Key> {
         assert!(BUILD > 1 || post.tags != ["bug"]);
-        post.tags.iter().map(|tag| (tag.clone(), Reverse(post.score)))
+        let tags =
+            post.tags.iter().map(|tag| if BUILD == FORGETFUL { tag.to_uppercase() } else { tag.clone() });
+        tags.map(|tag| (tag, Reverse(post.score)))
     }
 }
 
@@ -252,7 +257,8 @@ async fn a_backup_of_format_5_has_its_index_and_the_times_of_its_events() {
     let replica = ReplicaBuilder::new(ID, [ID], actors).start().await.unwrap();
     let system = &ActorSystem::new(replica.client());
     assert_eq!(tagged(system, "rust").await.unwrap(), "b a d");
-    let items = system.feed::<Post<1>>(Default::default()).next().await.unwrap().items;
+    let items =
+        system.feed::<Post<1>>(Default::default()).without_earlier_actors().next().await.unwrap().items;
     assert_eq!(items.iter().filter(|it| matches!(it, FeedItem::Event { time: Some(_), .. })).count(), 4);
 }
 
@@ -320,4 +326,26 @@ async fn a_pass_waits_while_deliveries_are_held() {
 
     let (_replica, system) = &deploy::<1, 0>(&directory).await;
     assert_eq!((filled(system).await, tagged(system, "go").await), (6, Ok("e a".into())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_that_change_without_a_higher_revision_are_corrected_once_without_a_call() {
+    let directory = Directory::new();
+    let (replica, system) = &deploy::<2, 0>(&directory).await;
+    put_four(system).await;
+    replica.shutdown().await.unwrap();
+
+    let (_replica, system) = &deploy::<FORGETFUL, 0>(&directory).await;
+    let corrected = async {
+        while tagged(system, "RUST").await.unwrap() != "b a d" {
+            sleep(SECOND).await;
+        }
+    };
+    timeout(60 * SECOND, corrected).await.expect("a pass corrects the keys");
+    assert_eq!(tagged(system, "rust").await.unwrap(), "");
+    assert_eq!(filled(system).await, 5);
+
+    let position = system.position().await.unwrap();
+    sleep(30 * SECOND).await;
+    assert_eq!(system.position().await.unwrap(), position, "the pass is repeated");
 }
