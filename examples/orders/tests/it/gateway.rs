@@ -1,12 +1,13 @@
 //! The gateway of a real server: its flags, its tokens, and other people's clients.
 
 use crate::shop::{CURRENT, Shop};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{
+    io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
     process::{Command, Output},
 };
-use vsr_test_support::{Process, browser::Browser, certificates, free_ports, get, http, until};
+use vsr_test_support::{PATIENCE, Process, browser::Browser, certificates, free_ports, get, http, until};
 
 /// The tokens are `ada` and `staff`.
 const TOKENS: &str = r#"
@@ -127,16 +128,116 @@ fn unsafe_and_wrong_settings_are_refused() {
 }
 
 #[test]
-fn a_connection_beyond_the_limit_is_told_to_retry() {
+fn streams_leave_room_for_calls() {
+    let (shop, _server) = shop_with("ORDERS_HTTP_CONNECTIONS=2");
+    // More than the limit and the spare connections together.
+    let streams = Vec::from_iter((0..70).filter_map(|_| open_stream(&shop)));
+
+    assert_eq!(streams.len(), 2);
+    assert_eq!(status(&shop, "", "POST /order/start?key=1", PEN), 200);
+}
+
+/// Returns `None` if the stream tells its client to come back later.
+fn open_stream(shop: &Shop) -> Option<TcpStream> {
+    let mut stream = connect(shop);
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(b"GET /order/all-events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+
+    let first = BufReader::new(&stream).lines().map(Result::unwrap).find(|line| line.starts_with("event:"));
+    match first.as_deref() {
+        Some("event: start") => Some(stream),
+        Some("event: problem") => None,
+        other => panic!("the stream begins with {other:?}"),
+    }
+}
+
+fn connect(shop: &Shop) -> TcpStream {
+    TcpStream::connect(("127.0.0.1", shop.ports(0)[3])).unwrap()
+}
+
+#[test]
+fn a_connection_beyond_the_limit_and_the_spare_ones_is_told_to_retry() {
     let (shop, _server) = shop_with("ORDERS_HTTP_CONNECTIONS=1");
-    let idle = TcpStream::connect(("127.0.0.1", shop.ports(0)[3])).unwrap();
+    let idle = Vec::from_iter((0..1 + 64).map(|_| connect(&shop)));
     assert_eq!(status(&shop, "", "GET /openapi.json", ""), 503);
+
     drop(idle);
     await_status(&shop, "", "GET /openapi.json", 200);
 }
 
+#[test]
+fn ports_without_tokens_warn_of_proxies_in_the_log_and_on_the_live_page() {
+    let with_admin_token = "ORDERS_ADMIN_TOKEN_FILE=admin.token";
+    for (variables, expected) in [
+        ("", [true, true]),
+        (WITH_TOKENS, [false, true]),
+        (with_admin_token, [true, false]),
+        (&format!("{WITH_TOKENS} {with_admin_token}"), [false, false]),
+    ] {
+        let shop = Shop::new(1);
+        shop.directory.write("tokens.toml", TOKENS);
+        shop.directory.write("admin.token", "operator");
+        let server = shop.start(CURRENT, 0, variables);
+        shop.await_ready(0);
+
+        for text in [live_panels(&shop), server.output()] {
+            let warns = |flag| text.lines().any(|line| line.contains("a proxy") && line.contains(flag));
+            assert_eq!(["--http-tokens", "--admin-token-file"].map(warns), expected, "{variables}: {text}");
+        }
+    }
+}
+
+/// Returns the panels that the live page receives, once the server has sampled them.
+fn live_panels(shop: &Shop) -> String {
+    let mut stream = TcpStream::connect(("127.0.0.1", shop.ports(0)[2])).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(b"GET /live HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+
+    let mut lines = BufReader::new(stream).lines();
+    until(|| {
+        let line = lines.next().unwrap().unwrap();
+        let data: Value = serde_json::from_str(line.trim_start_matches("data:")).unwrap_or_default();
+        (data["panels"][0]["title"] == "Actors").then(|| data["panels"].to_string()).ok_or(line)
+    })
+}
+
+#[test]
+fn a_page_of_the_same_site_may_call_through_a_proxy_that_checks_callers() {
+    for (variables, expected) in [("ORDERS_HTTP_NO_AUTH=true", [403, 403, 200]), ("", [403; 3])] {
+        let (shop, _server) = shop_with(variables);
+        let statuses = ["cross-site", "same-site", "same-origin"].map(|site| {
+            let headers = format!("Origin: https://shop.example\r\nSec-Fetch-Site: {site}");
+            send(&shop, "POST /order/start?key=1", &headers, PEN).0
+        });
+        assert_eq!(statuses, expected, "{variables}");
+    }
+}
+
+#[test]
+fn a_gauge_shows_that_the_token_file_is_invalid_or_missing() {
+    let (shop, _server) = shop_with(WITH_TOKENS);
+    let await_gauge = |value: u8| {
+        let line = format!("vsr_gateway_tokens_stale{{replica=\"0\"}} {value}\n");
+        until(|| {
+            let metrics = get(("127.0.0.1", shop.ports(0)[2]), "/metrics").unwrap();
+            if metrics.contains(&line) { Ok(()) } else { Err(format!("no {line} in {metrics}")) }
+        });
+    };
+    await_gauge(0);
+
+    shop.directory.write("tokens.toml", "[[tok");
+    await_gauge(1);
+
+    let file = shop.directory.write("tokens.toml", TOKENS);
+    await_gauge(0);
+
+    std::fs::remove_file(file).unwrap();
+    await_gauge(1);
+    assert_eq!(status(&shop, "staff", "GET /product/state?key=pen", ""), 200);
+}
+
 /// Runs a line of the shell in the shop's directory, with the gateway's address in `$AT`.
-fn shell(shop: &Shop, line: &str) -> String {
+pub(crate) fn shell(shop: &Shop, line: &str) -> String {
     let mut command = Command::new("sh");
     command.args(["-c", line]).env("AT", format!("127.0.0.1:{}", shop.ports(0)[3])).env("no_proxy", "*");
     let Output { status, stdout, stderr } = command.current_dir(&*shop.directory).output().unwrap();
@@ -155,6 +256,8 @@ fn a_generated_python_client_orders_over_tls() {
     {
         shop.directory.write(name, text);
     }
+    // The client of the deployment's test is only type-checked here.
+    shop.directory.write("order.py", include_str!("../clients/order.py"));
     let (shop, _server) =
         shop.stocked(&format!("{WITH_TOKENS} ORDERS_HTTP_TLS_CERT=cert.pem ORDERS_HTTP_TLS_KEY=key.pem"));
     assert!(send(&shop, "GET /openapi.json", "Accept: */*", "").1.contains("use https://"));
@@ -162,7 +265,7 @@ fn a_generated_python_client_orders_over_tls() {
         &shop,
         "export SSL_CERT_FILE=cert.pem TOKEN=ada &&
          openapi-python-client generate --url https://$AT/openapi.json --meta none --fail-on-warning &&
-         mypy --strict --follow-imports silent client.py && python client.py https://$AT",
+         mypy --strict --follow-imports silent client.py order.py && python client.py https://$AT",
     );
     assert!(output.contains("shipped 2 of pen for 500 cents"), "{output}");
 }
@@ -223,11 +326,9 @@ fn a_page_of_another_site_follows_events_through_nginx_and_resumes_them() {
 
 #[test]
 fn a_stop_answers_a_long_poll() {
-    use std::io::{Read, Write};
-
     let (shop, mut server) = Shop::small();
     assert_eq!(status(&shop, "", "POST /order/start?key=17", &PEN.replace("pen", "desk")), 200);
-    let mut poll = TcpStream::connect(("127.0.0.1", shop.ports(0)[3])).unwrap();
+    let mut poll = connect(&shop);
     poll.write_all(b"GET /order/result?key=17&wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     // The server takes its connections in order.
     assert_eq!(status(&shop, "", "GET /order/status?key=17", ""), 200);

@@ -7,6 +7,10 @@ mod chaos;
 #[cfg(unix)]
 mod commands;
 #[cfg(unix)]
+mod deployment;
+#[cfg(unix)]
+mod feed;
+#[cfg(unix)]
 mod gateway;
 #[cfg(unix)]
 mod load;
