@@ -387,6 +387,19 @@ tests:
           - { labels: '{alertname="VsrVolumeNearlyFull"}', value: 1 }
           - { labels: '{alertname="VsrErasureOverdue"}', value: 1 }
 
+  - name: the token file of a gateway is deleted, and comes back
+    interval: 1m
+    input_series:
+      - { series: 'vsr_gateway_tokens_stale{job="shop", instance="a", replica="0"}', values: 0x4 1x4 0x4 }
+    promql_expr_test:
+      - expr: &tokens group by (alertname) (ALERTS{alertstate="firing", alertname=~"VsrGateway.*"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrGatewayTokensStale"}', value: 1 }
+      - expr: *tokens
+        eval_time: 12m
+        exp_samples: []
+
   - name: an index fails until its actor changes
     interval: 1m
     input_series:

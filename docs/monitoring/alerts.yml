@@ -257,6 +257,14 @@ groups:
           summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has not finished an erasure for a day
           description: Its files may still have deleted actors. Look for errors of the disk in its log, and for a backup that does not end.
 
+      - alert: VsrGatewayTokensStale
+        expr: vsr_gateway_tokens_stale == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The gateway of replica {{ $labels.replica }} cannot use its token file
+          description: The earlier tokens stay valid, also those that were to be revoked. The log says what is wrong with the file.
+
       - alert: VsrWorkflowsStuck
         expr: max by (job, cluster, group, workflow) ((vsr_workflows_stuck + vsr_workflows_undo_failed and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 5m

@@ -1,8 +1,20 @@
 //! Brings the end of each order into SQLite, exactly once.
 
-use crate::domain::{Order, Types};
-use std::{error::Error, path::PathBuf, time::UNIX_EPOCH};
-use vsr_actor::{ClientSecurity, RemoteClient, actors::feed::*, actors::prelude::*, actors::workflows::Run};
+use crate::domain::{Order, Receipt, Types};
+use rusqlite::Connection;
+use std::{
+    error::Error,
+    path::PathBuf,
+    time::{SystemTime, UNIX_EPOCH},
+};
+use vsr_actor::{
+    ClientSecurity, RemoteClient,
+    actors::feed::*,
+    actors::prelude::*,
+    actors::workflows::{Run, WorkflowError},
+};
+
+type Ending = Result<Receipt, WorkflowError>;
 
 /// Keeps the table `endings` of an SQLite database up to date. Kill it at any time, or run several.
 #[derive(clap::Args)]
@@ -15,11 +27,12 @@ pub(crate) struct Feed {
 }
 
 const TABLES: &str = "PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS cursor AS SELECT '' AS at;
-    CREATE TABLE IF NOT EXISTS endings (key TEXT, cents INTEGER, error TEXT, ended_at REAL)";
+    CREATE TABLE IF NOT EXISTS endings (key TEXT, cents INTEGER, error TEXT, ended_at REAL);
+    CREATE INDEX IF NOT EXISTS endings_by_key ON endings (key)";
 
 pub(crate) async fn run(Feed { database, servers }: Feed) -> Result<(), Box<dyn Error>> {
     let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none());
-    let (shop, mut db) = (ActorSystem::remote(client.await?), rusqlite::Connection::open(database)?);
+    let (shop, mut db) = (ActorSystem::remote(client.await?), Connection::open(database)?);
     db.execute_batch(TABLES)?;
     loop {
         let from: String = db.query_row("SELECT at FROM cursor", (), |row| row.get(0))?;
@@ -30,18 +43,45 @@ pub(crate) async fn run(Feed { database, servers }: Feed) -> Result<(), Box<dyn 
             && tx.execute("UPDATE cursor SET at = ? WHERE at = ?", ends)? == 1
         {
             for item in batch.items {
-                let ending = match item {
-                    FeedItem::Event { key, event, time, .. } => Some((key, event, time)),
-                    FeedItem::Actor { key, state, .. } => state.result().map(|result| (key, result, None)),
-                    FeedItem::Reset => tx.execute("DELETE FROM endings", ()).map(|_| None)?,
-                    _ => None,
-                };
-                let Some((key, end, time)) = ending else { continue };
-                let at = time.and_then(|time| Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64()));
-                let (cents, error) = (end.as_ref().map(|it| it.cents).ok(), end.err().map(|e| e.to_string()));
-                tx.execute("INSERT INTO endings VALUES (?, ?, ?, ?)", (key, cents, error, at))?;
+                apply(&tx, item)?;
             }
             tx.commit()?;
         }
+    }
+}
+
+/// A `Reset` deletes nothing, because the copy that follows it lacks the orders that have expired or were deleted.
+fn apply(db: &Connection, item: FeedItem<Run<Order>, Ending>) -> rusqlite::Result<()> {
+    match item {
+        FeedItem::Event { key, event, time, .. } => insert(db, &key, event, time),
+        // Without a status, only the key of an order is left.
+        FeedItem::Actor { key, state, .. } if state.status().is_some() => replace(db, &key, state.result()),
+        _ => Ok(()),
+    }
+}
+
+/// Keeps the rows of an order if they have its ending, because a copy does not know the time of that.
+fn replace(db: &Connection, key: &str, ending: Option<Ending>) -> rusqlite::Result<()> {
+    if let Some((cents, error)) = ending.as_ref().map(columns) {
+        let mut same = db.prepare("SELECT 1 FROM endings WHERE key = ? AND cents IS ? AND error IS ?")?;
+        if same.exists((key, cents, error))? {
+            return Ok(());
+        }
+    }
+
+    db.execute("DELETE FROM endings WHERE key = ?", [key])?;
+    ending.map_or(Ok(()), |ending| insert(db, key, ending, None))
+}
+
+fn insert(db: &Connection, key: &str, ending: Ending, time: Option<SystemTime>) -> rusqlite::Result<()> {
+    let (cents, error) = columns(&ending);
+    let seconds = time.and_then(|time| Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64()));
+    db.execute("INSERT INTO endings VALUES (?, ?, ?, ?)", (key, cents, error, seconds)).map(drop)
+}
+
+fn columns(ending: &Ending) -> (Option<u64>, Option<String>) {
+    match ending {
+        Ok(receipt) => (Some(receipt.cents), None),
+        Err(error) => (None, Some(error.to_string())),
     }
 }

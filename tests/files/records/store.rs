@@ -126,7 +126,8 @@ impl Store {
     /// Moves about a third of the records, and returns whether the rewrite has ended. A failed step is not repeated,
     /// because a replica may commit first.
     pub(super) fn rewrite_step(&self, is_short_of_space: bool) -> bool {
-        let step = RewriteStep { bytes: 5 * VALUE_BYTES as u64, is_short_of_space };
+        let step =
+            RewriteStep { bytes: 5 * VALUE_BYTES as u64, is_short_of_space, ends_scans: is_short_of_space };
         matches!(self.no_damage(self.records.rewrite(step)), Ok(Rewritten::All))
     }
 

@@ -40,3 +40,13 @@ impl fmt::Debug for Access {
         f.debug_struct("Access").field("route", &self.route).field("key", &self.key).finish_non_exhaustive()
     }
 }
+
+/// Who has sent a request, for the functions of routes such as [`call_as`](crate::Gateway::call_as).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Caller {
+    /// The name that `authorize` has returned. In `vsr-server` it is that of the token, and empty without tokens.
+    pub name: String,
+    /// The key of the actor or the workflow that the request is for.
+    pub key: String,
+}

@@ -1,15 +1,16 @@
 //! The routes that send a message.
 
 use crate::{
-    Gateway, Problem,
+    Caller, Gateway, Problem,
     request::{Call, IDEMPOTENCY_KEY, KEY},
     route::{Answer, Route, json, ok},
 };
 use axum::http::StatusCode;
+use futures_util::FutureExt;
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use vsr_actor::actors::Actor;
+use std::{future::poll_fn, panic::AssertUnwindSafe, pin::pin, sync::Arc, task::Poll};
+use vsr_actor::actors::{Actor, ActorError};
 
 pub(crate) const KEY_REUSED: &str = "The Idempotency-Key was used for another request.";
 
@@ -23,6 +24,15 @@ impl Gateway {
         name: &str,
         message: impl Fn(B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
+        self.call_as::<A, B>(name, move |_, body| message(body))
+    }
+
+    /// Like [`call`](Self::call), for a message that says who has sent it.
+    pub fn call_as<A: Actor<Reply: JsonSchema>, B: DeserializeOwned + JsonSchema>(
+        self,
+        name: &str,
+        message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
+    ) -> Self {
         self.with(route::<A, B>(name, message, |reply| ok(&reply)).returns::<A::Reply>(200, "The reply."))
     }
 
@@ -31,6 +41,15 @@ impl Gateway {
         self,
         name: &str,
         message: impl Fn(B) -> A::Message + Send + Sync + 'static,
+    ) -> Self {
+        self.try_call_as::<A, B>(name, move |_, body| message(body))
+    }
+
+    /// Like [`try_call`](Self::try_call), for a message that says who has sent it.
+    pub fn try_call_as<A: Actor<Reply: sealed::Fallible>, B: DeserializeOwned + JsonSchema>(
+        self,
+        name: &str,
+        message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
         use sealed::Fallible;
         let answer = |reply: A::Reply| {
@@ -71,29 +90,56 @@ mod sealed {
 
 fn route<A: Actor, B: DeserializeOwned + JsonSchema>(
     name: &str,
-    message: impl Fn(B) -> A::Message + Send + Sync + 'static,
+    message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     answer: fn(A::Reply) -> Answer,
 ) -> Route {
+    let message = Arc::new(message);
     let send = move |call: Call| {
-        let panicked = |_| {
-            Problem::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "internal",
-                "the route has panicked, and sent no message: the server's log has the details",
-            )
-        };
-        let message =
-            call.json().and_then(|body| catch_unwind(AssertUnwindSafe(|| message(body))).map_err(panicked));
+        let message = message.clone();
         async move {
             let mut actor = call.system.actor::<A>(call.key());
             if let Some(key) = call.idempotency_key()? {
                 actor = actor.with_idempotency_key(key);
             }
-            answer(actor.request(message?).await?)
+
+            let request = actor.request(message(call.sender(), call.json()?));
+            once_sent(request, answer).await
         }
     };
-    Route::new([A::NAME, name], "Sends a message to an actor.", &[KEY, IDEMPOTENCY_KEY], send)
-        .post()
+    sending([A::NAME, name], "Sends a message to an actor.", true, send)
         .takes::<B>()
         .returns::<Problem>(422, KEY_REUSED)
+}
+
+/// Returns a route that changes something.
+pub(crate) fn sending<F: Future<Output = Answer> + Send + 'static>(
+    names: [&str; 2],
+    summary: &str,
+    counts_repeats: bool,
+    send: impl Fn(Call) -> F + Send + Sync + 'static,
+) -> Route {
+    let mut route = Route::new(names, summary, &[KEY, IDEMPOTENCY_KEY], send);
+    route.counts_repeats = counts_repeats;
+    route.post().returns::<Problem>(406, "It was handled, but its reply cannot be sent. Do not repeat it.")
+}
+
+/// Awaits a request, and never lets the failure of its reply look like that of its message.
+pub(crate) async fn once_sent<R>(
+    request: impl Future<Output = Result<R, ActorError>>,
+    answer: impl FnOnce(R) -> Answer,
+) -> Answer {
+    let mut request = pin!(request);
+    // The first poll encodes the message, so a panic in it has sent nothing.
+    let first = poll_fn(|context| Poll::Ready(request.as_mut().poll(context))).await;
+
+    let rest = async {
+        let reply = if let Poll::Ready(reply) = first { reply } else { request.await };
+        match reply {
+            Ok(reply) => answer(reply).map_err(Problem::handled),
+            Err(ActorError::Unreadable(error)) => Err(Problem::handled(error)),
+            Err(error) => Err(error.into()),
+        }
+    };
+    let panicked = |_| Err(Problem::handled("its type has panicked, and the server's log has the details"));
+    AssertUnwindSafe(rest).catch_unwind().await.unwrap_or_else(panicked)
 }

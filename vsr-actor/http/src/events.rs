@@ -4,16 +4,19 @@ use crate::{
     Gateway, Problem,
     request::{ACCESS_TOKEN, Call, KEY, Kind, Parameter},
     route::{Answer, Route},
+    shutdown,
 };
+use axum::http::StatusCode;
 use axum::response::{
-    IntoResponse,
+    IntoResponse, Response,
     sse::{Event, KeepAlive, Sse},
 };
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
     convert::{Infallible, identity},
+    panic::{AssertUnwindSafe, catch_unwind},
     time::{Duration, SystemTime},
 };
 use tokio::time::{Instant, timeout_at};
@@ -72,10 +75,18 @@ pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
 }
 
 async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(A::Event) -> E) -> Answer {
-    let position = match call.parsed(LAST_ID)?.or(call.parsed(AFTER)?) {
-        Some(position) => position,
-        None => call.system.position().await?,
+    let given = call.parsed(LAST_ID)?.or(call.parsed(AFTER)?);
+    let position = match start_of(&call, given).await {
+        // A browser gives up after an error status, but reconnects after the end of a stream.
+        Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+            return Ok(respond(stream::iter([last_words(&problem).retry(RECONNECT)])));
+        }
+        position => position?,
     };
+    // Some clients skip an id that comes without data, and would start "now" again.
+    let first = if given.is_some() { at(position) } else { at(position).event("start").data("null") };
+
+    let stopping = shutdown::begun(call.shutdown.clone());
     let follower = Follower::<A, E> {
         watch: watch::<A>(&call, position),
         call,
@@ -87,12 +98,32 @@ async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(A::Event)
         let mut follower = follower?;
         Some(match follower.next().await {
             Ok(event) => (event, Some(follower)),
-            Err(problem) => (Event::default().event("problem").json_data(problem).ok()?, None),
+            Err(problem) => (last_words(&problem), None),
         })
     });
-    let events = stream::iter([at(position).retry(RECONNECT)]).chain(events).map(Ok::<_, Infallible>);
+    Ok(respond(stream::iter([first.retry(RECONNECT)]).chain(events.take_until(stopping))))
+}
+
+async fn start_of(call: &Call, given: Option<Position>) -> Result<Position, Problem> {
+    call.check_may_wait()?;
+    match given {
+        Some(position) => Ok(position),
+        None => Ok(call.system.position().await?),
+    }
+}
+
+fn respond(events: impl Stream<Item = Event> + Send + 'static) -> Response {
+    let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(KeepAlive::default());
     // Without the header, nginx holds the events back until its buffer is full.
-    Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
+    ([("x-accel-buffering", "no")], events).into_response()
+}
+
+fn last_words(problem: &Problem) -> Event {
+    Event::default().event("problem").json_data(problem).expect("it has only texts")
+}
+
+fn reset(position: Position) -> Event {
+    at(position).event("reset").data("null")
 }
 
 struct Follower<A: Publish, E> {
@@ -106,20 +137,26 @@ impl<A: Publish, E: Serialize> Follower<A, E> {
     async fn next(&mut self) -> Result<Event, Problem> {
         loop {
             if Instant::now() >= self.recheck_at {
-                (self.call.authorize)(self.call.access.clone()).await?;
+                (self.call.shared.authorize)(self.call.access.clone()).await?;
                 self.recheck_at = Instant::now() + RECHECK;
             }
             let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await else { continue };
             return Ok(match item.transpose()? {
                 Some(Watched::Event { key, event, position }) => {
                     let data = Data { key, event: (self.show)(event), time: self.watch.time().map(rfc3339) };
-                    at(position).data(serde_json::to_string(&data).map_err(Problem::no_json)?)
+                    match catch_unwind(AssertUnwindSafe(|| {
+                        serde_json::to_string(&data).map_err(Problem::no_json)
+                    })) {
+                        Ok(Ok(text)) => at(position).data(text),
+                        // Ending the stream here would keep every client from the later events.
+                        _ => reset(position),
+                    }
                 }
                 Some(Watched::Progress(position)) => at(position),
                 Some(Watched::Reset) | None => {
                     let position = self.call.system.position().await?;
                     self.watch = watch::<A>(&self.call, position);
-                    at(position).event("reset").data("null")
+                    reset(position)
                 }
             });
         }

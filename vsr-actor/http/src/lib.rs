@@ -16,7 +16,7 @@
 //!
 //! fn app(system: ActorSystem) -> axum::Router {
 //!     // POST /api/account/deposit?key=ada
-//!     let gateway = Gateway::new("bank").call::<Account, _>("deposit", Message::Deposit);
+//!     let gateway = Gateway::new("bank").strict().call::<Account, _>("deposit", Message::Deposit);
 //!     axum::Router::new().nest("/api", gateway.router(system, authorize))
 //! }
 //! ```
@@ -26,8 +26,11 @@
 #![deny(missing_docs)]
 
 mod access;
+mod body;
+mod budget;
 mod calls;
 mod events;
+mod finite;
 mod openapi;
 mod problem;
 mod reads;
@@ -36,7 +39,7 @@ mod route;
 mod shutdown;
 mod workflows;
 
-pub use access::Access;
+pub use access::{Access, Caller};
 pub use problem::Problem;
 pub use shutdown::Shutdown;
 
@@ -44,15 +47,29 @@ use access::Authorize;
 use axum::{
     Router,
     body::Bytes,
-    http::{StatusCode, header::CONTENT_TYPE},
+    http::{HeaderName, StatusCode, header::CONTENT_TYPE},
     routing::{MethodFilter, get, on},
 };
+use budget::Budget;
 use route::{Route, Shared};
 use std::{fmt, sync::Arc};
 use vsr_actor::actors::ActorSystem;
 
 /// Six times the default limit of a message, because JSON takes that much for an escaped byte.
 const BODY_BYTES_MAX: usize = 384 << 10;
+
+const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+
+/// The header of a response that names the fields of the request's body which were ignored, percent-encoded.
+pub const IGNORED_FIELDS: HeaderName = HeaderName::from_static("ignored-fields");
+
+/// The header of a response in which a `null` stands for NaN or an infinity.
+pub const NULL_NUMBERS: HeaderName = HeaderName::from_static("null-numbers");
+
+/// Marks a request whose connection its server cannot spare for a stream or a long poll.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Brief;
 
 /// A list of routes. Each has the path `/TYPE/NAME`, and takes the actor's key as `?key=`.
 ///
@@ -65,12 +82,42 @@ pub struct Gateway {
     title: String,
     routes: Vec<Arc<Route>>,
     body_bytes_max: usize,
+    in_flight_bytes_max: usize,
+    is_strict: bool,
 }
 
 impl Gateway {
     /// Creates a gateway without routes. `title` names the API in its OpenAPI document.
     pub fn new(title: impl Into<String>) -> Self {
-        Self { title: title.into(), routes: Vec::new(), body_bytes_max: BODY_BYTES_MAX }
+        Self {
+            title: title.into(),
+            routes: Vec::new(),
+            body_bytes_max: BODY_BYTES_MAX,
+            in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
+            is_strict: false,
+        }
+    }
+
+    /// Makes all routes refuse unknown fields, and require an `Idempotency-Key` wherever a repeat would count twice. No
+    /// client or proxy that retries can then do anything twice.
+    pub fn strict(self) -> Self {
+        Self { is_strict: true, ..self }
+    }
+
+    /// Removes a route, such as `order/signal`.
+    ///
+    /// # Panics
+    /// If there is none with this name.
+    pub fn without(mut self, name: &str) -> Self {
+        let index = self.routes.iter().position(|route| route.name == name);
+        self.routes.remove(index.unwrap_or_else(|| panic!("there is no route {name}: use one of {self:?}")));
+        self
+    }
+
+    /// Sets how many bytes the large bodies in flight may have together, and likewise the large answers of reads. Others
+    /// wait up to ten seconds, and then get status 503. Default: 32 MiB.
+    pub fn in_flight_bytes_max(self, in_flight_bytes_max: usize) -> Self {
+        Self { in_flight_bytes_max, ..self }
     }
 
     /// Sets the size above which a body is refused with status 413. Default: 384 KiB.
@@ -86,7 +133,7 @@ impl Gateway {
     /// Returns the OpenAPI 3.1 document, which the router serves at `/openapi.json` without authorization.
     #[must_use]
     pub fn openapi(&self) -> serde_json::Value {
-        openapi::document(&self.title, &self.routes)
+        openapi::document(&self.title, &self.routes, self.is_strict)
     }
 
     /// Returns the routes as a router, to be [nested](Router::nest) or served as it is.
@@ -106,7 +153,14 @@ impl Gateway {
 
     fn build(&self, system: ActorSystem, authorize: Authorize) -> Router {
         route::describe_metrics();
-        let shared = Arc::new(Shared { system, authorize, body_bytes_max: self.body_bytes_max });
+        let shared = Arc::new(Shared {
+            system,
+            authorize,
+            body_bytes_max: self.body_bytes_max,
+            is_strict: self.is_strict,
+            bodies: Budget::new(self.in_flight_bytes_max),
+            answers: Budget::new(self.in_flight_bytes_max),
+        });
         let document = ([(CONTENT_TYPE, "application/json")], Bytes::from(self.openapi().to_string()));
         let mut router = Router::new().route("/openapi.json", get(document));
         for route in self.routes.iter().cloned() {

@@ -2,7 +2,7 @@
 
 use crate::{
     Problem,
-    request::{Kind, Parameter},
+    request::{IDEMPOTENCY_KEY, Kind, Parameter},
     route::{Route, SchemaOf},
 };
 use schemars::{SchemaGenerator, generate::SchemaSettings};
@@ -26,14 +26,17 @@ const ERRORS: [(u16, &str); 8] = [
     (503, "Retry later. With the code `outcome-unknown`, a message may have been handled."),
 ];
 
-pub(crate) fn document(title: &str, routes: &[Arc<Route>]) -> Value {
+pub(crate) fn document(title: &str, routes: &[Arc<Route>], is_strict: bool) -> Value {
     let settings =
         |path: &'static str| SchemaSettings::draft2020_12().with(|it| it.definitions_path = path.into());
     let mut inputs = settings(INPUTS).for_deserialize().into_generator();
     let mut outputs = settings(SCHEMAS).for_serialize().into_generator();
     let paths = Map::from_iter(routes.iter().map(|route| {
         let method = if route.is_post { "post" } else { "get" };
-        (format!("/{}", route.name), json!({ method: operation(route, &mut inputs, &mut outputs) }))
+        (
+            format!("/{}", route.name),
+            json!({ method: operation(route, is_strict, &mut inputs, &mut outputs) }),
+        )
     }));
     let (mut schemas, mut names) = (outputs.take_definitions(true), BTreeMap::new());
     for (name, schema) in inputs.take_definitions(true) {
@@ -53,11 +56,19 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>]) -> Value {
         "paths": paths,
         "components": { "schemas": schemas, "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } } },
     });
+    if is_strict {
+        document["info"]["description"] = "A body with a field that is not listed here is refused.".into();
+    }
     finish(&mut document, &names);
     document
 }
 
-fn operation(route: &Route, inputs: &mut SchemaGenerator, outputs: &mut SchemaGenerator) -> Value {
+fn operation(
+    route: &Route,
+    is_strict: bool,
+    inputs: &mut SchemaGenerator,
+    outputs: &mut SchemaGenerator,
+) -> Value {
     let errors =
         ERRORS.map(|(status, text)| (status, text, SchemaGenerator::subschema_for::<Problem> as SchemaOf));
     let responses =
@@ -73,7 +84,7 @@ fn operation(route: &Route, inputs: &mut SchemaGenerator, outputs: &mut SchemaGe
         "operationId": route.name.replace('/', "_"),
         "tags": [route.name.split('/').next()],
         "summary": route.summary,
-        "parameters": Vec::from_iter(route.parameters.iter().map(parameter)),
+        "parameters": Vec::from_iter(route.parameters.iter().map(|listed| parameter(listed, is_strict && route.counts_repeats))),
         "responses": responses,
     });
     if let Some(schema) = route.body {
@@ -83,17 +94,19 @@ fn operation(route: &Route, inputs: &mut SchemaGenerator, outputs: &mut SchemaGe
     operation
 }
 
-fn parameter(&Parameter { name, kind, description }: &Parameter) -> Value {
+fn parameter(&Parameter { name, kind, description }: &Parameter, needs_idempotency_key: bool) -> Value {
     let schema = match kind {
         Kind::Key => json!({ "type": "string", "minLength": 1, "maxLength": KEY_BYTES_MAX }),
         Kind::Text | Kind::Header => json!({ "type": "string" }),
+        Kind::Flag => json!({ "type": "boolean" }),
         Kind::Texts => json!({ "type": "array", "items": { "type": "string" } }),
         Kind::Number { min, default, max } => {
             json!({ "type": "integer", "minimum": min, "default": default, "maximum": max })
         }
     };
+    let is_required = kind == Kind::Key || needs_idempotency_key && name == IDEMPOTENCY_KEY.name;
     let place = if kind == Kind::Header { "header" } else { "query" };
-    json!({ "name": name, "in": place, "required": kind == Kind::Key, "description": description, "schema": schema })
+    json!({ "name": name, "in": place, "required": is_required, "description": description, "schema": schema })
 }
 
 /// Points the references to inputs at their final names, and adds the bound of `u32`, which OpenAPI has no format for.

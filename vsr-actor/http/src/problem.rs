@@ -53,8 +53,29 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, "bad-request", message)
     }
 
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
+    }
+
+    pub(crate) fn outcome_unknown(reason: impl fmt::Display) -> Self {
+        let message = format!("retry with the same Idempotency-Key: {reason}");
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "outcome-unknown", message).logged()
+    }
+
+    pub(crate) fn panicked() -> Self {
+        let message = "the route has panicked, and sent no message: the server's log has the details";
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
+    }
+
+    /// Clients repeat a request after a status from 500 on, so a message that has committed must get another.
+    pub(crate) fn handled(reason: impl fmt::Display) -> Self {
+        let message =
+            format!("the message was handled, so do not send it again, but there is no reply: {reason}");
+        Self::new(StatusCode::NOT_ACCEPTABLE, "handled-without-reply", message).logged()
+    }
+
     pub(crate) fn no_json(error: serde_json::Error) -> Self {
-        let message = format!("the request was handled, but its answer cannot be written as JSON: {error}");
+        let message = format!("the answer cannot be written as JSON: {error}");
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message).logged()
     }
 
@@ -62,7 +83,8 @@ impl Problem {
     fn logged(self) -> Self {
         static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
         let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.status.is_server_error() && logged.is_none_or(|at| at.elapsed() >= Duration::from_secs(1)) {
+        let is_own_fault = self.status.is_server_error() || self.status == StatusCode::NOT_ACCEPTABLE;
+        if is_own_fault && logged.is_none_or(|at| at.elapsed() >= Duration::from_secs(1)) {
             *logged = Some(Instant::now());
             tracing::warn!(error = self.message, "requests fail with status {}", self.status.as_u16());
         }
@@ -93,9 +115,9 @@ impl From<ActorError> for Problem {
                 )
                 .logged();
             }
+            ActorError::Request(RequestError::ReplyGone) => return Self::handled(ErrorChain(&error)),
             ActorError::Request(_) if error.outcome() != Outcome::NotExecuted => {
-                let message = format!("retry with the same Idempotency-Key: {}", ErrorChain(&error));
-                return Self::new(StatusCode::SERVICE_UNAVAILABLE, "outcome-unknown", message).logged();
+                return Self::outcome_unknown(ErrorChain(&error));
             }
             // During a deploy, the answering replica may be older than this gateway.
             ActorError::Request(_)
@@ -109,8 +131,17 @@ impl From<ActorError> for Problem {
             ) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
             _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
-        Self::new(status, code, ErrorChain(&error).to_string()).logged()
+        Self::new(status, code, without_panic(ErrorChain(&error).to_string())).logged()
     }
+}
+
+/// Cuts off the text of a panic, which may have private data. Stored errors have it behind one of these words.
+pub(crate) fn without_panic(text: String) -> String {
+    let start = ["panic: ", "panicked: ", "panicked with message "]
+        .into_iter()
+        .filter_map(|mark| text.find(mark))
+        .min();
+    start.map(|start| format!("{}panic: the server's log has the details", &text[..start])).unwrap_or(text)
 }
 
 impl IntoResponse for Problem {

@@ -29,6 +29,12 @@ const LIMIT: Parameter = Parameter {
     description: "The most rows of the page.",
 };
 
+const PARTIAL: Parameter = Parameter {
+    name: "partial",
+    kind: Kind::Flag,
+    description: "Leaves out the actors that cannot be indexed or queried, and names them in `missing`.",
+};
+
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "{A}State")]
 struct State<A> {
@@ -41,6 +47,9 @@ struct State<A> {
 #[schemars(rename = "{T}Page")]
 struct Page<T> {
     rows: Vec<Row<T>>,
+    /// The keys of some actors that were left out. It is present only with `partial`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<String>,
     /// Pass this as `after` for the next page. It is null on the last.
     next: Option<String>,
     /// A stream that starts after this position has all later events.
@@ -63,6 +72,7 @@ impl Gateway {
         };
         self.with(
             Route::new([A::NAME, "state"], "Reads an actor.", &[KEY], read)
+                .read()
                 .returns::<State<A>>(200, "Its state."),
         )
     }
@@ -80,7 +90,7 @@ impl Gateway {
         assert_declared(A::reads().has_query::<Q>(), A::NAME, A::QUERY);
         let read =
             async |call: Call| ok(&call.system.actor::<A>(call.key()).query::<Q>(call.json()?).await?);
-        let route = Route::new([A::NAME, A::QUERY], "Queries an actor.", &[KEY], read);
+        let route = Route::new([A::NAME, A::QUERY], "Queries an actor.", &[KEY], read).read();
         self.with(route.takes::<Q>().returns::<A::Answer>(200, "The answer."))
     }
 
@@ -104,19 +114,26 @@ impl Gateway {
                 [FROM, BELOW, PREFIX].map(|it| call.values.get(it).map(String::from));
             let listing =
                 call.system.find_by_name(type_name, I::NAME, range).limit(call.values.number(LIMIT)?);
+            let listing = if call.parsed(PARTIAL)? == Some(true) { listing.partial() } else { listing };
             let page =
                 listing.after(call.parsed::<Cursor>(AFTER)?).query_by_name(query, call.json::<Q>()?).await?;
             let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
             ok(&Page::<<I::Actor as ActorQuery<Q>>::Answer> {
                 rows: rows.collect::<Result<_, ActorError>>()?,
+                missing: page.missing,
                 next: page.next.map(|cursor| cursor.to_string()),
                 position: page.position.to_string(),
             })
         };
         let parts = Vec::from_iter(KeyPart::all_of::<I::Key>().iter().map(KeyPart::to_string)).join(", ");
         let summary = format!("Lists actors by an index, whose key is: {parts}.");
-        let route =
-            Route::new([type_name, I::NAME], &summary, &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT], read);
+        let route = Route::new(
+            [type_name, I::NAME],
+            &summary,
+            &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT, PARTIAL],
+            read,
+        )
+        .read();
         self.with(route.takes::<Q>().returns::<Page<<I::Actor as ActorQuery<Q>>::Answer>>(200, "One page."))
     }
 }

@@ -1,14 +1,24 @@
 //! Parses the parameters and the body of a request.
 
-use crate::{Access, Problem, access::Authorize};
+use crate::{
+    Access, Caller, Problem, body,
+    budget::{SMALL_BYTES, counted},
+    route::{Route, Shared},
+};
 use axum::{
     body::{Body, Bytes, HttpBody},
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
 };
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use std::{fmt::Display, str::FromStr, time::Duration};
+use std::{
+    fmt::Display,
+    str::FromStr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::time::{Instant, timeout_at};
 use vsr_actor::actors::{ActorSystem, KEY_BYTES_MAX};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,6 +37,7 @@ pub(crate) enum Kind {
     Key,
     Text,
     Texts,
+    Flag,
     Number { min: usize, default: usize, max: usize },
     Header,
 }
@@ -47,6 +58,7 @@ pub(crate) const ACCESS_TOKEN: Parameter = Parameter {
 };
 
 /// The decoded query string.
+#[derive(Clone)]
 pub(crate) struct Values(Vec<(&'static str, String)>);
 
 impl Values {
@@ -100,48 +112,78 @@ impl Values {
     }
 }
 
-pub(crate) async fn read_body(headers: &HeaderMap, body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
+/// A browser sends other types to a foreign site without asking it first.
+pub(crate) fn check_media_type(headers: &HeaderMap) -> Result<(), Problem> {
+    let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    if media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
+        return Ok(());
+    }
+    let message = "the body must be JSON: add the header `Content-Type: application/json`";
+    Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", message))
+}
+
+pub(crate) async fn read_body(mut body: Body, shared: &Shared) -> Result<Bytes, Problem> {
+    let bytes_max = shared.body_bytes_max;
     let too_large = || {
         let message = format!("the body has more than {bytes_max} bytes: send less at once");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", message)
     };
-    // A browser sends other types to a foreign site without asking it first.
-    let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
-    if !media_type.is_some_and(|it| it.trim().eq_ignore_ascii_case("application/json")) {
-        let message = "the body must be JSON: add the header `Content-Type: application/json`";
-        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", message));
-    }
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }
-    // Each frame is copied, because a tiny one can keep a whole buffer of the connection in memory.
-    let (mut body, mut bytes) = (Limited::new(body, bytes_max), Vec::new());
-    let read = async {
-        while let Some(frame) = body.frame().await.transpose()? {
-            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+
+    let announced = body.size_hint().exact().map(|length| length as usize);
+    let mut deadline = Instant::now() + BODY_TIMEOUT;
+    let mut bytes = Vec::new();
+    let usual_max = bytes_max.min(crate::BODY_BYTES_MAX);
+    let mut room = SMALL_BYTES;
+    let mut share = None;
+    while let Some(part) = next_part(&mut body, deadline).await? {
+        let length = bytes.len() + part.len();
+        if length > bytes_max {
+            return Err(too_large());
         }
-        Ok::<_, axum::BoxError>(())
-    };
-    match tokio::time::timeout(BODY_TIMEOUT, read).await {
-        Ok(Ok(())) => Ok(bytes.into()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(Problem::bad_request(format!("the body is incomplete: {error}"))),
-        Err(_) => {
-            let message = format!("the body did not arrive within {BODY_TIMEOUT:?}: send the request again");
-            Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", message))
+        if length > room {
+            // Without a length, a high limit must not make every upload wait for so much room.
+            room = announced.unwrap_or(if length > usual_max { bytes_max } else { usual_max });
+            // Uploads that kept their shares while they waited would block each other.
+            drop(share);
+            let began = Instant::now();
+            share = Some(shared.bodies.take(room).await?);
+            deadline += began.elapsed();
         }
+        // Each part is copied, because a tiny one can keep a whole buffer of the connection in memory.
+        bytes.extend_from_slice(&part);
     }
+    Ok(share.into_iter().fold(bytes.into(), counted))
+}
+
+async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, Problem> {
+    let Ok(frame) = timeout_at(deadline, body.frame()).await else {
+        let message = format!("the body did not arrive within {BODY_TIMEOUT:?}: send the request again");
+        return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", message));
+    };
+    let frame = frame
+        .transpose()
+        .map_err(|error| Problem::bad_request(format!("the body is incomplete: {error}")))?;
+    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
 
 /// A request that was authorized.
+#[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) system: ActorSystem,
-    pub(crate) authorize: Authorize,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) route: Arc<Route>,
     pub(crate) access: Access,
     pub(crate) caller: String,
     pub(crate) values: Values,
     pub(crate) body: Bytes,
     pub(crate) shutdown: Option<crate::Shutdown>,
+    /// Whether its connection is [`Brief`](crate::Brief).
+    pub(crate) is_brief: bool,
+    /// The paths of the fields that the type of the body has ignored.
+    pub(crate) ignored: Arc<OnceLock<Vec<String>>>,
 }
 
 impl Call {
@@ -150,15 +192,19 @@ impl Call {
     }
 
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        let invalid =
-            |error: &dyn Display| Problem::bad_request(format!("the JSON body is invalid: {error}"));
-        // Windows tools put a byte order mark into the files that they save.
-        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
-        let mut parser = serde_json::Deserializer::from_str(
-            str::from_utf8(body).map_err(|_| invalid(&"it is not UTF-8"))?,
-        );
-        let value = serde_path_to_error::deserialize(&mut parser).map_err(|error| invalid(&error))?;
-        parser.end().map(|()| value).map_err(|error| invalid(&error))
+        let (value, ignored) =
+            body::parse(&self.body, self.route.body_schema.as_ref(), self.shared.is_strict)?;
+        _ = self.ignored.set(ignored);
+        Ok(value)
+    }
+
+    pub(crate) fn sender(&self) -> Caller {
+        Caller { name: self.caller.clone(), key: self.key().into() }
+    }
+
+    pub(crate) fn check_may_wait(&self) -> Result<(), Problem> {
+        let message = "the gateway has too many connections for a stream or a long poll: retry, or raise --http-connections";
+        if self.is_brief { Err(Problem::unavailable(message)) } else { Ok(()) }
     }
 
     /// Parses a parameter. An empty one counts as missing, as clients send that before their first page or event.
@@ -178,7 +224,13 @@ impl Call {
 
     /// Returns the idempotency key behind the caller's name. The name's length keeps different pairs apart.
     pub(crate) fn idempotency_key(&self) -> Result<Option<String>, Problem> {
-        let Some(header) = self.access.headers.get(IDEMPOTENCY_KEY.name) else { return Ok(None) };
+        let header = self.access.headers.get(IDEMPOTENCY_KEY.name);
+        let Some(header) = header.filter(|header| self.route.counts_repeats || !header.is_empty()) else {
+            let message = "a repeat of this request would count twice: add the header `Idempotency-Key`, with a \
+                           new value for each intent, such as a UUID";
+            let missing = Problem::new(StatusCode::BAD_REQUEST, "no-idempotency-key", message);
+            return if self.shared.is_strict && self.route.counts_repeats { Err(missing) } else { Ok(None) };
+        };
         match header.to_str() {
             Ok(key) if (1..=255).contains(&key.len()) => {
                 Ok(Some(format!("{}:{}:{key}", self.caller.len(), self.caller)))

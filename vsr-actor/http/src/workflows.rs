@@ -1,20 +1,21 @@
 //! The routes of a workflow.
 
 use crate::{
-    Gateway, Problem,
-    calls::KEY_REUSED,
+    Caller, Gateway, Problem,
+    calls::{KEY_REUSED, once_sent, sending},
     events::{rfc3339, streams},
-    request::{Call, IDEMPOTENCY_KEY, KEY, Kind, Parameter},
+    problem::without_panic,
+    request::{Call, KEY, Kind, Parameter},
     route::{Answer, Route, json, ok},
     shutdown,
 };
 use axum::http::StatusCode;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use std::time::{Duration, UNIX_EPOCH};
 use vsr_actor::actors::{
-    ActorError, Failure,
-    workflows::{Run, Workflow, WorkflowError, WorkflowInfo},
+    ActorError, ActorLimits, Failure,
+    workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
 };
 
 /// The default is below the timeouts of common proxies.
@@ -23,6 +24,9 @@ const WAIT: Parameter = Parameter {
     kind: Kind::Number { min: 0, default: 25, max: 60 },
     description: "How many seconds to wait for the end.",
 };
+
+/// nginx waits 60 seconds for an answer.
+const WAIT_MAX: Duration = Duration::from_secs(55);
 
 const MISSING: &str = "No workflow has this key.";
 
@@ -56,36 +60,13 @@ enum Ended<T> {
 impl Gateway {
     /// Adds `POST` routes for `/TYPE/start`, `signal` and `cancel`, and `GET` routes for `status` and `result`.
     ///
-    /// A start can be repeated without an `Idempotency-Key`. The result is a long poll that ends with status 202 while
-    /// the workflow runs.
+    /// A start can be repeated without an `Idempotency-Key` for as long as the workflow or its key is kept. The result is a
+    /// long poll that ends with status 202 while the workflow runs.
     pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(self) -> Self {
-        let start = async |call: Call| {
-            ok(&Accepted { changed: call.system.workflow::<W>(call.key()).start(call.json()?).await? })
-        };
-        let cancel = async |call: Call| {
-            ok(&Accepted { changed: call.system.workflow::<W>(call.key()).cancel().await? })
-        };
+        let cancel = async |call: Call| once_sent(keyed::<W>(&call, "cancel:")?.cancel(), accepted).await;
         let status = async |call: Call| ok(&status_of(&info::<W>(&call).await?));
         let routes = [
-            Route::new([W::NAME, "start"], "Starts a workflow, once for each key.", &[KEY], start)
-                .post()
-                .takes::<W>()
-                .returns::<Accepted>(200, "It was started, now or earlier.")
-                .returns::<Problem>(422, "The key belongs to a workflow with another input."),
-            Route::new(
-                [W::NAME, "signal"],
-                "Sends a signal to a workflow.",
-                &[KEY, IDEMPOTENCY_KEY],
-                signal::<W>,
-            )
-            .post()
-            .takes::<W::Signal>()
-            .returns::<Accepted>(200, "The signal is queued.")
-            .returns::<Problem>(404, MISSING)
-            .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
-            .returns::<Problem>(422, KEY_REUSED),
-            Route::new([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", &[KEY], cancel)
-                .post()
+            sending([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", false, cancel)
                 .returns::<Accepted>(200, "It may still complete, so read its result.")
                 .returns::<Problem>(404, MISSING),
             Route::new([W::NAME, "status"], "Reads how far a workflow has got.", &[KEY], status)
@@ -97,7 +78,59 @@ impl Gateway {
                 .returns::<Problem>(404, MISSING)
                 .returns::<Problem>(409, "It has ended with an error."),
         ];
-        routes.into_iter().fold(self, Self::with)
+        let gateway = self
+            .start_as::<W, W>("start", |_, input| input)
+            .signal_as::<W, W::Signal>("signal", |_, signal| signal);
+        routes.into_iter().fold(gateway, Self::with)
+    }
+
+    /// Adds `POST /TYPE/NAME`, which starts a workflow with an input that is made of its caller and the body `B`.
+    ///
+    /// Take the plain route away with [`without`](Self::without), or callers could name somebody else there.
+    pub fn start_as<W: Workflow, B: DeserializeOwned + JsonSchema>(
+        self,
+        name: &str,
+        input: impl Fn(Caller, B) -> W + Send + Sync + 'static,
+    ) -> Self {
+        let start = move |call: Call| {
+            let input = call.json().map(|body| input(call.sender(), body));
+            async move {
+                let workflow = keyed::<W>(&call, "start:")?;
+                let request = workflow.start(input?);
+                let is_new = before_repeat::<W>(&call).await?.is_none();
+                once_sent(request, |changed| accepted(changed && is_new)).await
+            }
+        };
+
+        let is_forgotten_early =
+            W::RETENTION.max(W::KEY_RETENTION) < ActorLimits::default().idempotency_retention;
+        self.with(
+            sending([W::NAME, name], "Starts a workflow, once for each key.", is_forgotten_early, start)
+                .takes::<B>()
+                .returns::<Accepted>(200, "It was started, now or earlier.")
+                .returns::<Problem>(422, "The key belongs to a workflow with another input."),
+        )
+    }
+
+    /// Like [`start_as`](Self::start_as), for a signal, such as an approval that names its approver.
+    pub fn signal_as<W: Workflow, B: DeserializeOwned + JsonSchema>(
+        self,
+        name: &str,
+        signal: impl Fn(Caller, B) -> W::Signal + Send + Sync + 'static,
+    ) -> Self {
+        let send = move |call: Call| {
+            let signal = call.json().map(|body| signal(call.sender(), body));
+            async move { once_sent(keyed::<W>(&call, "")?.signal(signal?), |()| accepted(true)).await }
+        };
+
+        self.with(
+            sending([W::NAME, name], "Sends a signal to a workflow.", true, send)
+                .takes::<B>()
+                .returns::<Accepted>(200, "The signal is queued.")
+                .returns::<Problem>(404, MISSING)
+                .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
+                .returns::<Problem>(422, KEY_REUSED),
+        )
     }
 
     /// Like [`events`](Self::events), for the results of workflows. Each is `{"output": …}` or `{"error": …}`.
@@ -108,17 +141,31 @@ impl Gateway {
     }
 }
 
-async fn signal<W: Workflow>(call: Call) -> Answer {
-    let mut workflow = call.system.workflow::<W>(call.key());
-    if let Some(key) = call.idempotency_key()? {
-        workflow = workflow.with_idempotency_key(key);
+/// `scope` lets a caller use one `Idempotency-Key` for the start, a signal and the cancellation.
+fn keyed<W: Workflow>(call: &Call, scope: &str) -> Result<WorkflowRef<W>, Problem> {
+    let workflow = call.system.workflow::<W>(call.key());
+    Ok(match call.idempotency_key()? {
+        Some(key) => workflow.with_idempotency_key(format!("{scope}{key}")),
+        None => workflow,
+    })
+}
+
+/// Reads the workflow if the request has an `Idempotency-Key`. A repeat gets the stored reply, which alone would claim
+/// that it has changed something.
+async fn before_repeat<W: Workflow>(call: &Call) -> Result<Option<WorkflowInfo>, Problem> {
+    match call.idempotency_key()? {
+        Some(_) => Ok(call.system.workflow::<W>(call.key()).status().await?),
+        None => Ok(None),
     }
-    workflow.signal(call.json()?).await?;
-    ok(&Accepted { changed: true })
+}
+
+fn accepted(changed: bool) -> Answer {
+    ok(&Accepted { changed })
 }
 
 async fn result<W: Workflow>(call: Call) -> Answer {
-    let wait = Duration::from_secs(call.values.number(WAIT)? as u64);
+    let wanted = Duration::from_secs(call.values.number(WAIT)? as u64);
+    let wait = if call.is_brief { Duration::ZERO } else { wanted.min(WAIT_MAX) };
     let workflow = call.system.workflow::<W>(call.key());
     tokio::select! {
         biased;
@@ -131,6 +178,10 @@ async fn result<W: Workflow>(call: Call) -> Answer {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
         }
         WorkflowInfo { error: Some(error), .. } => Err(failed(error)),
+        // Its caller would ask again at once.
+        running if !wanted.is_zero() => {
+            call.check_may_wait().and_then(|()| json(StatusCode::ACCEPTED, &status_of(&running)))
+        }
         running => json(StatusCode::ACCEPTED, &status_of(&running)),
     }
 }
@@ -156,5 +207,5 @@ fn failed(error: WorkflowError) -> Problem {
         WorkflowError::UndoFailed(_) => "undo-failed",
         _ => "failed",
     };
-    Problem::new(StatusCode::CONFLICT, code, error.to_string())
+    Problem::new(StatusCode::CONFLICT, code, without_panic(error.to_string()))
 }

@@ -216,7 +216,7 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
         ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip"];
     const PREFIXES: [&str; 3] = ["x-forwarded-", "x-original-", "x-envoy-"];
     let is_of_proxy = |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|it| name.starts_with(it));
-    // With nothing but `proxy_pass`, nginx adds no header, but uses HTTP/1.0.
+    // With nothing but `proxy_pass`, nginx adds no header. Before 1.29.7, it at least uses HTTP/1.0.
     request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
 

@@ -65,6 +65,10 @@ pub(crate) struct GatewayPort {
     pub(crate) address: SocketAddr,
     pub(crate) scheme: &'static str,
     pub(crate) connections: usize,
+    /// Those that it accepts beyond the limit.
+    pub(crate) spare_connections: usize,
+    /// Says that it has no tokens.
+    pub(crate) warning: Option<&'static str>,
     pub(crate) serve: Box<ServeGateway>,
 }
 

@@ -50,6 +50,8 @@ pub struct Program {
     /// `None` unless the state machine hosts actors.
     pub(crate) actors: Option<ReadStats>,
     pub(crate) is_dev: bool,
+    /// A warning for each port that has no token.
+    pub(crate) open_ports: Vec<&'static str>,
 }
 
 /// A section of the live page that shows metrics.
@@ -79,6 +81,7 @@ impl Program {
             console: None,
             actors: None,
             is_dev: false,
+            open_ports: Vec::new(),
         }
     }
 

@@ -77,6 +77,9 @@ impl<A: Actor> ActorRef<A> {
             }
             None => None,
         };
+        // A parsed value can be a hundred times as large as its bytes.
+        drop(message);
+
         let call = Command::Call { to: self.id.clone(), idempotency };
         Ok(decode(&self.system.connection.execute(call, bytes.into()).await?)?)
     }

@@ -20,6 +20,7 @@
 use super::{
     ActorError, ActorSystem, PAGE_MAX, Position, Publish,
     connection::{Commits, READ_INTERVAL, is_temporary},
+    operation::Command,
     read::Read,
     reads::{Cursor, InvalidCursor, Page},
     state::{
@@ -40,7 +41,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How far a database has followed a feed. Store its text form, which has only digits, letters, `-` and `.`.
 ///
-/// The default, whose text is empty, starts with the first event.
+/// The default, whose text is empty, starts with the first event, or with a copy if there were actors before that.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeedCursor {
     position: Position,
@@ -75,8 +76,10 @@ pub enum FeedItem<A, E> {
         /// See [`Watch::time`](super::Watch::time).
         time: Option<SystemTime>,
     },
-    /// Events are missing, because they have expired or the group was restored. A copy of all actors follows, so delete
-    /// all rows, or mark them as stale.
+    /// Events are missing, because they have expired, the group was restored, or the actors are older than their events. A
+    /// copy of all actors follows, so delete all rows, or mark them as stale.
+    ///
+    /// Keep the rows of workflows, and replace them by key: the copy lacks those that have expired.
     Reset,
     /// The state of an actor, which replaces its rows. Exactly the events that it does not contain will follow.
     #[non_exhaustive]
@@ -88,6 +91,16 @@ pub enum FeedItem<A, E> {
     },
     /// The copy is complete. Delete the rows that are still stale.
     Copied,
+    /// An actor was deleted. A later message may create it again. Workflows have no such item.
+    #[non_exhaustive]
+    Deleted {
+        /// The actor's key.
+        key: String,
+        /// It is unique, also across restores.
+        position: Position,
+        /// See [`Watch::time`](super::Watch::time).
+        time: Option<SystemTime>,
+    },
 }
 
 /// The batches that keep a database up to date with the actors of one type.
@@ -101,6 +114,9 @@ pub struct EventFeed<A> {
     scanned: Position,
     /// The next actors of a copy. They wait until the earlier ones have reached the same position.
     page: Option<Page<(String, A)>>,
+    /// Whether the type had actors before its events began, once that is known.
+    has_earlier_actors: Option<bool>,
+    wants_earlier_actors: bool,
 }
 
 type Items<A> = Vec<FeedItem<A, <A as Publish>::Event>>;
@@ -110,11 +126,27 @@ impl ActorSystem {
     #[must_use]
     pub fn feed<A: Publish>(&self, cursor: FeedCursor) -> EventFeed<A> {
         let (commits, scanned) = (Commits::new(self.connection.clone()), cursor.position);
-        EventFeed { system: self.clone(), commits, cursor, returned_at: Instant::now(), scanned, page: None }
+        EventFeed {
+            system: self.clone(),
+            commits,
+            cursor,
+            returned_at: Instant::now(),
+            scanned,
+            page: None,
+            has_earlier_actors: None,
+            wants_earlier_actors: true,
+        }
     }
 }
 
 impl<A: Publish> EventFeed<A> {
+    /// Lets the empty cursor start with the first event, even if there were actors before it. That suits a table of
+    /// events rather than of states.
+    #[must_use]
+    pub fn without_earlier_actors(self) -> Self {
+        Self { wants_earlier_actors: false, ..self }
+    }
+
     /// Waits for the next batch. While the group cannot be reached, it logs warnings and keeps trying. This method is
     /// cancel safe.
     ///
@@ -143,6 +175,13 @@ impl<A: Publish> EventFeed<A> {
     }
 
     async fn step(&mut self) -> Result<Option<(Items<A>, FeedCursor)>, ActorError> {
+        if self.has_earlier_actors.is_none() {
+            self.has_earlier_actors = Some(!A::IS_WORKFLOW && follow(&self.system, A::NAME).await?);
+        }
+        let needs_copy = self.cursor == FeedCursor::default()
+            && self.wants_earlier_actors
+            && self.has_earlier_actors == Some(true);
+
         let system = &self.system;
         let page_after =
             |cursor: Option<Cursor>| system.find_all::<A>().limit(PAGE_MAX).after(cursor).states();
@@ -151,7 +190,12 @@ impl<A: Publish> EventFeed<A> {
             self.page = Some(page_after(copied.clone()).await?);
         }
         let read = Read::Events { after: Some(self.scanned), filter: Filter::Type(A::NAME.into()) };
-        let Some(Batch { events, through, head, .. }) = read_events(&*system.connection, read).await? else {
+        let batch = if needs_copy { None } else { read_events(&*system.connection, read).await? };
+        let Some(Batch { events, through, head, .. }) = batch.map(Batch::with_deletions) else {
+            // A restore may have gone back to before the type was followed.
+            if !A::IS_WORKFLOW {
+                follow(system, A::NAME).await?;
+            }
             self.page = None;
             let first = page_after(None).await?;
             crate::observe::count_watch_reset();
@@ -168,7 +212,11 @@ impl<A: Publish> EventFeed<A> {
         let mut items = Vec::new();
         for (position, event) in events.iter().filter(|(at, event)| *at <= position && is_copied(event)) {
             let (key, time) = (event.actor.key().into(), event.system_time());
-            items.push(FeedItem::Event { key, event: event.bytes.decode()?, position: *position, time });
+            items.push(if event.is_deletion() {
+                FeedItem::Deleted { key, position: *position, time }
+            } else {
+                FeedItem::Event { key, event: event.bytes.decode()?, position: *position, time }
+            });
         }
         if let Some(page) = self.page.take_if(|page| page.position == position) {
             return Ok(Some(with_page(items, page)));
@@ -183,6 +231,31 @@ impl<A: Publish> EventFeed<A> {
         }
         Ok(None)
     }
+}
+
+/// Makes a type record its deletions. Returns whether it may have had actors before its events began.
+async fn follow(system: &ActorSystem, type_name: &str) -> Result<bool, ActorError> {
+    let mut stats = system.stats().await?;
+    let is_new_group = stats.position == Position::START;
+    if is_new_group {
+        // A group shows its format only once it has committed something in it.
+        _ = system.execute(Command::Claim).await;
+        stats = system.stats().await?;
+    }
+    if stats.has_format_6 && !stats.followed_types.contains_key(type_name) {
+        match system.execute(Command::Follow(type_name.into())).await {
+            Err(error) if is_temporary(&error) => return Err(error),
+            // If this client may only read, the first event does the same.
+            _ => stats = system.stats().await?,
+        }
+    }
+
+    let at_first_event = stats.followed_types.get(type_name).copied();
+    if at_first_event.is_none() {
+        tracing::warn!(target: "vsr::actors", type_name, "this feed gets no deletions before the group has format 6 and the type has published");
+    }
+    let has_actors = stats.actors.get(type_name).is_some_and(|count| *count > 0);
+    Ok(at_first_event.flatten().unwrap_or(has_actors))
 }
 
 fn with_page<A: Publish>(mut items: Items<A>, page: Page<(String, A)>) -> (Items<A>, FeedCursor) {

@@ -153,6 +153,13 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             crash_culprits,
             disk: self.disk_status.clone(),
             last_erasure: self.state.head.erasures.last,
+            followed_types: self
+                .state
+                .head
+                .followed
+                .iter()
+                .map(|(name, had_actors)| (name.to_string(), *had_actors))
+                .collect(),
             has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)
         };

@@ -63,7 +63,7 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
 /// replica that was away, and not at all while deliveries are held.
 async fn nudge_erasure(system: &ActorSystem, stats: &Stats, earlier: Position) {
     let is_erasing = stats.is_on_disk && stats.disk.erased_through < stats.last_erasure;
-    if is_erasing && stats.disk.obstacle.is_none() && stats.position == earlier {
+    if is_erasing && stats.position == earlier {
         // The next sample tries again.
         _ = system.execute(Command::Claim).await;
     }

@@ -74,6 +74,8 @@ pub(super) enum Command {
     },
     /// Begins an erasure. Its count is the time of that. Since format 6.
     Erase,
+    /// Makes a type record its deletions. Only its steps are logged. Since format 6.
+    Follow(SmolStr),
 }
 
 /// How the version of a caller's binary compares with the active one.

@@ -116,9 +116,10 @@ impl ActorOverview {
             }),
             events: Vec::new(),
         };
-        state
-            .latest_events(id, ENTRIES_MAX)
-            .map(move |events| Self { events: excerpt(events.into_iter(), event).first, ..overview })
+        state.latest_events(id, ENTRIES_MAX).map(move |events| Self {
+            events: excerpt(events.into_iter().filter(|(_, event)| !event.is_deletion()), event).first,
+            ..overview
+        })
     }
 }
 

@@ -7,10 +7,12 @@ use super::{
     ActorId, ActorTypes, Actors, Encoded, Failure,
     ask::Extra,
     loading::Versions,
+    reads::catalog::Catalog,
     sites,
     state::{
         State,
         head::shortened,
+        indexes::FAILED,
         record::ActorRecord,
         scans::{Need, actors},
     },
@@ -67,6 +69,11 @@ impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
 
     fn set_findings(&mut self, findings: Findings) {
         self.catalog.repeats_migration.store(findings.has_outdated, Relaxed);
+        self.catalog.has_compared_keys.store(true, Relaxed);
+        if findings.has_stale_keys {
+            tracing::warn!(target: "vsr::actors", "an index has changed without a higher REVISION, so a pass will correct its keys");
+            self.catalog.repeats_pass.store(true, Relaxed);
+        }
         self.findings = findings;
     }
 }
@@ -74,7 +81,12 @@ impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     fn survey_from(&self, findings: Findings) -> Survey {
         let upgrades = self.state.has_results && self.guard.is_some();
+        // Other definitions cause a pass anyway.
+        let compares_keys = upgrades
+            && !self.catalog.has_compared_keys.load(Relaxed)
+            && !self.catalog.redefines(&self.state.head);
         Survey {
+            catalog: compares_keys.then(|| self.catalog.clone()),
             state: self.state.clone(),
             find: Self::BINARY.find,
             versions: self.versions(),
@@ -124,6 +136,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
 }
 
 struct Survey {
+    /// `None` unless the keys of the indexes are compared.
+    catalog: Option<Arc<Catalog>>,
     state: State,
     find: Find,
     versions: Versions,
@@ -203,11 +217,35 @@ impl Survey {
             if checked.is_err() {
                 return self.note(actor, checked);
             }
+            self.findings.has_stale_keys = self.findings.has_stale_keys || self.has_stale_keys(actor, record);
         }
         for timer in &record.timers {
             let checked = self.check_message(actor, &timer.message, record.writer_of(timer));
             self.note(format_args!("timer {:?} of {actor}", timer.name), checked);
         }
+    }
+
+    /// An index that fails, hangs or is being filled is left to the primary.
+    fn has_stale_keys(&self, actor: &ActorId, record: &ActorRecord<'_>) -> bool {
+        let stored = &self.state.head.indexes;
+        let indexes = self.catalog.as_ref().map_or(&[][..], |catalog| catalog.indexes_of(&actor.type_name));
+        let is_failing = indexes.iter().any(|index| {
+            stored.counts(index.definition.id)[usize::from(FAILED)] > 0
+                || guard::culprits_of(index.class()) > 0
+        });
+        if indexes.is_empty() || is_failing || stored.passes.contains_key(&actor.type_name) {
+            return false;
+        }
+
+        let differs = guarded(sites::of_load(actor, record), || {
+            let state = ((self.find)(&actor.type_name)?.load)(record, self.versions, self.versions.binary)?;
+            let mut entries = Vec::new();
+            let listed = indexes
+                .iter()
+                .try_for_each(|index| index.try_list(actor, (&*state, record.state), &mut entries));
+            Ok(listed.is_some() && entries != record.entries)
+        });
+        differs.unwrap_or(false)
     }
 
     fn check_state(&mut self, actor: &ActorId, record: &ActorRecord<'_>) -> Result<(), Failure> {

@@ -71,6 +71,8 @@ pub struct Findings {
     pub(crate) reasons: Vec<String>,
     /// Whether it could migrate a value that a pass has left behind.
     pub(crate) has_outdated: bool,
+    /// Whether an index lists a value under other keys than this binary would.
+    pub(crate) has_stale_keys: bool,
 }
 
 /// The outcome of applying one logged operation.

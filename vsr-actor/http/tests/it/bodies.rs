@@ -158,9 +158,11 @@ async fn an_alias_in_an_optional_flattened_struct_arrives() {
         refund: Option<Refund>,
     }
 
-    for bank in echoes::<Return>().await {
-        assert_arrives(&bank, r#"{"amount-cents": 500}"#, r#""amount_cents":500"#, None).await;
-    }
+    // serde hides every error there, so nothing tells this alias from an unknown field.
+    let [lenient, strict] = echoes::<Return>().await;
+    let body = r#"{"amount-cents": 500}"#;
+    assert_arrives(&lenient, body, r#""amount_cents":500"#, Some("amount-cents")).await;
+    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "amount-cents");
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,4 +224,57 @@ async fn a_route_without_a_body_takes_only_a_blank_one_however_it_is_sent() {
             }
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_field_that_serde_skips_for_its_type_is_named_or_refused() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[serde(untagged)]
+    enum Extent {
+        Part { order: u8, amount_cents: u64 },
+        Whole { order: u8 },
+    }
+
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Return {
+        order: u8,
+        #[serde(flatten)]
+        refund: Option<Refund>,
+    }
+
+    let body = r#"{"order": 1, "amount_cents": "500"}"#;
+    for [lenient, strict] in [echoes::<Extent>().await, echoes::<Return>().await] {
+        assert_arrives(&lenient, body, r#"{"order":1}"#, Some("amount_cents")).await;
+        assert_refused(strict.ask_with(ECHO, ONCE, body).await, "amount_cents");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_type_with_any_name_is_checked() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[schemars(rename = "Rückgabe eines Teils")]
+    struct Part {
+        amount_cents: Option<u64>,
+    }
+
+    for bank in echoes::<Vec<Part>>().await {
+        assert_refused(bank.ask_with(ECHO, ONCE, r#"[{"amountCents": 500}]"#).await, "did you mean");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_similar_name_that_cannot_be_meant_does_not_refuse_a_webhook() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[serde(tag = "type")]
+    enum Hook {
+        Sold {
+            date: Option<String>,
+        },
+        #[serde(other)]
+        Other,
+    }
+
+    let [lenient, _] = echoes::<Hook>().await;
+    assert_arrives(&lenient, r#"{"type": "Sold", "data": {}}"#, "Sold", Some("data")).await;
+    assert_arrives(&lenient, r#"{"type": "New", "data": "x"}"#, "Other", Some("data")).await;
 }

@@ -119,7 +119,9 @@ fn with_holds(mut app: App, holds: Vec<Option<String>>) -> Result<App, OptionsEr
     Ok(app)
 }
 
-async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outcome {
+const NO_TOKEN_IN_DEV: &str = "this page has no token in development, so put no proxy in front of it";
+
+async fn dev(mut app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outcome {
     let mut stop = StopSignal::new()?;
     let (metrics, demo) = (prometheus::record()?, app.demo.clone());
     // Bound first, so that the group never runs with a port missing.
@@ -128,6 +130,8 @@ async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outc
         Some(gateway) => Some(((gateway.open)(&app.program, parsed(matches)).await?, gateway.of_cluster)),
         None => None,
     };
+    app.program.open_ports.push(NO_TOKEN_IN_DEV);
+    app.program.open_ports.extend(gateway.as_ref().and_then(|(port, _)| port.warning));
     let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
     let is_in_memory =
         flags.memory || demo.is_some() && matches.value_source("data") == Some(ValueSource::DefaultValue);
@@ -136,7 +140,8 @@ async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outc
     dev.open_page(flags.admin_port, Some(metrics)).await?;
     let (mut hints, gateway_runs) = (String::new(), watch::Sender::new(false));
     if let Some((port, system_of)) = gateway {
-        hints = format!("HTTP API:   {}://{}/openapi.json\n\n", port.scheme, port.address);
+        let warning = port.warning.map(|warning| format!("Note: {warning}.\n")).unwrap_or_default();
+        hints = format!("HTTP API:   {}://{}/openapi.json\n{warning}\n", port.scheme, port.address);
         tokio::spawn((port.serve)(
             system_of(dev.cluster.clone()),
             ReplicaId(0),

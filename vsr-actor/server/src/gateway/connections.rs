@@ -17,16 +17,23 @@ use tokio::{
 };
 use tokio_io_timeout::TimeoutWriter;
 use tracing::{debug, warn};
-use vsr_gateway::{Problem, Shutdown};
+use vsr_gateway::{Brief, Problem, Shutdown};
 
-/// How long a connection may be idle, take for its headers, or leave an answer unread.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a connection may be idle, or take for its headers. nginx reuses one for 60 seconds, and a request must not
+/// meet its close.
+const TIMEOUT: Duration = Duration::from_secs(75);
+/// How long it may leave an answer unread.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const HEADER_BYTES_MAX: usize = 32 << 10;
 
-/// The time for requests in flight at a shutdown. Streams are cut off then.
+/// The time for requests in flight at a shutdown. The router answers those that wait before it is over.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How many connections beyond the limit are told so at once. Further ones wait to be accepted.
+/// Beyond the limit, this many connections get one request each that is no stream and no long poll, within this time.
+pub(super) const BRIEF_MAX: usize = 64;
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How many connections beyond those are told so at once. Further ones wait to be accepted.
 const REFUSALS_MAX: usize = 32;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -36,6 +43,12 @@ const LINGER: Duration = Duration::from_secs(2);
 
 type Stop = watch::Receiver<bool>;
 
+#[derive(Clone, Copy, PartialEq)]
+enum Stay {
+    Long,
+    Brief,
+}
+
 pub(super) async fn serve(
     listener: TcpListener,
     tls: Option<Tls>,
@@ -44,19 +57,35 @@ pub(super) async fn serve(
     mut stop: Stop,
 ) {
     let router = router.layer(Extension(Shutdown::new(stop.clone())));
-    let (mut open, mut refused, mut is_failing) = (JoinSet::new(), JoinSet::new(), false);
+    let brief_router = router.clone().layer(Extension(Brief));
+    let mut open = JoinSet::new();
+    let mut brief = JoinSet::new();
+    let mut refused = JoinSet::new();
+    let mut is_failing = false;
+
     loop {
+        let has_room = open.len() < places || brief.len() < BRIEF_MAX || refused.len() < REFUSALS_MAX;
         let accepted = tokio::select! {
             biased;
             _ = stop.changed() => break,
             Some(_) = open.join_next() => continue,
+            Some(_) = brief.join_next() => continue,
             Some(_) = refused.join_next() => continue,
-            accepted = listener.accept(), if open.len() < places || refused.len() < REFUSALS_MAX => accepted,
+            accepted = listener.accept(), if has_room => accepted,
         };
         let was_failing = std::mem::replace(&mut is_failing, accepted.is_err());
         match accepted {
             Ok((stream, _)) if open.len() < places => {
-                _ = open.spawn(connection(stream, tls.clone(), router.clone(), stop.clone()))
+                _ = open.spawn(connection(stream, tls.clone(), router.clone(), Stay::Long, stop.clone()))
+            }
+            Ok((stream, _)) if brief.len() < BRIEF_MAX => {
+                _ = brief.spawn(connection(
+                    stream,
+                    tls.clone(),
+                    brief_router.clone(),
+                    Stay::Brief,
+                    stop.clone(),
+                ))
             }
             Ok((stream, _)) => _ = refused.spawn(timeout(LINGER, turn_away(stream, tls.clone()))),
             Err(error) => {
@@ -68,7 +97,10 @@ pub(super) async fn serve(
         }
     }
     drop(listener);
-    _ = timeout(SHUTDOWN_TIMEOUT, async { while open.join_next().await.is_some() {} }).await;
+    _ = timeout(SHUTDOWN_TIMEOUT, async {
+        while open.join_next().await.is_some() || brief.join_next().await.is_some() {}
+    })
+    .await;
 }
 
 async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
@@ -78,24 +110,26 @@ async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
     close(tls.accept(stream, &answer).await?, &answer).await
 }
 
-async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stop: Stop) {
+async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stay: Stay, stop: Stop) {
     // Nagle's algorithm would delay an event that closely follows another.
     _ = stream.set_nodelay(true);
-    let Some(tls) = tls else { return answer_all(stream, router, stop).await };
+    let Some(tls) = tls else { return answer_all(stream, router, stay, stop).await };
     let needs_tls =
         whole_response(StatusCode::BAD_REQUEST, "bad-request", "this port requires TLS: use https://");
     match tls.accept(stream, &needs_tls).await {
-        Ok(stream) => answer_all(stream, router, stop).await,
+        Ok(stream) => answer_all(stream, router, stay, stop).await,
         Err(error) => debug!(%error, "a connection at the gateway was refused"),
     }
 }
 
-async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, mut stop: Stop) {
+async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, stay: Stay, mut stop: Stop) {
+    let header_timeout = if stay == Stay::Long { TIMEOUT } else { BRIEF_TIMEOUT };
     let mut stream = TimeoutWriter::new(stream);
-    stream.set_timeout(Some(TIMEOUT));
+    stream.set_timeout(Some(WRITE_TIMEOUT));
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(TIMEOUT)
+        .header_read_timeout(header_timeout)
+        .keep_alive(stay == Stay::Long)
         .max_buf_size(HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(Box::pin(stream)), TowerToHyperService::new(router));
     let ended = tokio::select! {
@@ -107,7 +141,7 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, mut sto
     };
     let (parts, mut last_words) = (connection.into_parts(), Vec::new());
     if ended.is_err_and(|error| error.is_timeout()) && !parts.read_buf.is_empty() {
-        let message = format!("the headers did not arrive within {TIMEOUT:?}: send the request again");
+        let message = format!("the headers did not arrive within {header_timeout:?}: send the request again");
         last_words = whole_response(StatusCode::REQUEST_TIMEOUT, "timeout", &message);
     }
     _ = timeout(LINGER, close(parts.io.into_inner(), &last_words)).await;
@@ -138,7 +172,9 @@ mod tests {
         let ((mut client, server), (_running, stop)) = (duplex(4 * HEADER_BYTES_MAX), watch::channel(false));
         client.write_all(request.as_bytes()).await.expect("it has room");
         let router = Router::new().fallback(async || "x".repeat(1 << 20));
-        timeout(2 * TIMEOUT, answer_all(server, router, stop)).await.expect("the connection ends");
+        timeout(2 * TIMEOUT, answer_all(server, router, Stay::Long, stop))
+            .await
+            .expect("the connection ends");
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.map(|_| answer).expect("text")
     }

@@ -1,6 +1,7 @@
 //! Serves the application's HTTP gateway beside a replica.
 
 mod connections;
+mod runtime;
 mod tokens;
 
 use crate::{
@@ -21,6 +22,7 @@ use axum::{
     },
     middleware::map_request,
 };
+use runtime::OwnRuntime;
 use std::{future::ready, sync::Arc, time::Duration};
 use tokens::Tokens;
 use tokio::task::JoinSet;
@@ -30,11 +32,13 @@ use vsr_actor::{
     Cluster,
     actors::{ActorSystem, ActorTypes, Actors},
 };
-use vsr_gateway::{Gateway, Problem};
+use vsr_gateway::{Gateway, IGNORED_FIELDS, NULL_NUMBERS, Problem};
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 const CONNECTIONS_MAX: usize = 1024;
 const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
+
+const NO_TOKENS: &str = "the gateway has no tokens, so a proxy in front of it opens all routes to all its callers: set --http-tokens";
 
 impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// Lets `serve` and `dev` answer these routes on each replica, and gives them the flags that start with `--http-`.
@@ -65,6 +69,7 @@ async fn open(
     settings: GatewaySettings,
 ) -> Result<GatewayPort, ServeError> {
     let invalid = |reason: String| ServeError::from(OptionsError::Gateway { reason });
+    let gateway = if settings.http_strict == Some(true) { gateway.strict() } else { gateway };
     let is_open_to_all = settings.http_no_auth == Some(true);
     if is_open_to_all && settings.http_tokens.is_some() {
         return Err(invalid("--http-no-auth contradicts --http-tokens: remove one".into()));
@@ -101,12 +106,16 @@ async fn open(
     if !is_local && tls.is_none() {
         warn!(%address, "the gateway is open to other machines without encryption: set --http-tls-cert");
     }
+
+    let (runtime, listener) = OwnRuntime::start(listener).map_err(ServeError::Threads)?;
     Ok(GatewayPort {
+        warning: tokens.is_none().then_some(NO_TOKENS),
+        spare_connections: connections::BRIEF_MAX,
         address,
         scheme: if tls.is_some() { "https" } else { "http" },
         connections: settings.http_connections.map_or(CONNECTIONS_MAX, usize::from),
         serve: Box::new(move |system, id, places, stop| {
-            let mut reloads = JoinSet::from_iter(tokens.clone().map(Tokens::keep_reloaded));
+            let mut reloads = JoinSet::from_iter(tokens.clone().map(|tokens| tokens.keep_reloaded(id)));
             reloads.extend(tls.clone().map(|tls| tls.keep_renewed(format!("{}_http", program.prefix()), id)));
             let router = match tokens {
                 Some(tokens) => gateway.router(system, move |access| ready(tokens.authorize(&access))),
@@ -117,18 +126,24 @@ async fn open(
                 ),
             };
             Box::pin(async move {
-                connections::serve(listener, tls, with_cors(router, origins), places, stop).await;
-                drop(reloads);
+                let serving = connections::serve(listener, tls, with_cors(router, origins), places, stop);
+                _ = runtime.handle.spawn(serving).await;
+                drop((runtime, reloads));
             })
         }),
     })
 }
 
-/// Without tokens, localhost is no protection from pages in a browser, or from the callers of a proxy.
+/// Without tokens, localhost is no protection from pages in a browser, or from the callers of a proxy. Not every
+/// proxy can be noticed.
 fn guarded(router: Router, origins: Vec<HeaderValue>, is_open_to_all: bool) -> Router {
     router.layer(map_request(move |request: Request| {
         let headers = request.headers();
-        ready(if !has_own_origin(headers) && !headers.get(ORIGIN).is_some_and(|it| origins.contains(it)) {
+        // A proxy replaces the host, but the browser knows which site it has called.
+        let is_vouched_for =
+            is_open_to_all && headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+        let is_listed = headers.get(ORIGIN).is_some_and(|origin| origins.contains(origin));
+        ready(if !has_own_origin(headers) && !is_vouched_for && !is_listed {
             Err(Problem::forbidden(
                 "the request is from a page of another site: allow that with --http-cors-origin",
             ))
@@ -149,7 +164,7 @@ fn with_cors(router: Router, origins: Vec<HeaderValue>) -> Router {
     let cors = CorsLayer::new().allow_origin(origins).allow_methods([Method::GET, Method::POST]);
     router.layer(
         cors.allow_headers(AllowHeaders::mirror_request())
-            .expose_headers([RETRY_AFTER])
+            .expose_headers([RETRY_AFTER, IGNORED_FIELDS, NULL_NUMBERS])
             .max_age(PREFLIGHT_AGE),
     )
 }

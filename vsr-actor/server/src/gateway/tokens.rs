@@ -10,8 +10,13 @@ use std::{
     time::Duration,
 };
 use tracing::{error, info, warn};
-use vsr_actor::pki::{Reloaded, keep_reloading};
+use vsr_actor::{
+    ReplicaId,
+    pki::{Reloaded, keep_reloading},
+};
 use vsr_gateway::{Access, Gateway, Problem};
+
+const STALE: &str = "vsr_gateway_tokens_stale";
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 const NAME_BYTES_MAX: usize = 128;
@@ -65,8 +70,15 @@ impl Tokens {
         Ok(true)
     }
 
-    pub(super) async fn keep_reloaded(self: Arc<Self>) {
+    pub(super) async fn keep_reloaded(self: Arc<Self>, replica: ReplicaId) {
+        metrics::describe_gauge!(
+            STALE,
+            "1 while the gateway's token file is missing or invalid, and earlier tokens stay valid."
+        );
+        let stale = metrics::gauge!(STALE, "replica" => replica.0.to_string());
+
         let report = |reloaded: Reloaded| {
+            stale.set(u8::from(reloaded.is_failing));
             if reloaded.is_renewed {
                 info!("the gateway has reloaded its tokens");
             }

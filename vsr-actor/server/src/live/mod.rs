@@ -75,6 +75,12 @@ struct LiveState {
     group: Mutex<Option<Group>>,
 }
 
+fn open_ports(program: &Program) -> Vec<PanelInfo> {
+    let warning = format!("Note: {}.", program.open_ports.join(". Also, "));
+    let panel = PanelInfo { title: "Access", figures: Vec::new(), warning: Some(warning) };
+    Vec::from_iter((!program.open_ports.is_empty()).then_some(panel))
+}
+
 /// Returns the page, which is a single static file.
 pub(crate) fn page() -> Response<ResponseBody> {
     let mut response = full_response(StatusCode::OK, HTML, PAGE);
@@ -128,7 +134,8 @@ impl Live {
             actors.sample(program, self.group()).await;
             *lock(&self.0.actor_types) = actors.types();
             *lock(&self.0.panels) =
-                [actors.panels(program), figures::read(&program.panels, &metrics)].concat();
+                [actors.panels(program), figures::read(&program.panels, &metrics), open_ports(program)]
+                    .concat();
             last = now;
         }
     }

@@ -79,7 +79,14 @@ async fn start_process(
     let tcp = Arc::new(Tcp::listen(peers, options.tcp(options.peers.iter().map(|peer| peer.id)), book)?);
     let state = Arc::new(ProcessState::new(&app.program, &options, Some(tcp.clone())));
     let journal = Journal::default();
-    let live = Live::new(app.program.clone(), journal.clone(), metrics.clone(), Some(tcp.clone()));
+
+    let mut shown = app.program.clone();
+    let asks_for_certificates = options.tls.as_ref().is_some_and(|tls| tls.asks_for_certificates());
+    shown
+        .open_ports
+        .extend((options.admin_token.is_none() && !asks_for_certificates).then_some(NO_ADMIN_TOKEN));
+    shown.open_ports.iter().for_each(|warning| warn!("{warning}"));
+    let live = Live::new(shown, journal.clone(), metrics.clone(), Some(tcp.clone()));
     let mut background = JoinSet::new();
     background.spawn(live.clone().keep_up());
     background.spawn(Admin::new(app.clone(), &options, state.clone(), live.clone(), metrics).serve(admin));
@@ -118,6 +125,9 @@ async fn start_process(
     })
 }
 
+const NO_ADMIN_TOKEN: &str = "the admin port has no token, so a proxy in front of it opens all data and commands to \
+    all its callers: set --admin-token-file";
+
 fn serve_clients(
     app: &App,
     options: &Options,
@@ -142,7 +152,7 @@ fn serve_clients(
 
 /// Like [`start`], and also serves the application's gateway, if it has one.
 pub(crate) async fn start_with_gateway(
-    app: Arc<App>,
+    mut app: Arc<App>,
     mut options: Options,
     metrics: Metrics,
     settings: GatewaySettings,
@@ -150,7 +160,9 @@ pub(crate) async fn start_with_gateway(
     let Some(gateway) = app.gateway.clone() else { return start(app, options, Some(metrics)).await };
     let (port, id) = ((gateway.open)(&app.program, settings).await?, options.id);
     let clients = options.client_connections.map_or(app.port_config.connections_max, usize::from);
-    let [clients, places] = sockets::shared_places([clients, port.connections]);
+    let [clients, places] = sockets::shared_places([clients, port.connections + port.spare_connections]);
+    let places = places.saturating_sub(port.spare_connections).max(1);
+    Arc::make_mut(&mut app).program.open_ports.extend(port.warning);
     options.client_connections = clients.try_into().ok();
     let mut process = start(app, options, Some(metrics)).await?;
     let system = (gateway.of_replica)(&process.roster.replica);

@@ -17,6 +17,9 @@ pub(crate) struct GatewaySettings {
     /// Lets everybody who reaches the gateway use all its routes, as behind a proxy that checks callers.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) http_no_auth: Option<bool>,
+    /// Refuses unknown fields, and requires an Idempotency-Key wherever a repeat would count twice.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) http_strict: Option<bool>,
     /// A site whose pages may call the gateway, such as `https://shop.example`. It can be repeated.
     #[arg(long, value_name = "ORIGIN")]
     pub(crate) http_cors_origin: Vec<String>,
@@ -37,6 +40,7 @@ impl Layer for GatewaySettings {
             http_listen: self.http_listen.or(lower.http_listen),
             http_tokens: self.http_tokens.or(lower.http_tokens),
             http_no_auth: self.http_no_auth.or(lower.http_no_auth),
+            http_strict: self.http_strict.or(lower.http_strict),
             http_cors_origin: if self.http_cors_origin.is_empty() {
                 lower.http_cors_origin
             } else {

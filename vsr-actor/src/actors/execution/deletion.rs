@@ -56,6 +56,7 @@ impl Engine<'_> {
     pub(super) fn delete_actor(&mut self, actor: &ActorId, old: &[u8]) {
         self.emit(&Step::Visited(actor.into()));
         self.write(actor, Some(old), None);
+        self.announce_deletion(actor);
         if self.fork.head.workflows.contains_key(&actor.type_name) {
             self.emit(&Step::Workflow(workflows::status_in(old), None));
         }

@@ -201,6 +201,10 @@ impl<'a> Engine<'a> {
                 let count = self.delete(&type_name, key).map_err(Unanswered::Unread)?;
                 return Ok(encode(&count, reply)?);
             }
+            Command::Follow(type_name) => {
+                self.follow((self.fork.binary.find)(&type_name)?.name);
+                return Ok(encode(&0_u64, reply)?);
+            }
             Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
             Command::SetLimits(ref limits) => limits.check()?,
             Command::DiscardDeadLetters(id) => self.rescue_dead_letters(id).map_err(Unanswered::Unread)?,
@@ -373,8 +377,14 @@ impl<'a> Engine<'a> {
                 entries: &outputs.entries,
                 ..record
             };
+            if outputs.list.iter().any(|output| matches!(output, Output::Event(_))) {
+                self.begin_events(&to.type_name);
+            }
             self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
             self.emit_outputs(&outputs.list, outputs.trace);
+            if outputs.deletes && (old.is_some() || !outputs.list.is_empty()) {
+                self.announce_deletion(to);
+            }
             outputs
                 .status
                 .into_iter()

@@ -7,6 +7,7 @@ mod capacity;
 mod deletion;
 mod deliveries;
 mod engine;
+mod following;
 pub(super) mod handler;
 mod loader;
 mod overlay;
@@ -53,6 +54,8 @@ pub(super) struct Fork {
     pub(super) has_era: bool,
     /// When a pass over the actors may continue.
     pass_due: u64,
+    /// The number of handled messages when it last continued.
+    handled_at_pass: u64,
     /// Whether a member has reported a release that cannot read format 6.
     has_older_member: bool,
     /// Whether this result fails a message that hangs or crashes. It then ends its work, or the next culprit would undo it.
@@ -81,6 +84,7 @@ impl Fork {
             warned,
             has_era: false,
             pass_due: 0,
+            handled_at_pass: 0,
             has_older_member: false,
             has_met_culprit: false,
             versions: state.head.versions(binary.version, state.head.version),

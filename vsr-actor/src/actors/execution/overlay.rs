@@ -127,6 +127,10 @@ impl Overlay {
         self.records.get(actor).map_or(Some(committed), |(_, record)| record.clone())
     }
 
+    pub(super) fn has_actors(&self, type_name: &str) -> bool {
+        self.records.iter().any(|(actor, (_, record))| actor.type_name == type_name && record.is_some())
+    }
+
     pub(super) fn put(&mut self, op: u64, actor: &ActorId, record: Option<&[u8]>) {
         self.records.insert(actor.clone(), (op, record.map(|bytes| Encoded(bytes.into()))));
     }

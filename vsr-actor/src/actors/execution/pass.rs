@@ -23,6 +23,9 @@ use vsr_disk::ReadError;
 /// How long one tick continues a pass. Calls wait meanwhile.
 const PASS_TIME: Duration = Duration::from_millis(4);
 
+/// The same while messages arrive. Storing what a pass writes costs each replica several times as much.
+const BUSY_PASS_TIME: Duration = Duration::from_millis(1);
+
 /// The most actors that are read at once.
 const PAGE_MAX: u64 = 256;
 
@@ -30,6 +33,11 @@ impl Engine<'_> {
     /// Announces this binary's definitions. That happens in a primary's first result, before any write.
     pub(super) fn define(&mut self) {
         // A pass begins only if the definitions change.
+        if self.fork.catalog.repeats_pass.swap(false, Relaxed) {
+            let mut others = self.fork.head.indexes.definitions.clone();
+            others.types.values_mut().for_each(|definition| definition.edition = !definition.edition);
+            self.emit(&Step::DefineIndexes(Box::new(others)));
+        }
         let without = self.fork.catalog.repeats_migration.swap(false, Relaxed).then(Migration::default);
         for migration in without.into_iter().chain([self.fork.versions.migration]) {
             let definitions = self.fork.catalog.definitions_with(migration, self.commit.version);
@@ -49,7 +57,9 @@ impl Engine<'_> {
         if self.commit.timestamp < self.fork.pass_due || self.slice.holds_deliveries {
             return Ok(());
         }
-        let is_late = self.slice.timer(PASS_TIME);
+        let handled = self.fork.head.handled;
+        let is_busy = std::mem::replace(&mut self.fork.handled_at_pass, handled) != handled;
+        let is_late = self.slice.timer(if is_busy { BUSY_PASS_TIME } else { PASS_TIME });
         let bytes_max = self.fork.buffers.result.len() + RESULT_BYTES;
         let is_over = |engine: &Self| {
             engine.fork.has_met_culprit || engine.fork.buffers.result.len() >= bytes_max || is_late()

@@ -9,7 +9,7 @@ use crate::{
         sites,
         state::{
             State,
-            indexes::{FAILED, LISTED},
+            indexes::{FAILED, LISTED, id_of},
             keys, layers,
             record::ActorRecord,
             scans,
@@ -31,6 +31,8 @@ pub(in crate::actors) struct Search {
     pub(in crate::actors) select: Select,
     pub(in crate::actors) after: Option<Encoded>,
     pub(in crate::actors) limit: usize,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::actors) is_partial: bool,
 }
 
 /// Which actors a page has.
@@ -55,7 +57,12 @@ pub(in crate::actors) struct Rows {
     pub(in crate::actors) rows: Vec<(String, Encoded)>,
     pub(in crate::actors) next: Option<Encoded>,
     pub(in crate::actors) position: Position,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::actors) missing: Vec<String>,
 }
+
+/// The most actors that a page names as not indexed.
+const UNINDEXED_MAX: usize = 100;
 
 /// The keys of actors, each with the cursor behind it, and whether more follow.
 type Candidates = Reading<Result<(Vec<(SmolStr, Bytes)>, bool), Failure>>;
@@ -99,15 +106,17 @@ impl Search {
         };
         let (candidates, store, below) =
             (self.candidates(state, catalog)?, state.store.clone(), state.below.clone());
+        let unindexed = self.unindexed(state);
         Ok(Reading::later(move || {
+            let mut missing = unindexed.wait()?;
             let (candidates, has_more) = match candidates.wait()? {
                 Ok(candidates) => candidates,
                 Err(failure) => return Ok(Err(failure)),
             };
             let (mut rows, mut bytes, mut last) = (Vec::new(), 0, None);
-            for (key, cursor) in candidates {
-                if rows.len() == self.limit || bytes >= PAGE_BYTES {
-                    return Ok(Ok(Rows { rows, next: last, position }));
+            for (visited, (key, cursor)) in candidates.into_iter().enumerate() {
+                if visited == self.limit || bytes >= PAGE_BYTES {
+                    return Ok(Ok(Rows { rows, next: last, position, missing }));
                 }
                 let actor = ActorId { key, type_name: self.type_name.clone() };
                 let mut value = Encoded(Bytes::default());
@@ -116,6 +125,11 @@ impl Search {
                     let record = stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
                     value = match value_of(&actor, &record) {
                         Ok(value) => value,
+                        Err(_) if self.is_partial => {
+                            missing.push(actor.key.into());
+                            last = Some(Encoded(cursor));
+                            continue;
+                        }
                         Err(Failure::Panicked | Failure::TimedOut { .. } | Failure::Unencodable { .. })
                             if !matches!(self.source, Source::One(_)) =>
                         {
@@ -128,8 +142,18 @@ impl Search {
                 rows.push((actor.key.into(), value));
                 last = Some(Encoded(cursor));
             }
-            Ok(Ok(Rows { rows, next: last.filter(|_| has_more), position }))
+            Ok(Ok(Rows { rows, next: last.filter(|_| has_more), position, missing }))
         }))
+    }
+
+    fn unindexed(&self, state: &State) -> Reading<Vec<String>> {
+        let (Source::Index(name, _), true) = (&self.source, self.is_partial) else {
+            return Reading::Now(Vec::new());
+        };
+        let [failed, listed] =
+            [FAILED, LISTED].map(|mark| keys::in_index(id_of(&self.type_name, name), &[mark]));
+        let entries = state.index_entries(failed..listed, UNINDEXED_MAX);
+        entries.map(|entries| entries.into_iter().map(|(key, _)| key.into()).collect())
     }
 
     fn candidates(&self, state: &State, catalog: &Catalog) -> Result<Candidates, Failure> {
@@ -164,7 +188,7 @@ impl Search {
         let [mut start, end, failed, listed] =
             [&start[..], &end, &[FAILED], &[LISTED]].map(|bound| keys::in_index(index.id, bound));
         if let Some(after) = &self.after {
-            if !after.starts_with(&listed) {
+            if !after.starts_with(&listed) || after[..] >= end[..] {
                 return Err(foreign_cursor());
             }
             start = start.max(keys::after(after.to_vec()));
@@ -177,7 +201,7 @@ impl Search {
             Err(Failure::needs_format_2("an index"))
         } else if !indexes.is_ready(&self.type_name, index) {
             Err(Failure::IndexNotReady { name })
-        } else if indexes.counts(index.id)[usize::from(FAILED)] > 0 {
+        } else if indexes.counts(index.id)[usize::from(FAILED)] > 0 && !self.is_partial {
             let key_of = |found: Vec<(SmolStr, _)>| found.iter().map(|(key, _)| key.as_str()).collect();
             Ok(state
                 .index_entries(failed..listed, 1)

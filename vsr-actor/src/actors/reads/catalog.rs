@@ -170,6 +170,18 @@ impl DeclaredIndex {
         }
     }
 
+    /// Adds the entries as [`list`](Self::list) does, or returns `None`.
+    pub(in crate::actors) fn try_list(
+        &self,
+        actor: &ActorId,
+        state: Loaded<'_>,
+        into: &mut Vec<u8>,
+    ) -> Option<()> {
+        let keys = self.sorted_keys(actor, state).ok()?;
+        keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into));
+        Some(())
+    }
+
     pub(in crate::actors) fn list_as_failed(&self, into: &mut Vec<u8>) {
         put_entry(self.definition.id, FAILED, &[], into);
     }
@@ -202,6 +214,10 @@ pub(in crate::actors) struct Catalog {
     migrated: Vec<&'static str>,
     /// Set once this binary can migrate an actor that the last pass has left behind.
     pub(in crate::actors) repeats_migration: AtomicBool,
+    /// Whether a survey has found keys that this binary would not give, and a pass has yet to correct them.
+    pub(in crate::actors) repeats_pass: AtomicBool,
+    /// Keys are compared only in the first survey, because those that depend on the time would differ for ever.
+    pub(in crate::actors) has_compared_keys: AtomicBool,
 }
 
 impl Catalog {
@@ -235,6 +251,7 @@ impl Catalog {
     pub(in crate::actors) fn redefines(&self, head: &Head) -> bool {
         head.indexes.definitions.fingerprint != self.fingerprint(head.version)
             || self.repeats_migration.load(Relaxed)
+            || self.repeats_pass.load(Relaxed)
     }
 
     pub(in crate::actors) fn definitions_with(&self, migration: Migration, active: u32) -> Definitions {

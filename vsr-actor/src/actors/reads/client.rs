@@ -35,6 +35,9 @@ pub struct Page<T> {
     pub next: Option<Cursor>,
     /// The moment of the read.
     pub position: Position,
+    /// For a [partial](Find::partial) listing, the keys of the actors whose query has failed on this page, and of the
+    /// first hundred that cannot be indexed.
+    pub missing: Vec<String>,
 }
 
 /// A listing of actors. [`keys`](Self::keys), [`states`](Self::states) and [`query`](Self::query) read one page.
@@ -98,7 +101,8 @@ impl ActorSystem {
 
     fn listing<A>(&self, type_name: &str, source: Source) -> Find<A> {
         let (type_name, select) = (type_name.into(), Select::Key);
-        let search = Search { type_name, source, select, after: None, limit: DEFAULT_LIMIT };
+        let search =
+            Search { type_name, source, select, after: None, limit: DEFAULT_LIMIT, is_partial: false };
         Find { system: self.clone(), search, actor: PhantomData }
     }
 }
@@ -117,6 +121,13 @@ impl<A: Actor> ActorRef<A> {
 }
 
 impl<A> Find<A> {
+    /// Leaves out the actors that cannot be indexed or queried, and names them in [`Page::missing`]. Without this, they fail
+    /// the listing.
+    pub fn partial(mut self) -> Self {
+        self.search.is_partial = true;
+        self
+    }
+
     /// Sets the most rows of the page, from 1 to [`PAGE_MAX`](crate::actors::PAGE_MAX). Default: 100.
     pub fn limit(mut self, rows: usize) -> Self {
         self.search.limit = rows;
@@ -149,11 +160,14 @@ impl<A> Find<A> {
             }
             answer => answer?,
         };
-        let ReadAnswer::Rows(Rows { rows, next, position }) = answer else { return Err(wrong_answer()) };
+        let ReadAnswer::Rows(Rows { rows, next, position, missing }) = answer else {
+            return Err(wrong_answer());
+        };
         Ok(Page {
             rows: rows.into_iter().map(row).collect::<Result<_, _>>()?,
             next: next.map(Cursor),
             position,
+            missing,
         })
     }
 }

@@ -69,6 +69,7 @@ impl Cursor {
                 head.has_format_6 = true;
                 head.erasures.schedule(head.time);
             }
+            Step::Follow(type_name, has_actors) => _ = head.followed.insert(type_name.into(), has_actors),
             Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
             Step::Park => {

@@ -134,6 +134,8 @@ pub(super) enum Step<'a> {
     /// From here on, results and snapshots may have what `7e24123` cannot read, such as the next step.
     BeginFormat6,
     WithdrawEffect(Position),
+    /// Makes a type record its deletions, and tells at its first event whether it has actors already.
+    Follow(&'a str, Option<bool>),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

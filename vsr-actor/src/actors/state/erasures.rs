@@ -24,6 +24,8 @@ pub(in crate::actors) struct Erasures {
     pub(in crate::actors) replies_through: Position,
     /// The time and the operation of an erasure whose replies a later one will include.
     mark: (u64, Position),
+    /// The same for the last erasure. `mark` stays behind it while they follow each other closely.
+    latest: (u64, Position),
 }
 
 impl Erasures {
@@ -32,8 +34,10 @@ impl Erasures {
     }
 
     pub(super) fn begin(&mut self, now: u64, position: Position) -> u64 {
-        let (marked_at, marked) = self.mark;
-        if now.saturating_sub(marked_at) >= REPLY_AGE_MIN {
+        let marks = [std::mem::replace(&mut self.latest, (now, position)), self.mark];
+        if let Some((_, marked)) =
+            marks.into_iter().find(|(time, _)| now.saturating_sub(*time) >= REPLY_AGE_MIN)
+        {
             self.replies_through = marked;
             self.mark = (now, position);
         }

@@ -58,6 +58,10 @@ impl Event {
         (self.time > 0).then(|| UNIX_EPOCH + Duration::from_nanos(self.time))
     }
 
+    pub(in crate::actors) fn is_deletion(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     pub(in crate::actors) fn size(&self) -> u64 {
         EVENT_OVERHEAD + (self.actor.key.len() + self.bytes.len()) as u64
     }
@@ -114,11 +118,29 @@ pub(in crate::actors) struct Batch {
     /// The times of the events, whose own encoding must stay that of format 1.
     #[serde(default)]
     times: Vec<u64>,
+    /// The deletions among them, each with its time. They are apart, because watchers do not expect them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    deletions: Vec<(Position, ActorId, u64)>,
 }
 
 impl Batch {
-    pub(in crate::actors) fn new(events: Vec<(Position, Event)>, through: Position, head: Position) -> Self {
-        Self { times: events.iter().map(|(_, event)| event.time).collect(), events, through, head }
+    pub(in crate::actors) fn new(
+        mut events: Vec<(Position, Event)>,
+        through: Position,
+        head: Position,
+    ) -> Self {
+        let deletions = events.extract_if(.., |(_, event)| event.is_deletion());
+        let deletions = deletions.map(|(position, event)| (position, event.actor, event.time)).collect();
+        Self { times: events.iter().map(|(_, event)| event.time).collect(), events, through, head, deletions }
+    }
+
+    /// Puts the deletions back among the events.
+    pub(in crate::actors) fn with_deletions(mut self) -> Self {
+        for (position, actor, time) in self.deletions.drain(..) {
+            self.events.push((position, Event::new(actor, Encoded(Bytes::default()), time)));
+        }
+        self.events.sort_by_key(|(position, _)| *position);
+        self
     }
 
     /// Gives the events of a decoded batch their times.

@@ -36,6 +36,8 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) result_version: Option<u32>,
     pub(in crate::actors) has_format_6: bool,
     pub(in crate::actors) erasures: Erasures,
+    /// The types that have published or had a feed, and so record their deletions. Each tells whether it had actors before.
+    pub(in crate::actors) followed: BTreeMap<SmolStr, Option<bool>>,
     pub(in crate::actors) history: History,
     pub(in crate::actors) last_tick: u64,
     /// The time of the last operation. Format 1 does not store it.
@@ -195,7 +197,7 @@ impl Head {
             Command::Erase if self.has_format_6 => {
                 return self.erasures.begin(self.time, self.history.head());
             }
-            Command::Erase => {}
+            Command::Erase | Command::Follow(_) => {}
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;

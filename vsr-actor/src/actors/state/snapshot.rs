@@ -2,7 +2,7 @@
 //!
 //! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
 //! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. Format 6
-//! appends the erasures, and its workflows may have format 2. A state is written in format 1 until it has applied a result, so that
+//! appends the erasures and the followed types, and its workflows may have format 2. A state is written in format 1 until it has applied a result, so that
 //! release `34a88bf` can still read it.
 
 use super::{
@@ -73,7 +73,7 @@ impl State {
             )?;
         }
         if self.head.has_format_6 {
-            put(&self.head.erasures, &mut to)?;
+            put(&(&self.head.erasures, &self.head.followed), &mut to)?;
         }
         to.flush()
     }
@@ -123,7 +123,7 @@ impl State {
                 decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
         if format >= 6 {
-            head.erasures = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            (head.erasures, head.followed) = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
         let ((of_queue, of_letters, of_effects), holds, waiting, parts) = appendix;
         for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue)) {

@@ -86,8 +86,8 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
     assert_eq!(
         [output, world.keys("ship").concat()],
         [
-            "hello again 7333c28d4671abc9-90669026df46040c 539 721349d4c158ea24-90669026df46040c",
-            "bc80b105cf164578-0"
+            "hello again 964bff23fcef8285-90669026df46040c 7 64d35bf5ead96efa-90669026df46040c",
+            "aa40a324e497c1a6-0"
         ]
     );
     replica.shutdown().await.unwrap();

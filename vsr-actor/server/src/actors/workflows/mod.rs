@@ -83,7 +83,7 @@ enum Action<S: Args> {
     Delete(One),
     /// Replays the unfinished workflows of a backup with this binary's code, and fails if any would become stuck.
     ///
-    /// It runs no step and needs no server. It loads the whole backup into memory.
+    /// It runs no step and needs no server.
     Check {
         /// The backup; `-` reads it from standard input.
         file: PathBuf,

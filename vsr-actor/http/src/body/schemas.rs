@@ -1,0 +1,163 @@
+//! Finds the parts of a JSON Schema that apply to one value.
+//!
+//! A validator cannot do this job, because a type also accepts what its schema does not list, such as an alias.
+
+use super::node::Node;
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+/// Ends a cycle of references.
+const DEPTH_MAX: u8 = 12;
+
+/// The schemas that all hold for one value.
+#[derive(Default)]
+pub(super) struct Applicable<'s> {
+    pub(super) schemas: Vec<&'s Value>,
+    /// Whether the value may be another variant of an enum than the one that was chosen.
+    pub(super) is_guess: bool,
+}
+
+/// How well a value matches a variant, judged by its own level alone.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    None,
+    /// A required field may be there under an alias.
+    LacksField,
+    /// That field may have a lenient parser.
+    FieldOfOtherType,
+    Whole,
+}
+
+impl<'s> Applicable<'s> {
+    pub(super) fn to(node: &Node<'_>, schemas: &[&'s Value], root: &'s Value) -> Self {
+        let mut applicable = Self::default();
+        schemas.iter().for_each(|schema| _ = applicable.add(schema, node, root, 0));
+        applicable
+    }
+
+    fn add(&mut self, schema: &'s Value, node: &Node<'_>, root: &'s Value, depth: u8) -> Fit {
+        if depth > DEPTH_MAX {
+            return Fit::None;
+        }
+        self.schemas.push(schema);
+        let mut fit = own_fit(schema, node);
+
+        let target = schema["$ref"].as_str().and_then(|reference| resolve(reference, root));
+        for part in target.into_iter().chain(list(&schema["allOf"])) {
+            fit = fit.min(self.add(part, node, root, depth + 1));
+        }
+        for variants in [&schema["oneOf"], &schema["anyOf"]].into_iter().filter_map(Value::as_array) {
+            fit = fit.min(self.choose(variants, node, root, depth + 1));
+        }
+        fit
+    }
+
+    /// Takes the first variant that fits best, as serde does.
+    fn choose(&mut self, variants: &'s [Value], node: &Node<'_>, root: &'s Value, depth: u8) -> Fit {
+        let mut best = Self::default();
+        let mut best_fit = None;
+        for variant in variants {
+            let mut candidate = Self::default();
+            let fit = Some(candidate.add(variant, node, root, depth));
+            if fit > best_fit {
+                best = candidate;
+                best_fit = fit;
+            } else if fit == best_fit && !allows_everything(variant) {
+                best.is_guess = true;
+            }
+        }
+
+        self.schemas.extend(best.schemas);
+        self.is_guess |= best.is_guess;
+        best_fit.unwrap_or(Fit::None)
+    }
+
+    pub(super) fn values(&self, keyword: &'static str) -> impl Iterator<Item = &'s Value> {
+        self.schemas.iter().filter_map(move |schema| schema.get(keyword))
+    }
+
+    pub(super) fn field_names(&self) -> impl Iterator<Item = &'s str> {
+        self.values("properties")
+            .filter_map(Value::as_object)
+            .flat_map(|fields| fields.keys().map(String::as_str))
+    }
+
+    /// Returns the schemas of a field, or `None` if this is a struct that does not list it.
+    pub(super) fn of_field(&self, name: &str) -> Option<Vec<&'s Value>> {
+        let listed: Vec<_> = self.values("properties").filter_map(|fields| fields.get(name)).collect();
+        if !listed.is_empty() {
+            return Some(listed);
+        }
+
+        let by_pattern =
+            self.values("patternProperties").filter_map(Value::as_object).flat_map(|all| all.values());
+        let of_others = self.values("additionalProperties").chain(self.values("unevaluatedProperties"));
+        let of_map: Vec<_> = of_others.chain(by_pattern).filter(|schema| **schema != false).collect();
+        (!of_map.is_empty() || !self.allows_only("object")).then_some(of_map)
+    }
+
+    pub(super) fn of_element(&self, index: usize) -> Vec<&'s Value> {
+        let of = |schema: &&'s Value| schema["prefixItems"].get(index).or(schema.get("items"));
+        self.schemas.iter().filter_map(of).collect()
+    }
+
+    pub(super) fn allows_type_of(&self, node: &Node<'_>) -> bool {
+        self.schemas.iter().all(|schema| allows_type(schema, node))
+    }
+
+    /// Whether a value must have this type, unless it is null.
+    pub(super) fn allows_only(&self, name: &str) -> bool {
+        self.values("type").any(|types| type_names(types).filter(|name| *name != "null").eq([name]))
+    }
+}
+
+fn resolve<'s>(reference: &str, root: &'s Value) -> Option<&'s Value> {
+    root.pointer(&percent_decode_str(reference.strip_prefix('#')?).decode_utf8_lossy())
+}
+
+fn allows_everything(schema: &Value) -> bool {
+    schema == true || schema.as_object().is_some_and(serde_json::Map::is_empty)
+}
+
+fn allows_type(schema: &Value, node: &Node<'_>) -> bool {
+    let found = node.type_name();
+    let allows = |name| name == found || name == "number" && found == "integer";
+    let is_negative = matches!(node, Node::Number(text) if text.starts_with('-'));
+    let is_unsigned = schema["format"].as_str().is_some_and(|format| format.starts_with("uint"));
+
+    schema.get("type").is_none_or(|types| type_names(types).any(allows)) && !(is_negative && is_unsigned)
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn type_names(types: &Value) -> impl Iterator<Item = &str> {
+    list(types).iter().chain([types]).filter_map(Value::as_str)
+}
+
+fn own_fit(schema: &Value, node: &Node<'_>) -> Fit {
+    if !allows_type(schema, node) {
+        return Fit::None;
+    }
+    let Node::Object(fields) = node else { return Fit::Whole };
+
+    let is_other_tag = |(name, value): &(String, &str)| {
+        let tag = schema["properties"][name]["const"].as_str();
+        tag.is_some_and(|tag| !serde_json::from_str::<String>(value).is_ok_and(|value| value == tag))
+    };
+    let has_other_type = |(name, value): &(String, &str)| {
+        Node::outline(value).is_some_and(|value| !allows_type(&schema["properties"][name], &value))
+    };
+
+    if fields.iter().any(is_other_tag) {
+        Fit::None
+    } else if fields.iter().any(has_other_type) {
+        Fit::FieldOfOtherType
+    } else if list(&schema["required"]).iter().all(|required| fields.iter().any(|(name, _)| required == name))
+    {
+        Fit::Whole
+    } else {
+        Fit::LacksField
+    }
+}
