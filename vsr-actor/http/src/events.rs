@@ -15,7 +15,7 @@ use futures_util::{Stream, StreamExt, stream};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
-    convert::{Infallible, identity},
+    convert::Infallible,
     panic::{AssertUnwindSafe, catch_unwind},
     time::{Duration, SystemTime},
 };
@@ -52,12 +52,12 @@ impl Gateway {
     ///
     /// The event `reset` says that some were missed, so the client must read the state again.
     pub fn events<A: Publish<Event: JsonSchema>>(self) -> Self {
-        streams::<A, _>(identity).into_iter().fold(self, Self::with)
+        streams::<A, _>(|_, event| event).into_iter().fold(self, Self::with)
     }
 }
 
 pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
-    show: fn(A::Event) -> E,
+    show: fn(&Call, A::Event) -> E,
 ) -> [Route; 2] {
     let routes: [(_, _, &[_]); 2] = [
         ("events", "Streams the events of one actor.", &[KEY, AFTER, ACCESS_TOKEN, LAST_ID]),
@@ -74,7 +74,7 @@ pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
     })
 }
 
-async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(A::Event) -> E) -> Answer {
+async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A::Event) -> E) -> Answer {
     let given = call.parsed(LAST_ID)?.or(call.parsed(AFTER)?);
     let position = match start_of(&call, given).await {
         // A browser gives up after an error status, but reconnects after the end of a stream.
@@ -129,7 +129,7 @@ fn reset(position: Position) -> Event {
 struct Follower<A: Publish, E> {
     call: Call,
     watch: Watch<A::Event>,
-    show: fn(A::Event) -> E,
+    show: fn(&Call, A::Event) -> E,
     recheck_at: Instant,
 }
 
@@ -143,7 +143,11 @@ impl<A: Publish, E: Serialize> Follower<A, E> {
             let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await else { continue };
             return Ok(match item.transpose()? {
                 Some(Watched::Event { key, event, position }) => {
-                    let data = Data { key, event: (self.show)(event), time: self.watch.time().map(rfc3339) };
+                    let data = Data {
+                        key,
+                        event: (self.show)(&self.call, event),
+                        time: self.watch.time().map(rfc3339),
+                    };
                     match catch_unwind(AssertUnwindSafe(|| {
                         serde_json::to_string(&data).map_err(Problem::no_json)
                     })) {

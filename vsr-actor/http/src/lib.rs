@@ -37,6 +37,7 @@ mod reads;
 mod request;
 mod route;
 mod shutdown;
+mod steering;
 mod workflows;
 
 pub use access::{Access, Caller};
@@ -84,6 +85,7 @@ pub struct Gateway {
     body_bytes_max: usize,
     in_flight_bytes_max: usize,
     is_strict: bool,
+    reasons: Vec<steering::Reason>,
 }
 
 impl Gateway {
@@ -95,6 +97,7 @@ impl Gateway {
             body_bytes_max: BODY_BYTES_MAX,
             in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
             is_strict: false,
+            reasons: Vec::new(),
         }
     }
 
@@ -133,7 +136,7 @@ impl Gateway {
     /// Returns the OpenAPI 3.1 document, which the router serves at `/openapi.json` without authorization.
     #[must_use]
     pub fn openapi(&self) -> serde_json::Value {
-        openapi::document(&self.title, &self.routes, self.is_strict)
+        openapi::document(&self.title, &self.routes, &self.reasons, self.is_strict)
     }
 
     /// Returns the routes as a router, to be [nested](Router::nest) or served as it is.
@@ -158,6 +161,7 @@ impl Gateway {
             authorize,
             body_bytes_max: self.body_bytes_max,
             is_strict: self.is_strict,
+            reasons: self.reasons.clone(),
             bodies: Budget::new(self.in_flight_bytes_max),
             answers: Budget::new(self.in_flight_bytes_max),
         });

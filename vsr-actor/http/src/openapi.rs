@@ -4,6 +4,7 @@ use crate::{
     Problem,
     request::{IDEMPOTENCY_KEY, Kind, Parameter},
     route::{Route, SchemaOf},
+    steering::Reason,
 };
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -26,7 +27,7 @@ const ERRORS: [(u16, &str); 8] = [
     (503, "Retry later. With the code `outcome-unknown`, a message may have been handled."),
 ];
 
-pub(crate) fn document(title: &str, routes: &[Arc<Route>], is_strict: bool) -> Value {
+pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], is_strict: bool) -> Value {
     let settings =
         |path: &'static str| SchemaSettings::draft2020_12().with(|it| it.definitions_path = path.into());
     let mut inputs = settings(INPUTS).for_deserialize().into_generator();
@@ -38,7 +39,21 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>], is_strict: bool) -> V
             json!({ method: operation(route, is_strict, &mut inputs, &mut outputs) }),
         )
     }));
-    let (mut schemas, mut names) = (outputs.take_definitions(true), BTreeMap::new());
+
+    // A type of the application may have taken the plain name.
+    let problem = outputs.subschema_for::<Problem>();
+    let problem_name = problem.as_value()["$ref"]
+        .as_str()
+        .and_then(|path| path.rsplit('/').next())
+        .unwrap_or_default()
+        .to_owned();
+    let reason = schema_of_reasons(reasons, &mut outputs);
+    let mut schemas = outputs.take_definitions(true);
+    if let Some((problem, reason)) = schemas.get_mut(&problem_name).zip(reason) {
+        problem["properties"]["reason"] = reason;
+    }
+
+    let mut names = BTreeMap::new();
     for (name, schema) in inputs.take_definitions(true) {
         let mut suffix = String::new();
         while schemas.get(&format!("{name}{suffix}")).is_some_and(|other| *other != schema) {
@@ -61,6 +76,17 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>], is_strict: bool) -> V
     }
     finish(&mut document, &names);
     document
+}
+
+/// All errors keep one type, so that a generated client stays the same but for this field.
+fn schema_of_reasons(reasons: &[Reason], outputs: &mut SchemaGenerator) -> Option<Value> {
+    let mut schemas = Vec::new();
+    for schema in reasons.iter().map(|reason| (reason.schema)(outputs)) {
+        if !schemas.contains(&schema) {
+            schemas.push(schema);
+        }
+    }
+    (!schemas.is_empty()).then(|| json!({ "description": "Why a workflow has failed.", "anyOf": schemas }))
 }
 
 fn operation(

@@ -31,12 +31,16 @@ pub struct Problem {
     pub code: &'static str,
     /// The cause and the next step, for people.
     pub message: String,
+    /// The application's own reason. Only the routes that have one describe it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub(crate) reason: Option<serde_json::Value>,
 }
 
 impl Problem {
     /// Creates an error response.
     pub fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
-        Self { status, code, message: message.into() }
+        Self { status, code, message: message.into(), reason: None }
     }
 
     /// Returns status 401, for a caller who is unknown.
@@ -100,6 +104,7 @@ impl From<ActorError> for Problem {
             ActorError::Failed(InvalidRead { .. } | EmptyKey) => (StatusCode::BAD_REQUEST, "bad-request"),
             ActorError::Failed(NoWorkflow) => (StatusCode::NOT_FOUND, "no-workflow"),
             ActorError::Failed(WorkflowEnded) => (StatusCode::CONFLICT, "workflow-ended"),
+            ActorError::Failed(NotUpdatable { .. }) => (StatusCode::CONFLICT, "not-updatable"),
             ActorError::Failed(TooManySignals) => (StatusCode::CONFLICT, "too-many-signals"),
             ActorError::Failed(TooLarge { .. }) | ActorError::Request(RequestError::TooLarge { .. }) => {
                 (StatusCode::PAYLOAD_TOO_LARGE, "too-large")
@@ -123,6 +128,8 @@ impl From<ActorError> for Problem {
             ActorError::Request(_)
             | ActorError::Failed(
                 Overloaded { .. }
+                | WorkflowBusy { .. }
+                | UnknownUpdate { .. }
                 | NotActive { .. }
                 | IndexNotReady { .. }
                 | UnknownType { .. }

@@ -138,6 +138,6 @@ impl Gateway {
     }
 }
 
-fn assert_declared(is_declared: bool, type_name: &str, name: &str) {
+pub(crate) fn assert_declared(is_declared: bool, type_name: &str, name: &str) {
     assert!(is_declared, "the type {type_name:?} does not declare {name:?}: add it to its `reads`");
 }

@@ -8,6 +8,7 @@ use crate::{
     finite::is_finite,
     request::{ACCESS_TOKEN, Call, IDEMPOTENCY_KEY, KEY, Parameter, Values, check_media_type, read_body},
     shutdown,
+    steering::Reason,
 };
 use axum::{
     body::{Body, Bytes, HttpBody, to_bytes},
@@ -44,6 +45,7 @@ pub(crate) struct Shared {
     pub(crate) authorize: Authorize,
     pub(crate) body_bytes_max: usize,
     pub(crate) is_strict: bool,
+    pub(crate) reasons: Vec<Reason>,
     pub(crate) bodies: Budget,
     pub(crate) answers: Budget,
 }

@@ -28,10 +28,10 @@ const WAIT: Parameter = Parameter {
 /// nginx waits 60 seconds for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(55);
 
-const MISSING: &str = "No workflow has this key.";
+pub(crate) const MISSING: &str = "No workflow has this key.";
 
 #[derive(Serialize, JsonSchema)]
-struct Accepted {
+pub(crate) struct Accepted {
     /// False if the workflow was started before, or for a cancellation if it has ended, has committed or was cancelled
     /// before.
     changed: bool,
@@ -63,7 +63,12 @@ impl Gateway {
     /// A start can be repeated without an `Idempotency-Key` for as long as the workflow or its key is kept. The result is a
     /// long poll that ends with status 202 while the workflow runs.
     pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(self) -> Self {
-        let cancel = async |call: Call| once_sent(keyed::<W>(&call, "cancel:")?.cancel(), accepted).await;
+        let cancel = async |call: Call| {
+            let before = before_repeat::<W>(&call).await?;
+            let is_late =
+                before.is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
+            once_sent(keyed::<W>(&call, "cancel:")?.cancel(), |changed| accepted(changed && !is_late)).await
+        };
         let status = async |call: Call| ok(&status_of(&info::<W>(&call).await?));
         let routes = [
             sending([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", false, cancel)
@@ -135,14 +140,15 @@ impl Gateway {
 
     /// Like [`events`](Self::events), for the results of workflows. Each is `{"output": …}` or `{"error": …}`.
     pub fn workflow_events<W: Workflow<Output: JsonSchema>>(self) -> Self {
-        let ended =
-            |result: Result<W::Output, _>| result.map_err(failed).map_or_else(Ended::Error, Ended::Output);
+        let ended = |call: &Call, result: Result<W::Output, _>| {
+            result.map_err(|error| failed::<W>(call, &error, None)).map_or_else(Ended::Error, Ended::Output)
+        };
         streams::<Run<W>, _>(ended).into_iter().fold(self, Self::with)
     }
 }
 
 /// `scope` lets a caller use one `Idempotency-Key` for the start, a signal and the cancellation.
-fn keyed<W: Workflow>(call: &Call, scope: &str) -> Result<WorkflowRef<W>, Problem> {
+pub(crate) fn keyed<W: Workflow>(call: &Call, scope: &str) -> Result<WorkflowRef<W>, Problem> {
     let workflow = call.system.workflow::<W>(call.key());
     Ok(match call.idempotency_key()? {
         Some(key) => workflow.with_idempotency_key(format!("{scope}{key}")),
@@ -159,7 +165,7 @@ async fn before_repeat<W: Workflow>(call: &Call) -> Result<Option<WorkflowInfo>,
     }
 }
 
-fn accepted(changed: bool) -> Answer {
+pub(crate) fn accepted(changed: bool) -> Answer {
     ok(&Accepted { changed })
 }
 
@@ -169,7 +175,11 @@ async fn result<W: Workflow>(call: Call) -> Answer {
     let workflow = call.system.workflow::<W>(call.key());
     tokio::select! {
         biased;
-        result = workflow.result() => return ok(&result?.map_err(failed)?),
+        result = workflow.result() => match result? {
+            // The status also has the error that the undo actions have followed.
+            Err(WorkflowError::UndoFailed(_)) => {}
+            result => return ok(&result.map_err(|error| failed::<W>(&call, &error, None))?),
+        },
         _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())) => {}
     }
 
@@ -177,7 +187,7 @@ async fn result<W: Workflow>(call: Call) -> Answer {
         WorkflowInfo { output: Some(output), .. } => {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
         }
-        WorkflowInfo { error: Some(error), .. } => Err(failed(error)),
+        WorkflowInfo { error: Some(error), cause, .. } => Err(failed::<W>(&call, &error, cause.as_ref())),
         // Its caller would ask again at once.
         running if !wanted.is_zero() => {
             call.check_may_wait().and_then(|()| json(StatusCode::ACCEPTED, &status_of(&running)))
@@ -201,11 +211,14 @@ fn status_of(info: &WorkflowInfo) -> WorkflowStatus {
     }
 }
 
-fn failed(error: WorkflowError) -> Problem {
+fn failed<W: Workflow>(call: &Call, error: &WorkflowError, cause: Option<&WorkflowError>) -> Problem {
     let code = match error {
         WorkflowError::Cancelled => "cancelled",
         WorkflowError::UndoFailed(_) => "undo-failed",
         _ => "failed",
     };
-    Problem::new(StatusCode::CONFLICT, code, without_panic(error.to_string()))
+
+    let mut listed = call.shared.reasons.iter().filter(|reason| reason.workflow == W::NAME);
+    let reason = listed.find_map(|reason| (reason.show)(cause.unwrap_or(error)));
+    Problem { reason, ..Problem::new(StatusCode::CONFLICT, code, without_panic(error.to_string())) }
 }

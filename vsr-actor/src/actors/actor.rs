@@ -82,6 +82,10 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     #[doc(hidden)]
     const WORKFLOW_RETENTION: Option<super::workflows::Retention> = None;
 
+    /// Replaces the test for whether a call with an idempotency key repeats another.
+    #[doc(hidden)]
+    const COMPARE_MESSAGES: Option<super::types::Compare> = None;
+
     /// The messages that the actor receives from callers, other actors, timers and effects.
     type Message: Serialize + DeserializeOwned + Send + 'static;
 

@@ -41,7 +41,7 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(250);
 pub struct ActorRef<A> {
     pub(super) system: ActorSystem,
     pub(super) id: ActorId,
-    idempotency_key: Option<SmolStr>,
+    pub(super) idempotency_key: Option<SmolStr>,
     actor: PhantomData<fn() -> A>,
 }
 

@@ -29,6 +29,8 @@ pub(super) trait GroupClient: Send + Sync {
 
     fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient>;
 
+    fn deadline(&self) -> Duration;
+
     fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient>;
 
     /// Returns the runtime on which the client's own tasks run.
@@ -70,6 +72,10 @@ macro_rules! connection {
 
             fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {
                 Arc::new(Self::with_deadline(self, deadline))
+            }
+
+            fn deadline(&self) -> Duration {
+                self.own_deadline()
             }
 
             fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient> {

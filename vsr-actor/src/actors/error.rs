@@ -208,6 +208,29 @@ pub enum Failure {
         /// What was asked for.
         feature: String,
     },
+    /// The workflow's code would not act on an update.
+    #[error("the workflow takes no update, because {reason}")]
+    #[non_exhaustive]
+    NotUpdatable {
+        /// Says that it is stuck, was cancelled or undoes its work.
+        reason: String,
+    },
+    /// An update has waited until its deadline for the workflow's code to react to earlier events.
+    #[error(
+        "the workflow's code has not caught up for the update: retry, and check that effects are not held"
+    )]
+    #[non_exhaustive]
+    WorkflowBusy {
+        /// Whether nothing has asked the code to run yet.
+        needs_turn: bool,
+    },
+    /// The primary's binary does not declare this update.
+    #[error("the workflow has no update {name:?}: add it to its `reads`, or wait for the end of the deploy")]
+    #[non_exhaustive]
+    UnknownUpdate {
+        /// Its [name](super::workflows::WorkflowUpdate::UPDATE).
+        name: String,
+    },
 }
 
 /// The limit that a volume has reached when it is nearly full.

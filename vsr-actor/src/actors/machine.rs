@@ -11,7 +11,7 @@ use super::{
     read::Read,
     read_result::ReadResult,
     reads::{answer::Select, catalog::Catalog, guarded::answer},
-    state::{State, record::ActorRecord},
+    state::{State, indexes::NEEDS_OPERATOR, record::ActorRecord},
     type_list::{find, for_each},
     types::{Binary, load},
 };
@@ -160,9 +160,11 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
                 .iter()
                 .map(|(name, had_actors)| (name.to_string(), *had_actors))
                 .collect(),
+            workflow_updates: self.catalog.updates(),
             has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)
         };
+        stats.indexes.retain(|index| index.name != NEEDS_OPERATOR);
         for_each::<T>(|actor_type| {
             stats.actors.entry(actor_type.name.into()).or_default();
             if actor_type.is_workflow {

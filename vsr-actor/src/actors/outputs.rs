@@ -32,6 +32,8 @@ pub(super) struct Outputs {
     pub(super) limits_own_size: bool,
     /// Whether an operator has retried or deleted the workflow, so that its code may run even if it has ended processes.
     pub(super) is_retried: bool,
+    /// The reply to the update of a workflow, which takes the place of the handler's.
+    pub(super) reply: Option<Encoded>,
 }
 
 impl Outputs {
@@ -40,6 +42,7 @@ impl Outputs {
         self.entries.clear();
         self.limits_own_size = false;
         self.is_retried = false;
+        self.reply = None;
         (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
     }
 

@@ -103,6 +103,8 @@ pub struct Stats {
     pub last_erasure: Option<u64>,
     /// Whether the actors have format 6. A group of an earlier release gets it with its next version.
     pub has_format_6: bool,
+    /// The names of the updates of each type of workflow, in the binary that has answered.
+    pub workflow_updates: BTreeMap<String, Vec<String>>,
     /// The types that record their deletions for feeds, each with whether it had actors before its first event, if any.
     pub followed_types: BTreeMap<String, Option<bool>>,
     /// Messages that wait for delivery.

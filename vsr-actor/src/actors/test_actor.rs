@@ -209,9 +209,16 @@ impl<A: Actor> TestActor<A> {
     /// # Errors
     /// If the handler panics or exceeds a limit, or the message needs a later version.
     pub fn request(&mut self, message: A::Message) -> Result<A::Reply, Failure> {
+        self.request_as(message)
+    }
+
+    pub(super) fn request_as<R: serde::de::DeserializeOwned>(
+        &mut self,
+        message: A::Message,
+    ) -> Result<R, Failure> {
         let mut reply = Vec::new();
         self.run(&self.encode_message(&message)?, Source::Caller(Caller::Current, &mut reply), None, None)?;
-        decode(&reply).map_err(|error| Failure::unencodable::<A::Reply>(error.why))
+        decode(&reply).map_err(|error| Failure::unencodable::<R>(error.why))
     }
 
     /// Handles a message from the actor of type `B` with the key `sender`, which

@@ -56,7 +56,10 @@ impl<A: Actor> ActorTypes for A {
                 check_jump: check_jump::<A>,
                 reads: || A::reads().0,
                 handle: handler::handle::<A>,
-                compare: repeats::compare::<A::Message>,
+                compare: match A::COMPARE_MESSAGES {
+                    Some(own) => own,
+                    None => repeats::compare::<A::Message>,
+                },
                 handle_format_1: format_1::handle::<A>,
                 reply_schema: <A::Reply as Payload>::named_schema,
             }

@@ -111,6 +111,10 @@ impl<M: StateMachine> Client<M> {
         Self { owner, route: Arc::new(route), deadline: config.client.deadline, trace: None }
     }
 
+    pub(crate) fn own_deadline(&self) -> Duration {
+        self.deadline
+    }
+
     pub(crate) fn runtime(&self) -> &Runtime {
         &self.owner.timers.0
     }

@@ -78,7 +78,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     ///
     /// `serve`, `dev` and `workflows check` get the flags of `S`, and call `effects` with them once. `serve` also reads
     /// them from the environment and the configuration file. If `effects` fails, the process prints the error and exits with
-    /// code 2. It is called within a tokio runtime only in [`dev`](Program::is_dev). A program that calls
+    /// code 2. It is called within a tokio runtime, so it can create a lazy pool. A program that calls
     /// [`start`](Self::start) has parsed its own flags, and uses `with_actors`.
     ///
     /// ```no_run,standalone_crate

@@ -14,7 +14,10 @@ use crate::{
 };
 use clap::{ArgMatches, Args, parser::ValueSource};
 use std::{process::ExitCode, sync::Arc};
-use tokio::sync::watch;
+use tokio::{
+    runtime::{Builder, Handle},
+    sync::watch,
+};
 use vsr_actor::{
     ErrorChain, ReplicaId,
     actors::{EffectError, Effects},
@@ -102,11 +105,25 @@ pub(crate) fn with_effects<S>(
     own: S,
 ) -> Result<App, OptionsError> {
     if let (Some(task), Some(make)) = (&mut app.effects, make) {
+        let runtime = Handle::try_current().or_else(|_| lasting_runtime());
+        let runtime = runtime.map_err(|error| OptionsError::Effects {
+            reason: format!("cannot start their threads: {error}"),
+        })?;
+        let _context = runtime.enter();
+
         let made = make(&app.program, own);
         task.effects =
             made.map_err(|error| OptionsError::Effects { reason: ErrorChain(&*error).to_string() })?;
     }
     Ok(app)
+}
+
+/// Starts a runtime for what the effects share, such as the tasks of a database pool. It is not the replica's, whose
+/// heartbeats those could delay, and it lasts as long as the process.
+fn lasting_runtime() -> std::io::Result<Handle> {
+    let runtime =
+        Builder::new_multi_thread().worker_threads(2).thread_name("vsr-resources").enable_all().build()?;
+    Ok(Box::leak(Box::new(runtime)).handle().clone())
 }
 
 fn with_holds(mut app: App, holds: Vec<Option<String>>) -> Result<App, OptionsError> {

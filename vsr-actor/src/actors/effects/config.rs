@@ -1,6 +1,7 @@
 //! How the effects of one type are run, and how an error changes that.
 
 use super::EffectError;
+use crate::actors::workflows::{FailureReason, WorkflowError};
 use std::{error::Error, fmt, iter, time::Duration};
 
 /// The longest delay that an error can ask for. It often comes from a header of another server.
@@ -143,6 +144,8 @@ pub struct Retry(Advised);
 struct Advised {
     advice: Advice,
     error: EffectError,
+    /// The error for the workflow, if the receiver of a step has refused.
+    rejection: Option<Box<WorkflowError>>,
 }
 
 /// When an effect is tried again.
@@ -156,19 +159,36 @@ impl Retry {
     /// Starts the next attempt after `delay` instead of the backoff, as for the header `Retry-After`. The delay is
     /// at most a day, and outlasts a failover. The attempt counts as failed.
     pub fn after(delay: Duration, error: impl Into<EffectError>) -> Self {
-        Self(Advised { advice: Advice::After(delay.min(DELAY_MAX)), error: error.into() })
+        Self(Advised { advice: Advice::After(delay.min(DELAY_MAX)), error: error.into(), rejection: None })
     }
 
     /// [Gives the effect up](crate::actors::GaveUp) at once.
     pub fn never(error: impl Into<EffectError>) -> Self {
-        Self(Advised { advice: Advice::Never, error: error.into() })
+        Self(Advised { advice: Advice::Never, error: error.into(), rejection: None })
+    }
+
+    /// Ends a step with a [typed failure](WorkflowError::Rejected), because its receiver has refused it for good. Unlike
+    /// after [`never`](Self::never), its outcome is known, so an action that is tied to it does not run. For the effect of an
+    /// actor, it is the same as `never`.
+    pub fn reject(reason: impl FailureReason) -> Self {
+        let error = reason.to_string().into();
+        Self(Advised { advice: Advice::Never, error, rejection: Some(Box::new(reason.into())) })
+    }
+
+    pub(in crate::actors) fn rejection_in(error: &(dyn Error + 'static)) -> Option<WorkflowError> {
+        Advised::within(error)?.rejection.as_deref().cloned()
+    }
+}
+
+impl Advised {
+    fn within<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
     }
 }
 
 impl Advice {
     pub(super) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        let mut chain = iter::successors(Some(error), |&error| error.source());
-        chain.find_map(|error| error.downcast_ref::<Advised>()).map(|it| it.advice)
+        Advised::within(error).map(|advised| advised.advice)
     }
 }
 

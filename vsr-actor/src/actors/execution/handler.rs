@@ -63,7 +63,10 @@ fn run<A: Actor>(
 
     match &mut delivery.source {
         Source::Caller(_, reply) => {
-            encode_checked(&replied, reply)?;
+            match call.outputs.reply.as_ref().filter(|_| A::IS_WORKFLOW) {
+                Some(own) => own[..].clone_into(reply),
+                None => encode_checked(&replied, reply)?,
+            }
             at_most("state_bytes_max", reply.len() as u64, call.limits.state_bytes_max)?;
         }
         Source::Stored(writer) => {

@@ -1,6 +1,7 @@
 //! The indexes and queries that this binary declares.
 
 use super::{ActorQuery, Index, KEYS_BYTES_MAX, KEYS_MAX, key::sealed::Encode};
+use crate::actors::{state::indexes::NEEDS_OPERATOR, workflows::DeclaredUpdate};
 use crate::{
     actors::{
         Actor, ActorId, Encoded, Failure,
@@ -35,6 +36,7 @@ pub(in crate::actors) struct Declared {
     /// Sorted by their ids.
     pub(in crate::actors) indexes: Vec<DeclaredIndex>,
     pub(super) queries: BTreeMap<&'static str, RunQuery>,
+    pub(in crate::actors) updates: BTreeMap<&'static str, DeclaredUpdate>,
 }
 
 pub(in crate::actors) struct DeclaredIndex {
@@ -187,6 +189,10 @@ impl DeclaredIndex {
     }
 
     fn sorted_keys(&self, actor: &ActorId, (state, bytes): Loaded<'_>) -> Result<Vec<Vec<u8>>, String> {
+        if self.definition.name == NEEDS_OPERATOR {
+            return Ok((self.keys)(actor.key(), state));
+        }
+
         let site = Site { input: vsr_core::checksum(bytes), ..sites::of_key(self.class(), actor.key()) };
         let mut keys =
             guard::run(site, || (self.keys)(actor.key(), state)).map_err(|fault| fault.to_string())?;
@@ -264,6 +270,12 @@ impl Catalog {
 
     pub(in crate::actors) fn indexes_of(&self, type_name: &str) -> &[DeclaredIndex] {
         self.types.get(type_name).map_or(&[], |declared| &declared.indexes)
+    }
+
+    pub(in crate::actors) fn updates(&self) -> BTreeMap<String, Vec<String>> {
+        let names = |declared: &Declared| declared.updates.keys().map(|name| name.to_string()).collect();
+        let types = self.types.iter().filter(|(_, declared)| !declared.updates.is_empty());
+        types.map(|(name, declared)| (name.to_string(), names(declared))).collect()
     }
 
     pub(in crate::actors) fn queries(&self) -> BTreeMap<String, Vec<String>> {

@@ -189,6 +189,12 @@ impl<A: Actor> Find<A> {
 }
 
 impl UntypedFind {
+    pub(in crate::actors) async fn states_as<T: DeserializeOwned>(
+        self,
+    ) -> Result<Page<(String, T)>, ActorError> {
+        self.read(Select::State, decoded).await
+    }
+
     /// Like [`Find::query`], for the query with this name.
     pub async fn query_by_name(
         self,

@@ -31,6 +31,9 @@ pub(in crate::actors) struct TypeDefinition {
     pub(in crate::actors) indexes: Vec<Definition>,
 }
 
+/// The name of the library's own index of each type of workflow.
+pub(in crate::actors) const NEEDS_OPERATOR: &str = "(needs an operator)";
+
 /// Stores every actor in the shape of a version that has become active.
 ///
 /// Each type lists it as two indexes without entries, so that `7e24123` can still read the definitions.

@@ -18,7 +18,7 @@ use std::fmt;
 /// A reference to one workflow, which need not exist yet. It is cheap to create and to clone.
 ///
 /// Besides the errors that they name, its methods have those of [`ActorRef::request`] or of a linearizable read.
-pub struct WorkflowRef<W>(ActorRef<Run<W>>);
+pub struct WorkflowRef<W>(pub(super) ActorRef<Run<W>>);
 
 impl<W: Workflow> WorkflowRef<W> {
     /// Starts the workflow. Returns `false` if it was started before, so it is safe to repeat this.
@@ -38,7 +38,16 @@ impl<W: Workflow> WorkflowRef<W> {
         self.0.request(WorkflowMessage::Signal(signal)).await.map(drop)
     }
 
-    /// Returns a reference whose signal is queued [at most once](ActorRef::with_idempotency_key) for this key.
+    /// Starts the workflow unless it exists, and queues a signal, as one operation. That suits a webhook which may overtake
+    /// the start. Returns whether it has started the workflow.
+    ///
+    /// # Errors
+    /// Those of [`start`](Self::start) and [`signal`](Self::signal). Neither happens then.
+    pub async fn signal_with_start(&self, input: W, signal: W::Signal) -> Result<bool, ActorError> {
+        self.0.request(WorkflowMessage::SignalWithStart(input, signal)).await
+    }
+
+    /// Returns a reference whose signal or update is handled [at most once](ActorRef::with_idempotency_key) for this key.
     #[must_use]
     pub fn with_idempotency_key(&self, key: impl AsRef<str>) -> Self {
         Self(self.0.with_idempotency_key(key))
@@ -123,7 +132,8 @@ impl ActorSystem {
         // The overview has only the first effects.
         let mut effects = overview.effects.first;
         while let Some(last) = effects.last().map(|effect| effect.id) {
-            timeline.add_attempts(&effects);
+            timeline
+                .add_attempts(|id| effects.get(effects.binary_search_by_key(&id, |effect| effect.id).ok()?));
             let Some(next) =
                 timeline.entries.iter().filter_map(|entry| entry.effect).filter(|id| *id > last).min()
             else {
@@ -143,6 +153,12 @@ impl ActorSystem {
     /// Continues a stuck workflow now, or runs the failed undo actions of one again. Returns `false` if it has ended.
     pub async fn retry_workflow(&self, name: &str, key: &str) -> Result<bool, ActorError> {
         self.command_workflow(name, key, WorkflowMessage::Retry).await
+    }
+
+    /// Ends a workflow whose undo has failed, because an operator has done the rest by hand. It gets the error that it was
+    /// undoing, and its timeline keeps the note, of up to 4 KiB. Returns `false` if it has another status.
+    pub async fn resolve_workflow(&self, name: &str, key: &str, note: &str) -> Result<bool, ActorError> {
+        self.command_workflow(name, key, WorkflowMessage::Resolve(note.into())).await
     }
 
     /// Removes a workflow without running its undo actions, and frees its key. Its steps are not tried again, its

@@ -1,11 +1,12 @@
 //! What a workflow's code can do.
 
 use super::{
-    Pending, Run, Workflow, WorkflowError, WorkflowMessage,
+    Pending, Run, Workflow, WorkflowError, WorkflowMessage, WorkflowState,
     journal::{Kind, MILLISECOND},
     messages::{Command, Parent, TURN, Waiter, encoded},
     pending::{Convert, decoded},
     replay::{LoadedWorkflow, Signature, StepCode, Ticket, UndoCode},
+    state::StoredState,
 };
 use crate::{
     actors::{
@@ -273,6 +274,48 @@ impl<W: Workflow> WorkflowContext<W> {
         let name = format_smolstr!("{} {key}", to.type_name());
         self.workflow().lock_for_code().prepare(Signature { kind, name, hash })
     }
+}
+
+impl<W: WorkflowState> WorkflowContext<W> {
+    /// Reads or changes the [state](WorkflowState). Callers see a change together with the next operations, and no update
+    /// comes between it and the next await.
+    ///
+    /// This is no operation, so it also works after a cancellation, and adding a write needs no [guard](Self::version).
+    ///
+    /// # Panics
+    /// If `access` uses the context, or if the state cannot be decoded or encoded.
+    pub fn state<T>(&self, access: impl FnOnce(&mut W::State) -> T) -> T {
+        let binary = self.workflow.origin.deployed;
+        self.workflow().change_state(|stored| {
+            let mut state = usable(stored.load::<W>(binary));
+            let output = access(&mut state);
+            (usable(StoredState::of::<W>(&state, binary)), output)
+        })
+    }
+
+    /// Waits until the state meets a condition, or returns `false` after `timeout`. The condition is checked at once and
+    /// after each change. A cancellation ends the wait like a sleep.
+    pub fn wait_until(
+        &self,
+        timeout: Duration,
+        holds: impl Fn(&W::State) -> bool + Send + 'static,
+    ) -> Pending<bool> {
+        let workflow = self.workflow();
+        let name = SmolStr::new_static("until a condition holds");
+        let ticket = workflow.lock_for_code().prepare(Signature { kind: Kind::Sleep, name, hash: None });
+        let wait = Pending::start(workflow, &ticket, Command::Sleep(milliseconds(timeout)), |value, _| {
+            !value.is_empty()
+        });
+
+        let binary = workflow.origin.deployed;
+        workflow.await_condition(ticket.id, Box::new(move |stored| holds(&usable(stored.load::<W>(binary)))));
+        wait
+    }
+}
+
+/// A state of another type makes the workflow stuck, so that a rollback can resume it.
+fn usable<T>(state: Result<T, Failure>) -> T {
+    state.unwrap_or_else(|failure| panic!("the workflow's state cannot be used: {failure}"))
 }
 
 fn erased<T, F>(code: impl FnOnce(Attempt) -> F + Clone + Send + Sync + 'static) -> StepCode

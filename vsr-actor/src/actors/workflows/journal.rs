@@ -1,7 +1,7 @@
 //! The entries of a journal. They are stored one after another in bincode, each behind its time in milliseconds since
 //! the start. The order of the variants is part of the format.
 
-use super::WorkflowError;
+use super::{WorkflowError, state::StoredState};
 use crate::actors::Encoded;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -42,6 +42,10 @@ pub(super) enum Entry {
     UnreadSignal(Encoded),
     /// Precedes `Done` for a child that has failed after its commit.
     ChildCommitted(u32),
+    /// The name of an accepted update, and the state that it has left.
+    Update(SmolStr, StoredState),
+    /// The note of an operator who has dealt with a failed undo action by hand.
+    Resolved(String),
 }
 
 /// What a replay of format 2 compares beside the label.
@@ -150,4 +154,9 @@ pub(super) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<(u64, Ent
             Err(error) => Err(format!("this binary cannot read the journal ({error}): upgrade it")),
         })
     })
+}
+
+/// A restored copy of the workflow may take another path, and give the number to another step. So the name is part of it.
+pub(super) fn step_key(seed: u64, name: &str, number: u64) -> String {
+    format!("{:016x}-{number:x}", seed ^ vsr_core::checksum(name.as_bytes()))
 }

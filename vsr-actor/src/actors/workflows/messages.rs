@@ -5,6 +5,7 @@
 use super::{
     Workflow, WorkflowError,
     journal::{Attempts, Details, Label, Outcome},
+    state::StoredState,
 };
 use crate::actors::{ActorId, Encoded, Failure, value::encode};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
@@ -37,6 +38,17 @@ pub enum WorkflowMessage<W: Workflow> {
     /// An operator's cancellation, which also gives up the steps that make the workflow stuck.
     #[doc(hidden)]
     Abandon,
+    /// Starts the workflow unless it exists, and queues a signal. The reply says whether it was started.
+    SignalWithStart(W, W::Signal),
+    /// The name of an update, and its value. The reply is a `Verdict`.
+    #[doc(hidden)]
+    Update(String, Encoded),
+    /// Lets the code catch up for an update.
+    #[doc(hidden)]
+    Refresh,
+    /// Ends a workflow whose undo has failed, with this note.
+    #[doc(hidden)]
+    Resolve(String),
 }
 
 /// A workflow of format 2 that starts or awaits a child.
@@ -76,7 +88,7 @@ pub(super) enum Control {
     Decided {
         run: u64,
         turn: u64,
-        decision: Result<Decision, String>,
+        decision: Result<Box<Decision>, String>,
     },
     Done(Waiter, Outcome, Attempts),
     /// The code no longer leads to this step, for this reason.
@@ -160,6 +172,14 @@ pub(super) struct Decision {
     pub(super) tied_children: Vec<u32>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) leftovers: Leftovers,
+    /// `None` unless the code or an update has used it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) state: Option<Result<StoredState, Failure>>,
+    /// Whether the function has returned, and with which error, unless the workflow ends with this decision.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) has_returned: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) cause: Option<WorkflowError>,
 }
 
 impl Decision {
@@ -228,6 +248,8 @@ pub(super) struct Step {
     /// Whether an earlier effect of this step may have had an attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_repeat: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_undo: bool,
 }
 
 /// Stands for any workflow in a message without an input or a signal, because only the names of variants are stored.

@@ -47,6 +47,7 @@
 //! A workflow that breaks a rule, panics, reaches a limit or no longer matches its journal becomes
 //! [stuck](WorkflowStatus::Stuck). Nothing is undone, and it continues once the cause is gone.
 
+mod attention;
 mod check;
 mod client;
 mod context;
@@ -55,22 +56,28 @@ mod keeper;
 mod maintenance;
 mod messages;
 mod pending;
+mod reason;
 mod replay;
 mod run;
 mod runner;
+mod state;
 mod status;
 mod stored;
 mod test_workflow;
 mod timeline;
+mod updating;
 
 #[doc(no_inline)]
 pub use super::Retry;
+pub use attention::WorkflowStepInfo;
 pub use check::WorkflowCheck;
 pub use client::WorkflowRef;
 pub use context::WorkflowContext;
 pub use messages::WorkflowMessage;
 pub use pending::Pending;
+pub use reason::FailureReason;
 pub use run::Run;
+pub use state::{WorkflowState, WorkflowUpdate};
 pub use status::{WorkflowCounts, WorkflowInfo, WorkflowStatus};
 pub use test_workflow::TestWorkflow;
 pub use timeline::{Timeline, TimelineEntry};
@@ -82,11 +89,12 @@ pub(super) use {
     messages::TURN,
     replay::Code,
     runner::{MissingCode, Replays, WorkflowFunction},
+    state::DeclaredUpdate,
     status::{read_page, read_status},
     stored::Retention,
 };
 
-use super::{Failure, reads::Reads, state::head::shortened};
+use super::{Encoded, Failure, reads::Reads, state::head::shortened};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -139,7 +147,8 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
         0
     }
 
-    /// Declares [indexes and queries](super::reads) of [`Run<Self>`], which has the input, the status and the result.
+    /// Declares [indexes and queries](super::reads) of [`Run<Self>`], which has the input, the status, the state and the
+    /// result. It also declares the [updates](WorkflowUpdate).
     fn reads() -> Reads<Run<Self>> {
         Reads::new()
     }
@@ -192,6 +201,17 @@ pub enum WorkflowError {
         /// The text of its error.
         reason: String,
     },
+    /// The application's own [reason](Self::reason), with a type. From a step, it says that the receiver has refused.
+    #[error("{text}")]
+    #[non_exhaustive]
+    Rejected {
+        /// The [name](FailureReason::REASON) of its type.
+        name: String,
+        /// How it displays.
+        text: String,
+        /// The reason itself.
+        value: Encoded,
+    },
 }
 
 impl From<String> for WorkflowError {
@@ -217,6 +237,7 @@ impl WorkflowError {
     fn text_mut(&mut self) -> Option<&mut String> {
         match self {
             Self::Failed(text)
+            | Self::Rejected { text, .. }
             | Self::UndoFailed(text)
             | Self::GaveUp { reason: text, .. }
             | Self::ChildFailed { reason: text, .. } => Some(text),

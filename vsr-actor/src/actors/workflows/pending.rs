@@ -56,6 +56,7 @@ impl<T> Pending<T> {
     ///
     /// The action receives the operation's value. That is `None` for a step that was given up or dropped without a
     /// result, which may or may not have reached its receiver. The action does not run if the operation never began, if
+    /// a step was [rejected](super::Retry::reject), if
     /// an actor has failed or replied with `Err`, or if a child has failed. A `send` has no reply, and counts as a success.
     ///
     /// ```

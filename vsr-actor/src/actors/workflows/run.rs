@@ -1,17 +1,22 @@
-//! The actor of one workflow. It runs no code of the application.
+//! The actor of one workflow. Of the application's code, it runs only the updates.
 
 use super::{
-    Workflow, WorkflowError, WorkflowMessage, WorkflowStatus,
+    Workflow, WorkflowError, WorkflowMessage, WorkflowState, WorkflowStatus, WorkflowUpdate,
+    attention::NeedsOperator,
     journal::{Entry, Outcome, entries},
     keeper::{Input, Keeper, Rules, Starter},
     messages::{Internal, Parent},
+    state::{DeclaredUpdate, shown},
     stored::{Retention, Stored},
 };
 use crate::actors::{
-    Actor, ActorContext, Encoded, Failure, Publish, execution::repeats::compare, reads::Reads,
-    value::encoded_checked,
+    Actor, ActorContext, Encoded, Failure, Publish,
+    execution::repeats::compare,
+    reads::Reads,
+    types::Compare,
+    value::{decode, encoded_checked},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fmt,
     marker::PhantomData,
@@ -60,6 +65,62 @@ impl<W: Workflow> Run<W> {
     }
 }
 
+impl<W: WorkflowState> Run<W> {
+    /// Returns the state as [`WorkflowRef::state`](super::WorkflowRef::state) does.
+    ///
+    /// # Panics
+    /// If the stored state has another type. That fails an index, which would otherwise miss this workflow.
+    #[must_use]
+    pub fn state(&self) -> Option<W::State> {
+        let state = shown::<W>(&self.stored.safeguards.state.as_ref()?.value);
+        Some(state.unwrap_or_else(|error| panic!("the stored state has another type: {error}")))
+    }
+}
+
+impl<W: Workflow> Reads<Run<W>> {
+    /// Adds an update.
+    ///
+    /// # Panics
+    /// If another update has the same name.
+    pub fn update<U: Serialize + DeserializeOwned>(mut self) -> Self
+    where
+        W: WorkflowUpdate<U>,
+    {
+        let is_new = self.0.updates.insert(W::UPDATE, DeclaredUpdate::of::<W, U>()).is_none();
+        assert!(is_new, "two updates of {:?} are named {:?}: change one `UPDATE`", W::NAME, W::UPDATE);
+        self
+    }
+
+    /// Returns whether the update `U` is declared.
+    #[must_use]
+    pub fn has_update<U>(&self) -> bool
+    where
+        W: WorkflowUpdate<U>,
+    {
+        self.0.updates.contains_key(W::UPDATE)
+    }
+}
+
+fn declared_update<W: Workflow>(name: &str) -> Result<DeclaredUpdate, Failure> {
+    W::reads().0.updates.get(name).copied().ok_or_else(|| Failure::UnknownUpdate { name: name.into() })
+}
+
+/// An update is compared as its own type, because equal values can have different bytes.
+fn compare_message<W: Workflow>(message: &[u8], first: Option<u64>) -> Result<(u64, bool), Failure> {
+    #[derive(Deserialize)]
+    enum Only {
+        Update(String, Encoded),
+    }
+
+    let Ok(Only::Update(name, update)) = decode(message) else {
+        return compare::<WorkflowMessage<W>>(message, first);
+    };
+    let mask = vsr_core::checksum(name.as_bytes());
+    let (fingerprint, is_repeat) =
+        (declared_update::<W>(&name)?.compare)(&update, first.map(|first| first ^ mask))?;
+    Ok((fingerprint ^ mask, is_repeat))
+}
+
 pub(super) fn typed<W: Workflow>(outcome: &Outcome) -> Result<W::Output, WorkflowError> {
     outcome.clone()?.decode().map_err(|error| Failure::unencodable::<W::Output>(error.why).into())
 }
@@ -78,6 +139,7 @@ impl<W: Workflow> Actor for Run<W> {
     const SINCE: u32 = W::SINCE;
     const IS_WORKFLOW: bool = true;
     const WORKFLOW_RETENTION: Option<Retention> = Some(retention::<W>());
+    const COMPARE_MESSAGES: Option<Compare> = Some(compare_message::<W>);
     type Message = WorkflowMessage<W>;
     type Reply = bool;
 
@@ -92,6 +154,14 @@ impl<W: Workflow> Actor for Run<W> {
                 WorkflowMessage::Retry => Input::Retry,
                 WorkflowMessage::Delete => Input::Delete,
                 WorkflowMessage::Abandon => Input::Abandon,
+                WorkflowMessage::SignalWithStart(input, signal) => {
+                    Input::SignalWithStart(encoded_checked(&input)?, encoded_checked(&signal)?)
+                }
+                WorkflowMessage::Update(name, update) => {
+                    Input::Update(name.clone(), declared_update::<W>(&name)?, update)
+                }
+                WorkflowMessage::Refresh => Input::Refresh,
+                WorkflowMessage::Resolve(note) => Input::Resolve(note),
                 _ if cx.is_request => return Err(Failure::InternalMessage),
                 WorkflowMessage::StartChild(input, parent) => {
                     Input::Start(encoded_checked(&input)?, Starter::Format1(parent))
@@ -107,6 +177,7 @@ impl<W: Workflow> Actor for Run<W> {
             retention: retention::<W>(),
             has_unique_keys: W::UNIQUE_KEYS,
             compare: compare::<W>,
+            has_updates: || !W::reads().0.updates.is_empty(),
             event: |outcome| encoded_checked(&typed::<W>(outcome)),
             start_for: start_for::<W>,
         };
@@ -119,12 +190,15 @@ impl<W: Workflow> Actor for Run<W> {
             | WorkflowMessage::StartChild(input, _)
             | WorkflowMessage::StartFor(input, _) => <W as Workflow>::introduced_in(input),
             WorkflowMessage::Signal(signal) => W::signal_introduced_in(signal),
+            WorkflowMessage::SignalWithStart(input, signal) => {
+                <W as Workflow>::introduced_in(input).max(W::signal_introduced_in(signal))
+            }
             _ => 0,
         }
     }
 
     fn reads() -> Reads<Self> {
-        W::reads()
+        W::reads().index::<NeedsOperator<W>>()
     }
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, ActorId, Attempt, EffectStatus, GaveUp, PendingEffect,
+        ActorError, ActorId, Attempt, EffectStatus, GaveUp, PendingEffect, Retry,
         connection::wrong_answer,
         effects::{
             function::{self, Function, Unfinished},
@@ -163,7 +163,10 @@ impl WorkflowFunction {
         let error =
             effect.progress.last_error.as_ref().map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
-        let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.map_err(Unfinished::Failed)?;
+        let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.or_else(|error| {
+            let rejection = Retry::rejection_in(&*error).filter(|_| step.is_format_2);
+            rejection.map(Err).ok_or(Unfinished::Failed(error))
+        })?;
         Ok(Some(marked(step.done(outcome, attempts), runs_once)))
     }
 
@@ -216,7 +219,7 @@ impl Turn {
         Control::Decided {
             run: self.run,
             turn: self.turn,
-            decision: decision.map_err(|reason| shortened(&reason).into()),
+            decision: decision.map(Box::new).map_err(|reason| shortened(&reason).into()),
         }
     }
 }

@@ -1,10 +1,12 @@
 //! The status of workflows, without their journals.
 
-use super::{WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored};
+use super::{
+    Timeline, TimelineEntry, WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored,
+};
 use crate::{
     actors::{
         ActorId, Encoded, Failure,
-        state::{State, layers, record::ActorRecord, scans},
+        state::{State, effects::EffectTable, layers, record::ActorRecord, scans},
         value::decode,
     },
     encoding::on_disk::Reading,
@@ -116,13 +118,32 @@ pub struct WorkflowInfo {
     /// Whether a retry would accept a risk, which `stuck` or `error` describes.
     #[serde(default)]
     pub needs_decision: bool,
+    /// Its [state](super::WorkflowState), which is empty while that is the default. A list leaves this out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<Encoded>,
+    /// The error that its undo actions follow, while they run and after one has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<WorkflowError>,
+    /// Whether a cancellation was accepted, and no commit has lifted it.
+    #[serde(default)]
+    pub cancel_requested: bool,
+    /// Whether it has failed, and has not finished its undo actions.
+    #[serde(default)]
+    pub undoing: bool,
+    /// Since when it is stuck, or its undo has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_operator_since: Option<u64>,
+    /// In a list and a timeline, the operation that it waits for: one that fails, or else the oldest, with timers last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<Box<TimelineEntry>>,
     /// Whether a step makes it stuck that an operator's cancellation would give up.
     #[serde(default)]
     pub(super) is_blocked: bool,
 }
 
 impl WorkflowInfo {
-    pub(super) fn of(key: &str, Stored { progress, safeguards, .. }: &Stored) -> Option<Self> {
+    pub(super) fn of(key: &str, stored: &Stored) -> Option<Self> {
+        let Stored { progress, safeguards, .. } = stored;
         let outcome = progress.end.as_ref().map(|(_, outcome)| outcome.clone());
         Some(Self {
             key: key.into(),
@@ -137,8 +158,26 @@ impl WorkflowInfo {
             unread_signals: safeguards.unread_signals,
             needs_decision: safeguards.has_question
                 || safeguards.blocked.values().any(Obstacle::needs_decision),
+            state: safeguards.state.as_ref().map(|state| state.value.clone()),
+            cause: safeguards.cause.clone(),
+            cancel_requested: progress.is_cancelled,
+            undoing: safeguards.cause.is_some(),
+            needs_operator_since: stored.needs_operator_since().map(|time| time * MILLISECOND),
+            waits_for: None,
             is_blocked: !safeguards.blocked.is_empty(),
         })
+    }
+
+    /// Describes a workflow for a list. `effects` has the errors of its steps.
+    pub(super) fn listed(key: &str, stored: &Stored, effects: Option<&EffectTable>) -> Option<Self> {
+        let info = if stored.progress.is_unfinished() {
+            let mut timeline = Timeline::of(key, stored)?;
+            timeline.add_attempts(|id| Some(&**effects?.pending.get(&id)?));
+            timeline.info
+        } else {
+            Self::of(key, stored)?
+        };
+        Some(Self { output: None, state: None, ..info })
     }
 
     fn in_record(key: &str, record: Option<Encoded>) -> Result<Option<Self>, Failure> {
@@ -166,6 +205,7 @@ pub(in crate::actors) fn read_page(
 ) -> Reading<Result<Vec<WorkflowInfo>, Failure>> {
     let store = state.store.clone();
     let below = state.below.clone();
+    let effects = state.head.effects.clone();
     Reading::later(move || {
         let mut page = Vec::new();
         // An empty page means the end, but a key that is kept without its workflow is not listed.
@@ -176,13 +216,10 @@ pub(in crate::actors) fn read_page(
             after = keys.last().cloned();
             for key in keys {
                 let actor = ActorId { key, type_name: type_name.clone() };
-                let info = WorkflowInfo::in_record(
-                    actor.key(),
-                    layers::record(&store, below.as_ref(), &actor).wait()?,
-                );
-                page.extend(
-                    info.map(|info| info.map(|info| WorkflowInfo { output: None, ..info })).transpose(),
-                );
+                let Some(record) = layers::record(&store, below.as_ref(), &actor).wait()? else { continue };
+                let info = Stored::in_record(&record)
+                    .map(|stored| WorkflowInfo::listed(actor.key(), &stored, Some(&effects)));
+                page.extend(info.transpose());
             }
             if !page.is_empty() || !has_more {
                 return Ok(page.into_iter().collect());

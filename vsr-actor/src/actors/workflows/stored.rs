@@ -4,6 +4,7 @@ use super::{
     WorkflowError, WorkflowStatus,
     journal::{MILLISECOND, Outcome},
     messages::{Obstacle, Waiter},
+    state::StoredState,
 };
 use crate::{
     TraceContext,
@@ -22,7 +23,7 @@ use vsr_core::checksum;
 pub(super) struct Stored {
     pub(super) progress: Progress,
     pub(super) safeguards: Safeguards,
-    /// After the end, it has only the start, the unread signals, and the latest entries without their values.
+    /// After the end, it has only the start, the unread signals, and the latest entries without large values.
     pub(super) journal: Vec<u8>,
 }
 
@@ -95,6 +96,16 @@ pub(super) struct Safeguards {
     pub(super) key_kept_since: Option<u64>,
     /// How often a key from which seeds are made was freed for new work, by a deletion or after an undo.
     pub(super) deletions: u64,
+
+    /// As of the last turn or update.
+    pub(super) state: Option<StoredState>,
+    /// The era of the primary that has requested the last turn.
+    pub(super) turn_era: u64,
+    /// Whether the function has returned, and its error while that is being undone.
+    pub(super) has_returned: bool,
+    pub(super) cause: Option<WorkflowError>,
+    /// The workflow that has started it.
+    pub(super) parent: Option<ActorId>,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.

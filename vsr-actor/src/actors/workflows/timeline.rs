@@ -2,13 +2,15 @@
 
 use super::{
     WorkflowError, WorkflowInfo,
-    journal::{Entry, Kind, Label, MILLISECOND, entries},
+    journal::{Details, Entry, Kind, Label, MILLISECOND, entries, step_key},
+    messages::encoded,
     stored::{Open, Stored},
 };
-use crate::actors::{EffectStatus, Encoded, PendingEffect, Position};
+use crate::actors::{ActorId, EffectStatus, Encoded, PendingEffect, Position};
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
 
-/// What one workflow has done so far. After its end, only about the last hundred entries are kept, without values,
+/// What one workflow has done so far. After its end, only about the last hundred entries are kept, with their small results,
 /// and the signals that it has not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -19,10 +21,13 @@ pub struct Timeline {
     pub input: Option<Encoded>,
     /// Its operations, signals and cancellation, in the order in which they began.
     pub entries: Vec<TimelineEntry>,
+    /// The workflow that has started it, and the others that await it.
+    pub parents: Vec<ActorId>,
 }
 
 /// One line of a [`Timeline`]. It displays as `undo: step refund`. Times are in nanoseconds since the Unix epoch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct TimelineEntry {
     text: String,
@@ -36,7 +41,7 @@ pub struct TimelineEntry {
     pub error: Option<String>,
     /// The attempts at a step that have ended.
     pub attempts: u32,
-    /// Its result, or the signal.
+    /// Its result, the signal, the state after an update, or an operator's note.
     pub value: Option<Encoded>,
     /// When a sleep or a wait ends, or when the next attempt at a step is due.
     pub due: Option<u64>,
@@ -44,8 +49,17 @@ pub struct TimelineEntry {
     pub effect: Option<Position>,
     /// The input of a [step that has one](super::WorkflowContext::step_with).
     pub input: Option<Encoded>,
-    /// Whether it is a step whose outcome is unknown, because the workflow has ended without it.
+    /// Whether it is a step whose outcome is unknown, because the workflow has ended without it, or a sleep that the
+    /// code has given up.
     pub is_dropped: bool,
+    /// The [key](crate::actors::Attempt::key) of a step. In format 1, it is known only while the step is in flight.
+    pub key: Option<String>,
+    /// The child that it starts or awaits.
+    pub child: Option<ActorId>,
+    /// Whether it is a step, a message or a child, and so can change something outside of the workflow.
+    pub has_effect: bool,
+    /// Whether it belongs to an undo action.
+    pub is_undo: bool,
 }
 
 impl fmt::Display for TimelineEntry {
@@ -57,7 +71,7 @@ impl fmt::Display for TimelineEntry {
 impl Timeline {
     pub(super) fn of(key: &str, stored: &Stored) -> Option<Self> {
         let info = WorkflowInfo::of(key, stored)?;
-        let mut reader = Reader::default();
+        let mut reader = Reader { seed: stored.safeguards.seed, ..Reader::default() };
         for (time, entry) in entries(&stored.journal).flatten() {
             reader.read(info.started_at + time * MILLISECOND, entry);
         }
@@ -70,25 +84,45 @@ impl Timeline {
             line.ended_at = None;
             match open {
                 Open::Timer(due) => line.due = due.checked_mul(MILLISECOND),
-                Open::Step { effect, .. } => line.effect = *effect,
+                Open::Step { effect, name, number, .. } => {
+                    line.effect = *effect;
+                    line.key =
+                        Some(step_key(stored.safeguards.seed.unwrap_or(stored.progress.run), name, *number));
+                }
+                Open::Child(child) => line.child = Some(child.clone()),
                 _ => {}
             }
         }
-        Some(Self { info, input: reader.input, entries: reader.lines })
+
+        let owner = stored.safeguards.parent.as_ref();
+        let others =
+            stored.progress.parents.iter().map(|(parent, _)| parent).filter(|parent| Some(*parent) != owner);
+        let parents = owner.into_iter().chain(others).cloned().collect();
+
+        let mut timeline = Self { info, input: reader.input, entries: reader.lines, parents };
+        timeline.info.undoing |=
+            stored.progress.is_unfinished() && timeline.entries.iter().any(|line| line.is_undo);
+        timeline.find_wait();
+        Some(timeline)
     }
 
-    /// Adds what these effects, which are sorted, say about the steps in flight.
-    pub(super) fn add_attempts(&mut self, effects: &[PendingEffect]) {
+    fn find_wait(&mut self) {
+        let pending =
+            self.entries.iter().filter(|line| line.ended_at.is_none() && self.info.ended_at.is_none());
+        let first = pending.min_by_key(|line| (line.error.is_none(), !line.has_effect));
+        self.info.waits_for = first.map(|line| Box::new(TimelineEntry { input: None, ..line.clone() }));
+    }
+
+    /// Adds what their effects say about the steps in flight.
+    pub(super) fn add_attempts<'a>(&mut self, find: impl Fn(Position) -> Option<&'a PendingEffect>) {
         for line in &mut self.entries {
-            let Ok(index) = effects.binary_search_by_key(&line.effect, |effect| Some(effect.id)) else {
-                continue;
-            };
-            let PendingEffect { status, progress, .. } = &effects[index];
+            let Some(PendingEffect { status, progress, .. }) = line.effect.and_then(&find) else { continue };
             let failure = if let EffectStatus::Failed(reason) = status { Some(reason) } else { None };
             line.attempts = progress.attempts;
             line.due = progress.retry_at;
             line.error = failure.or(progress.last_error.as_ref()).cloned();
         }
+        self.find_wait();
     }
 }
 
@@ -98,38 +132,31 @@ struct Reader {
     lines: Vec<TimelineEntry>,
     /// The kind and the line of each operation without an outcome.
     unfinished: BTreeMap<u32, (Kind, usize)>,
-    /// That of the next operation.
-    step_input: Option<Encoded>,
+    /// Those of the next operation.
+    details: Details,
+    /// `None` in format 1.
+    seed: Option<u64>,
 }
 
 impl Reader {
     fn read(&mut self, time: u64, entry: Entry) {
         let shown = |value: Encoded| Some(value).filter(|value| !value.is_empty());
         match entry {
-            Entry::Seed(_)
-            | Entry::Repeatable(..)
-            | Entry::ChildCommitted(_)
-            | Entry::Issued(Label { kind: Kind::End | Kind::Notice, .. }) => {}
+            Entry::Seed(_) | Entry::Repeatable(..) | Entry::ChildCommitted(_) => {}
             Entry::Start { input, .. } => self.input = shown(input),
-            Entry::Details(details) => self.step_input = details.input,
+            Entry::Details(details) => self.details = details,
+            Entry::Update(name, state) => self.add(&format!("update {name}"), time, shown(state.value)),
+            Entry::Resolved(note) => self.add("resolved by an operator", time, Some(encoded(&note))),
             Entry::Signal(value) | Entry::LateSignal(_, value) => self.add("signal", time, shown(value)),
             Entry::UnreadSignal(value) => self.add("unread signal", time, shown(value)),
             Entry::Cancel => self.add("cancellation", time, None),
             Entry::Full => self.add("the journal is full", time, None),
-            Entry::Issued(Label { kind: Kind::Commit, .. }) => self.add("commit", time, None),
-            Entry::Issued(label) => {
-                self.unfinished.insert(label.id, (label.kind, self.lines.len()));
-                let input = self.step_input.take();
-                self.lines.push(TimelineEntry {
-                    text: label.to_string(),
-                    started_at: time,
-                    input,
-                    ..Default::default()
-                });
-            }
+            Entry::Issued(label) => self.issue(time, &label),
             Entry::Stopped(id) => {
                 if let Some(line) = self.line_of(id) {
                     line.ended_at = Some(time);
+                    // A wait is also stopped when it gets what it has waited for.
+                    line.is_dropped = !line.has_effect && line.text.ends_with(Kind::Sleep.name());
                 }
             }
             Entry::Done(id, outcome, attempts) => {
@@ -147,6 +174,31 @@ impl Reader {
                 }
             }
         }
+    }
+
+    fn issue(&mut self, time: u64, label: &Label) {
+        let Details { input, number, .. } = std::mem::take(&mut self.details);
+        match label.kind {
+            Kind::End | Kind::Notice => return,
+            Kind::Commit => return self.add("commit", time, None),
+            _ => {}
+        }
+
+        let child = label.name.split_once(' ').filter(|_| label.kind == Kind::Child);
+        self.unfinished.insert(label.id, (label.kind, self.lines.len()));
+        self.lines.push(TimelineEntry {
+            text: label.to_string(),
+            started_at: time,
+            input,
+            key: self
+                .seed
+                .filter(|_| label.kind == Kind::Step)
+                .map(|seed| step_key(seed, &label.name, number)),
+            child: child.map(|(type_name, key)| ActorId { key: key.into(), type_name: type_name.into() }),
+            has_effect: label.kind.has_effect(),
+            is_undo: label.is_undo,
+            ..Default::default()
+        });
     }
 
     /// Adds a line for something that takes no time.

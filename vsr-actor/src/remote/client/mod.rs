@@ -55,6 +55,10 @@ pub struct RemoteClient<M: StateMachine> {
 }
 
 impl<M: StateMachine> RemoteClient<M> {
+    pub(crate) fn own_deadline(&self) -> Duration {
+        self.client.own_deadline()
+    }
+
     pub(crate) fn runtime(&self) -> &tokio::runtime::Handle {
         self.client.runtime()
     }

@@ -10,7 +10,7 @@ use crate::actors::{
     outputs::Output,
     workflows::{
         WorkflowError,
-        journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value},
+        journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key},
         messages::{Command, Control, Decision, Step, encoded},
         stored::{Drain, Open},
     },
@@ -44,6 +44,7 @@ impl Keeper<'_, '_> {
 
     /// Returns why the workflow is stuck, if an operation cannot start.
     fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
+        self.publish(&mut decision)?;
         self.safeguards.drain.take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
         self.safeguards.has_final_work |= decision.has_final_work || decision.is_committed;
         if decision.is_committed {
@@ -222,14 +223,14 @@ impl Keeper<'_, '_> {
             return self.done(id, Err(error));
         }
 
-        // A restored copy of the workflow may take another path, and give the number to another step.
         let seed = self.safeguards.seed.unwrap_or(operation.run);
         let step = encoded(&Step {
             operation,
-            key: format!("{:016x}-{number:x}", seed ^ vsr_core::checksum(name.as_bytes())),
+            key: step_key(seed, name, *number),
             bytes_max: self.call.limits.message_bytes_max,
             is_format_2,
             is_repeat: self.safeguards.repeats.contains(&id),
+            is_undo: self.safeguards.is_undoing,
         });
         *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
     }

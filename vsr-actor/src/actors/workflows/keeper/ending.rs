@@ -3,12 +3,15 @@
 use super::Keeper;
 use crate::{
     actors::{
+        Failure,
+        limits::at_most,
         outputs::Output,
         value::append,
         workflows::{
-            WorkflowError,
+            WorkflowError, WorkflowStatus,
             journal::{Entry, Outcome, entries, no_value},
             messages::{Control, Leftovers},
+            replay::FOLLOWED,
             stored::{Open, Progress, Safeguards},
         },
     },
@@ -18,6 +21,11 @@ use std::mem::take;
 
 /// The entries that stay after the end, for the timeline.
 const KEPT_ENTRIES: usize = 200;
+
+/// The largest result or input of an operation that stays with them.
+const KEPT_VALUE_BYTES: usize = 128;
+
+const NOTE_BYTES_MAX: u64 = 4096;
 
 impl Keeper<'_, '_> {
     fn end(&mut self, outcome: Outcome) {
@@ -43,9 +51,10 @@ impl Keeper<'_, '_> {
             self.send(self.call.actor.clone(), Control::Undelivered(reason.clone()));
         }
 
+        // The keys of steps follow from the numbers in their details.
         let mut entries: Vec<_> = entries(self.journal)
             .flatten()
-            .filter(|(_, entry)| !matches!(entry, Entry::Details(_)))
+            .filter(|(_, entry)| !matches!(entry, Entry::Details(details) if details.number == 0))
             .collect();
         if self.is_format_2() {
             self.safeguards.unread_signals = mark_unread(&mut entries, leftovers);
@@ -64,6 +73,25 @@ impl Keeper<'_, '_> {
         self.end(Err(error));
         self.progress.open = timers;
         self.progress.open.push((id, Open::Operator));
+    }
+
+    /// Ends a workflow whose undo has failed, with the error that it was undoing. Returns `false` for any other.
+    pub(super) fn resolve(&mut self, note: &str) -> Result<bool, Failure> {
+        at_most("the size of a note", note.len() as u64, NOTE_BYTES_MAX)?;
+        let (Some(WorkflowStatus::UndoFailed), Some((_, Err(failure)))) =
+            (self.progress.status(), &self.progress.end)
+        else {
+            return Ok(false);
+        };
+        if !self.call.has_format_6 {
+            return Err(Failure::NeedsFormat6 { feature: "resolving a workflow".into() });
+        }
+
+        let cause = self.safeguards.cause.take().unwrap_or_else(|| cause_in(&failure.to_string()));
+        self.safeguards.has_question = false;
+        self.append(&Entry::Resolved(note.into()));
+        self.end_for_good(Err(cause), &Leftovers { signals_read: usize::MAX, ..Leftovers::default() });
+        Ok(true)
     }
 
     pub(super) fn delete(&mut self) {
@@ -98,6 +126,12 @@ impl Keeper<'_, '_> {
     }
 }
 
+/// A workflow of format 1 has its first error only within the text of its failed undo.
+fn cause_in(failure: &str) -> WorkflowError {
+    let cause = failure.split_once(FOLLOWED).map_or(failure, |(_, cause)| cause);
+    if cause == WorkflowError::Cancelled.to_string() { WorkflowError::Cancelled } else { cause.into() }
+}
+
 /// Marks the signals that the code has not taken, and returns their number.
 fn mark_unread(entries: &mut [(u64, Entry)], leftovers: &Leftovers) -> u64 {
     let mut index = 0;
@@ -113,16 +147,25 @@ fn mark_unread(entries: &mut [(u64, Entry)], leftovers: &Leftovers) -> u64 {
     unread
 }
 
-/// Returns a journal with the start, the unread signals, and the latest entries without their values.
+/// Returns a journal with the start, the unread signals, and the latest entries without their large values.
 fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
     let first_kept = entries.len().saturating_sub(KEPT_ENTRIES);
     let mut journal = Vec::new();
     for (index, (time, mut entry)) in entries.into_iter().enumerate() {
-        if let Entry::Signal(value) | Entry::LateSignal(_, value) | Entry::Done(_, Ok(value), _) = &mut entry
-        {
-            *value = no_value();
+        match &mut entry {
+            Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
+            Entry::Update(_, state) => state.value = no_value(),
+            Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
+            Entry::Details(details) => _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES),
+            _ => {}
         }
-        if index >= first_kept || matches!(entry, Entry::Start { .. } | Entry::UnreadSignal(_)) {
+
+        let is_kept = match entry {
+            Entry::Start { .. } | Entry::UnreadSignal(_) => true,
+            Entry::Details(_) => index + 1 >= first_kept,
+            _ => index >= first_kept,
+        };
+        if is_kept {
             append(&(time, entry), &mut journal);
         }
     }

@@ -8,12 +8,14 @@ mod outcomes;
 mod room;
 mod schedule;
 mod signals;
+mod updates;
 
 pub(super) use children::Starter;
 
 use super::{
     journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
     messages::{Control, Parent, Waiter},
+    state::DeclaredUpdate,
     stored::{Open, Progress, Retention, Safeguards, Stored, seed_of},
 };
 use crate::{
@@ -32,6 +34,10 @@ type Answer = Result<Encoded, Failure>;
 pub(super) enum Input {
     Start(Encoded, Starter),
     Signal(Encoded),
+    SignalWithStart(Encoded, Encoded),
+    Update(String, DeclaredUpdate, Encoded),
+    Refresh,
+    Resolve(String),
     Cancel,
     Abandon,
     Retry,
@@ -44,6 +50,8 @@ pub(super) struct Rules {
     pub(super) retention: Retention,
     pub(super) has_unique_keys: bool,
     pub(super) compare: Compare,
+    /// Whether the type declares an update, which shows that it has a state.
+    pub(super) has_updates: fn() -> bool,
     pub(super) event: fn(&Outcome) -> Result<Encoded, Failure>,
     /// Makes the message that starts a child with this input.
     pub(super) start_for: fn(&Encoded, Parent) -> Result<Encoded, Failure>,
@@ -89,6 +97,10 @@ impl<'a, 'b> Keeper<'a, 'b> {
         let has_only_key = self.safeguards.key_kept_since.is_some();
         match input {
             Input::Start(input, starter) => self.start(&input, starter),
+            Input::SignalWithStart(input, signal) => {
+                let is_new = self.start(&input, Starter::Caller)?;
+                if has_only_key { Err(Failure::WorkflowEnded) } else { self.signal(signal).map(|()| is_new) }
+            }
             Input::Control(control, answer) => self.control(control, answer).map(|()| true),
             Input::Delete if self.progress.run != 0 || has_only_key => {
                 self.delete();
@@ -97,6 +109,9 @@ impl<'a, 'b> Keeper<'a, 'b> {
             Input::Delete => Err(Failure::NoWorkflow),
             _ if self.progress.run == 0 => Err(Failure::NoWorkflow),
             Input::Signal(signal) => self.signal(signal).map(|()| true),
+            Input::Update(name, declared, update) => self.update(name.into(), declared, &update),
+            Input::Refresh => Ok(self.refresh()),
+            Input::Resolve(note) => self.resolve(&note),
             Input::Cancel => Ok(self.cancel()),
             Input::Abandon => Ok(self.cancel() | self.give_up_blocked_steps()),
             Input::Retry => Ok(self.retry()),
@@ -137,6 +152,8 @@ impl<'a, 'b> Keeper<'a, 'b> {
             self.safeguards.seed = Some(seed);
             self.safeguards.trace = self.call.outputs.trace;
             self.safeguards.owner = starter.waiter().map(|waiter| waiter.run);
+            self.safeguards.parent = starter.waiter().and_then(|_| self.call.sender.cloned());
+            self.safeguards.state = (self.rules.has_updates)().then(Default::default);
             self.append_uncounted(&Entry::Seed(seed), 0);
         }
         self.feed(&Entry::Start { input, version, time: self.now });
@@ -179,7 +196,7 @@ impl<'a, 'b> Keeper<'a, 'b> {
         let own = self.progress.run;
         match control {
             Control::Decided { run, turn, decision } if (run, turn) == (own, self.progress.turn) => {
-                self.end_turn(decision)
+                self.end_turn(decision.map(|decision| *decision))
             }
             Control::Done(Waiter { run, id }, outcome, attempts) if run == own => {
                 self.finish(id, outcome, attempts)

@@ -81,6 +81,9 @@ impl Keeper<'_, '_> {
         self.progress.turn += 1;
         self.progress.turn_length = length as u64;
         self.progress.is_in_turn = true;
+        if self.is_format_2() {
+            self.safeguards.turn_era = self.call.position.era;
+        }
 
         let turn = encoded(&Turn {
             run: self.progress.run,

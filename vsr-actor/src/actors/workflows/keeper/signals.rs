@@ -14,15 +14,11 @@ impl Keeper<'_, '_> {
         if self.progress.end.is_some() {
             return Err(Failure::WorkflowEnded);
         }
-        self.progress.signal_bytes += (signal.len() + SIGNAL_BYTES) as u64;
-        let has_room = !self.progress.is_full && self.has_room(signal.len(), Share::Operations);
-        if !has_room || self.progress.signal_bytes > self.bytes_of(Share::Signals) {
-            return Err(Failure::TooManySignals);
-        }
+        self.take_room_for_signal(signal.len())?;
 
         // After an outage, the actor's timer may wait behind thousands of others.
         self.end_due_timers();
-        if self.progress.open.iter().any(|(_, open)| matches!(open, Open::Timer(due) if *due <= self.now)) {
+        if self.has_overdue_timer() {
             // The timer waits for a blocked result, and the signal must not overtake it.
             return Err(Failure::overloaded("a limit that makes this workflow stuck"));
         }
@@ -36,5 +32,19 @@ impl Keeper<'_, '_> {
             None => self.feed(&Entry::Signal(signal)),
         }
         Ok(())
+    }
+
+    /// Signals and updates share one budget.
+    pub(super) fn take_room_for_signal(&mut self, bytes: usize) -> Result<(), Failure> {
+        self.progress.signal_bytes += (bytes + SIGNAL_BYTES) as u64;
+        let has_room = !self.progress.is_full && self.has_room(bytes, Share::Operations);
+        if !has_room || self.progress.signal_bytes > self.bytes_of(Share::Signals) {
+            return Err(Failure::TooManySignals);
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_overdue_timer(&self) -> bool {
+        self.progress.open.iter().any(|(_, open)| matches!(open, Open::Timer(due) if *due <= self.now))
     }
 }

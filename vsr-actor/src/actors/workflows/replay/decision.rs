@@ -48,7 +48,14 @@ impl Replay {
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
         if decision.ends() {
             decision.leftovers = self.leftovers(&operations);
+        } else {
+            decision.has_returned = operations.returned.is_some();
+            decision.cause.clone_from(&operations.cause);
         }
+        decision.state = operations.state.clone().map(|state| {
+            at_most("message_bytes_max", state.value.len() as u64, turn.bytes_max).map(|()| state)
+        });
+
         let is_running = operations.returned.is_none();
         let is_cancelled = operations.is_cancelled && !matches!(operations.returned, Some(Ok(_)));
         drop(operations);

@@ -5,6 +5,7 @@
 //! function, and none of its operations is carried out.
 
 mod compare;
+mod conditions;
 mod decision;
 mod dropped;
 mod history;
@@ -17,13 +18,14 @@ mod undo;
 pub(super) use {
     history::Signature,
     operations::{LoadedWorkflow, StepCode, Ticket},
-    undo::UndoCode,
+    undo::{FOLLOWED, UndoCode},
 };
 
 use super::{
     Workflow, WorkflowContext, WorkflowError,
     journal::{Details, Entry, Kind, Outcome, entries},
     pending::decoded,
+    reason::Replaying,
     stored::Stored,
 };
 use crate::{
@@ -200,6 +202,7 @@ impl Replay {
             return self.play_all().map(drop);
         }
 
+        let _replaying = Replaying::begin();
         let played = caught(|| {
             for (time, entry) in entries {
                 guard::note_progress();
@@ -228,7 +231,11 @@ impl Replay {
         }
 
         match entry {
-            Entry::Seed(_) | Entry::Start { .. } | Entry::LateSignal(..) | Entry::UnreadSignal(_) => {}
+            Entry::Seed(_)
+            | Entry::Start { .. }
+            | Entry::LateSignal(..)
+            | Entry::UnreadSignal(_)
+            | Entry::Resolved(_) => {}
             Entry::Details(details) => self.details = details,
             Entry::Issued(label) => {
                 let details = self.seed.map(|_| mem::take(&mut self.details));
@@ -248,7 +255,7 @@ impl Replay {
             Entry::Repeatable(id, is_repeatable) => {
                 operations.history.entry(id).and_modify(|record| record.is_repeatable = is_repeatable);
             }
-            Entry::Done(..) | Entry::Signal(_) | Entry::Cancel | Entry::Full => {
+            Entry::Done(..) | Entry::Signal(_) | Entry::Update(..) | Entry::Cancel | Entry::Full => {
                 operations.now = self.started_at + time;
                 operations.arrival += 1;
                 drop(operations);
@@ -287,6 +294,7 @@ impl Replay {
     fn deliver(&mut self, workflow: &LoadedWorkflow, entry: Entry) -> Result<(), String> {
         match entry {
             Entry::Done(id, outcome, _) => self.done(workflow, id, outcome)?,
+            Entry::Update(_, state) => workflow.set_state(state),
             Entry::Cancel => self.cancel(workflow)?,
             Entry::Full => self.refuse_all(workflow, WorkflowError::JournalFull)?,
             Entry::Signal(signal) => {

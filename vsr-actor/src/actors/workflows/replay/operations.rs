@@ -2,6 +2,7 @@
 
 use super::{
     Origin,
+    conditions::Condition,
     history::{History, Moment, Record, Signature, StandIn},
     outcomes::{Arrival, Outcomes},
     resume::EarlierRun,
@@ -14,6 +15,7 @@ use crate::{
             WorkflowError,
             journal::{Details, Kind, Label, Outcome},
             messages::Command,
+            state::StoredState,
         },
     },
     util::random::mix,
@@ -60,7 +62,7 @@ impl LoadedWorkflow {
         let operations =
             Some(self.lock()).filter(|operations| operations.poller == Some(thread::current().id()));
         operations
-            .expect("a step or a task has used the workflow's context: read what it needs before the step")
+            .expect("a step or a task has used the workflow's context, or a closure for its state has: read what it needs before")
     }
 }
 
@@ -94,6 +96,10 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) signals: BTreeMap<Arrival, Encoded>,
     pub(super) assigned_signals: BTreeMap<u32, Arrival>,
 
+    pub(super) state: Option<StoredState>,
+    /// The timers that end early once the state meets a condition.
+    pub(super) conditions: Vec<(u32, Condition)>,
+
     pub(super) is_cancelled: bool,
     /// The error for a full journal, which a trial may replace.
     pub(super) full: Option<WorkflowError>,
@@ -113,6 +119,8 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) committed_before: u32,
     /// What the function has returned.
     pub(super) returned: Option<Outcome>,
+    /// The error with which the workflow ends after its undo actions.
+    pub(super) cause: Option<WorkflowError>,
     /// The index of the current undo action and its earlier run, once the actions have begun.
     pub(super) undoing: Option<(usize, EarlierRun)>,
     /// In a trial, an operation that has this outcome at its first poll, and the undo actions before that poll.

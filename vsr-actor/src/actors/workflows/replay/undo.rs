@@ -17,6 +17,9 @@ use crate::actors::{
 };
 use std::{any::TypeId, future::poll_fn, mem, sync::Arc, task::Poll};
 
+/// Precedes the first error in the text of a failed undo.
+pub(in crate::actors::workflows) const FOLLOWED: &str = ". It followed: ";
+
 /// What the function has returned. The inner error means that its output cannot be stored.
 pub(super) type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
 
@@ -114,8 +117,10 @@ pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
         Err(WorkflowError::Cancelled) if workflow.lock().is_committed => {
             "an operation was cancelled before the workflow committed".into()
         }
+        Err(error) if workflow.seed.is_none() => error.untyped().shortened(),
         Err(error) => error.shortened(),
     };
+    workflow.lock().cause = Some(error.clone());
 
     let committed_before = workflow.lock().committed_before;
     workflow.lock().stop_children(true);
@@ -276,7 +281,7 @@ impl Undoing<'_> {
     }
 
     fn undo_failed(&self, failure: String) -> WorkflowError {
-        WorkflowError::UndoFailed(format!("{failure}. It followed: {}", self.error)).shortened()
+        WorkflowError::UndoFailed(format!("{failure}{FOLLOWED}{}", self.error)).shortened()
     }
 }
 

@@ -3,10 +3,12 @@
 mod interruptions;
 
 use super::{
-    Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
+    FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowState,
+    WorkflowStatus, WorkflowUpdate,
     journal::{Attempts, Label, MILLISECOND, Outcome, no_value},
     messages::{Control, LibraryMessage, Parent, Step, TURN, Turn},
     replay::{Code, Replay},
+    state::typed_verdict,
 };
 use crate::actors::{
     Actor, ActorId, Attempt, Encoded, Failure, TestActor, ask::Extra, limits::nanoseconds,
@@ -22,7 +24,8 @@ use std::{
 
 const INTERRUPTED: &str = "the test has interrupted it";
 
-type StepMock = Box<dyn FnMut(Attempt) -> Result<Encoded, String>>;
+/// The outer error gives the step up.
+type StepMock = Box<dyn FnMut(Attempt) -> Result<Outcome, String>>;
 type CallMock = Box<dyn FnMut(&str, Encoded) -> Encoded>;
 
 /// Returns the message for the parent.
@@ -133,8 +136,17 @@ impl<W: Workflow> TestWorkflow<W> {
         name: &'static str,
         mut mock: impl FnMut(Attempt) -> Result<T, String> + 'static,
     ) -> &mut Self {
-        self.steps
-            .insert(name, Box::new(move |attempt| mock(attempt).map(|it| expect(encoded_checked(&it)))));
+        self.steps.insert(
+            name,
+            Box::new(move |attempt| mock(attempt).map(|output| Ok(expect(encoded_checked(&output))))),
+        );
+        self.run()
+    }
+
+    /// Answers the steps with this name as [`Retry::reject`](super::Retry::reject) does.
+    pub fn reject_step(&mut self, name: &'static str, reason: impl FailureReason) -> &mut Self {
+        let error = WorkflowError::from(reason);
+        self.steps.insert(name, Box::new(move |_| Ok(Err(error.clone()))));
         self.run()
     }
 
@@ -280,7 +292,7 @@ impl<W: Workflow> TestWorkflow<W> {
         let attempts =
             Attempts { count: self.steps.contains_key(requested.name.as_str()).into(), error: None };
         let gave_up = |reason| WorkflowError::GaveUp { step: requested.name.into(), reason };
-        Some(step.done(result.map_err(gave_up), attempts))
+        Some(step.done(result.map_err(gave_up).flatten(), attempts))
     }
 
     fn take_turn(&mut self, turn: &Turn) -> Control {
@@ -319,6 +331,32 @@ impl<W: Workflow> TestWorkflow<W> {
             Some(Extra::Answer(Ok(reply)).with(Extra::split(&message).0?.then(true)?))
         });
         Some((Some(to), answer.unwrap_or_else(no_value)))
+    }
+}
+
+impl<W: WorkflowState> TestWorkflow<W> {
+    /// Returns the state as [`WorkflowRef::state`](super::WorkflowRef::state) does.
+    #[must_use]
+    pub fn state(&self) -> Option<W::State> {
+        self.actor.state().state()
+    }
+
+    /// Sends an update, and returns its reply.
+    ///
+    /// # Errors
+    /// Those of [`WorkflowRef::update`](super::WorkflowRef::update).
+    pub fn update<U: Serialize + DeserializeOwned>(
+        &mut self,
+        update: U,
+    ) -> Result<Result<W::Accepted, W::Refused>, Failure>
+    where
+        W: WorkflowUpdate<U>,
+    {
+        self.request(WorkflowMessage::Refresh)?;
+        let verdict =
+            self.actor.request_as(WorkflowMessage::Update(W::UPDATE.into(), encoded_checked(&update)?))?;
+        self.run();
+        typed_verdict::<W, U>(verdict).map_err(|error| Failure::unencodable::<U>(error.why))
     }
 }
 

@@ -1,0 +1,70 @@
+//! Finds the workflows that need an operator, and describes the steps among the effects.
+
+use super::{Run, Workflow, WorkflowInfo, WorkflowStatus, messages::Step, stored::Stored};
+use crate::actors::{
+    ActorError, ActorSystem, PendingEffect,
+    reads::{Cursor, Index, Page, TextRange},
+    state::indexes::NEEDS_OPERATOR,
+};
+use std::marker::PhantomData;
+
+/// The index that every type of workflow has. Its key is the time since which a workflow has needed an operator.
+pub(super) struct NeedsOperator<W>(PhantomData<W>);
+
+impl<W: Workflow> Index for NeedsOperator<W> {
+    const NAME: &str = NEEDS_OPERATOR;
+    type Actor = Run<W>;
+    type Key = u64;
+
+    fn keys(_: &str, run: &Run<W>) -> impl IntoIterator<Item = u64> {
+        run.stored.needs_operator_since()
+    }
+}
+
+impl Stored {
+    /// In milliseconds since the Unix epoch.
+    pub(super) fn needs_operator_since(&self) -> Option<u64> {
+        match self.progress.status()? {
+            WorkflowStatus::Stuck => self.progress.stuck.as_ref().map(|stuck| stuck.since),
+            WorkflowStatus::UndoFailed => self.progress.end.as_ref().map(|(time, _)| *time),
+            _ => None,
+        }
+    }
+}
+
+impl ActorSystem {
+    /// Returns a page of the workflows of one type that are stuck or whose undo has failed, those that have waited longest
+    /// first. It reads an index, so its cost does not depend on the number of other workflows.
+    ///
+    /// # Errors
+    /// Those of a linearizable read, and [`IndexNotReady`](crate::actors::Failure::IndexNotReady) right after an upgrade.
+    pub async fn workflows_needing_operator(
+        &self,
+        name: &str,
+        after: Option<Cursor>,
+    ) -> Result<Page<WorkflowInfo>, ActorError> {
+        let listing = self.find_by_name(name, NEEDS_OPERATOR, TextRange::default()).after(after);
+        let Page { rows, next, position, missing } = listing.states_as::<Stored>().await?;
+        let rows = rows.iter().filter_map(|(key, stored)| WorkflowInfo::listed(key, stored, None)).collect();
+        Ok(Page { rows, next, position, missing })
+    }
+}
+
+/// The step of a workflow that an effect stands for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WorkflowStepInfo {
+    /// The [key](crate::actors::Attempt::key) that its receiver gets.
+    pub key: String,
+    /// Whether it belongs to an undo action. A workflow of format 1 does not tell.
+    pub is_undo: bool,
+}
+
+impl PendingEffect {
+    /// Describes the effect of a workflow, unless it only runs that workflow's code.
+    #[must_use]
+    pub fn workflow_step(&self) -> Option<WorkflowStepInfo> {
+        let Step { key, is_undo, .. } = self.effect.decode().ok()?;
+        Some(WorkflowStepInfo { key, is_undo })
+    }
+}

@@ -1,0 +1,69 @@
+//! Failures that have a type of the application.
+
+use super::WorkflowError;
+use crate::actors::value::encoded_checked;
+use serde::{Serialize, de::DeserializeOwned};
+use std::{cell::Cell, fmt::Display};
+
+/// A journal takes an error even when it is full, so that must be small.
+const REASON_BYTES_MAX: usize = 4096;
+
+thread_local!(static IS_REPLAYING: Cell<bool> = const { Cell::new(false) });
+
+/// Why a workflow or a step has failed, as a value that its code, its parent, callers and feeds can
+/// [match](WorkflowError::reason).
+///
+/// `?` turns it into [`WorkflowError::Rejected`], and a step returns it with [`Retry::reject`](super::Retry::reject). A
+/// value above 4 KiB becomes [`Failed`](WorkflowError::Failed) with its text.
+pub trait FailureReason: Serialize + DeserializeOwned + Display + Send + 'static {
+    /// The name under which values of this type are stored. No other type may have it, and it must never change.
+    const REASON: &'static str;
+}
+
+impl<E: FailureReason> From<E> for WorkflowError {
+    fn from(reason: E) -> Self {
+        let text = reason.to_string();
+        match encoded_checked(&reason).ok().filter(|value| value.len() <= REASON_BYTES_MAX) {
+            Some(value) => Self::Rejected { name: E::REASON.into(), text, value },
+            None => Self::Failed(text),
+        }
+        .shortened()
+    }
+}
+
+impl WorkflowError {
+    /// Returns the reason, if this is a [rejection](Self::Rejected) of that type which this binary can decode.
+    ///
+    /// # Panics
+    /// In the code of a workflow, if it cannot be decoded. The workflow then becomes stuck, and takes no other branch.
+    #[must_use]
+    pub fn reason<E: FailureReason>(&self) -> Option<E> {
+        let Self::Rejected { name, value, .. } = self else { return None };
+        match (name == E::REASON).then(|| value.decode())? {
+            Err(error) if IS_REPLAYING.get() => panic!("a reason in the journal has another type: {error}"),
+            decoded => decoded.ok(),
+        }
+    }
+
+    /// Returns the error as a workflow of format 1 can store it.
+    pub(super) fn untyped(self) -> Self {
+        if let Self::Rejected { text, .. } = self { Self::Failed(text) } else { self }
+    }
+}
+
+/// Marks this thread as running the code of a workflow, until it is dropped.
+pub(super) struct Replaying {
+    was_replaying: bool,
+}
+
+impl Replaying {
+    pub(super) fn begin() -> Self {
+        Self { was_replaying: IS_REPLAYING.replace(true) }
+    }
+}
+
+impl Drop for Replaying {
+    fn drop(&mut self) {
+        IS_REPLAYING.set(self.was_replaying);
+    }
+}

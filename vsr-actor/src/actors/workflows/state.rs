@@ -1,0 +1,173 @@
+//! The state that a workflow shares with its callers, and the updates by which they change it.
+
+use super::{Workflow, journal::no_value};
+use crate::actors::{
+    Encoded, Failure,
+    execution::repeats::compare,
+    types::Compare,
+    value::{decode_whole, decode_written, encoded_checked},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+/// A workflow with a state that its code [writes](super::WorkflowContext::state), and that callers, indexes and queries
+/// read without a replay.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::{prelude::*, reads::Reads, workflows::*};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Parcel;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Progress { address: String, has_left: bool }
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Move(String);
+///
+/// impl Workflow for Parcel {
+///     const NAME: &str = "parcel";
+///     type Signal = ();
+///     type Output = ();
+///
+///     fn reads() -> Reads<Run<Self>> {
+///         Reads::new().update::<Move>()
+///     }
+/// }
+///
+/// impl WorkflowState for Parcel {
+///     type State = Progress;
+/// }
+///
+/// impl WorkflowUpdate<Move> for Parcel {
+///     const UPDATE: &str = "move";
+///     type Accepted = ();
+///     type Refused = String;
+///
+///     fn update(progress: &mut Progress, Move(address): Move) -> Result<(), String> {
+///         if progress.has_left {
+///             return Err("too late".into());
+///         }
+///         progress.address = address;
+///         Ok(())
+///     }
+/// }
+///
+/// async fn parcel(_: Parcel, cx: WorkflowContext<Parcel>) -> Result<(), WorkflowError> {
+///     cx.wait_until(Duration::MAX, |progress| !progress.address.is_empty()).await?;
+///     let address = cx.state(|progress| {
+///         progress.has_left = true;
+///         progress.address.clone()
+///     });
+///     cx.step_with("ship", address, async |address, _| Ok(println!("to {address}"))).await
+/// }
+///
+/// let mut test = TestWorkflow::start("17", Parcel, parcel);
+/// assert_eq!(test.update(Move("home".into())), Ok(Ok(())));
+/// assert_eq!(test.update(Move("office".into())), Ok(Err("too late".into())));
+/// assert_eq!(test.state().unwrap().address, "home");
+/// ```
+pub trait WorkflowState: Workflow {
+    /// It starts as its default, and changes [like the type of an actor](crate::actors::Actor#changing-a-type). It may
+    /// have up to [`message_bytes_max`](crate::actors::ActorLimits::message_bytes_max).
+    type State: Default + Serialize + DeserializeOwned + Send + 'static;
+}
+
+/// A change of a running workflow's [state](WorkflowState) that a caller [asks for](super::WorkflowRef::update). Declare it
+/// with [`Reads::update`](crate::actors::reads::Reads::update).
+pub trait WorkflowUpdate<U>: WorkflowState {
+    /// Its name among the updates of this type of workflow.
+    const UPDATE: &'static str;
+
+    /// The reply if the state is changed.
+    type Accepted: Serialize + DeserializeOwned + Send + 'static;
+
+    /// The reply if it is not.
+    type Refused: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Decides on the state that the code has reached. It runs like a handler, and not in a replay, so its rules may
+    /// change freely.
+    ///
+    /// # Errors
+    /// A refusal discards the changes to `state`, and so does a panic.
+    fn update(state: &mut Self::State, update: U) -> Result<Self::Accepted, Self::Refused>;
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct StoredState {
+    /// Empty for the default.
+    pub(super) value: Encoded,
+    /// The version of the binary that has encoded it.
+    writer: u32,
+}
+
+impl Default for StoredState {
+    fn default() -> Self {
+        Self { value: no_value(), writer: 0 }
+    }
+}
+
+impl StoredState {
+    pub(super) fn of<W: WorkflowState>(state: &W::State, writer: u32) -> Result<Self, Failure> {
+        Ok(Self { value: encoded_checked(state)?, writer })
+    }
+
+    /// Fails if this binary would lose a field that it may not drop.
+    pub(super) fn load<W: WorkflowState>(&self, binary: u32) -> Result<W::State, Failure> {
+        if self.value.is_empty() {
+            return Ok(W::State::default());
+        }
+        decode_written(&self.value, self.writer, binary).map(|(state, _)| state)
+    }
+}
+
+/// Decodes a state for a reader.
+pub(super) fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate::PayloadError> {
+    if value.is_empty() { Ok(W::State::default()) } else { value.decode() }
+}
+
+/// The encoded reply to an update.
+pub(super) type Verdict = Result<Encoded, Encoded>;
+
+/// Returns the reply, and the new state if the update is accepted. The number is the version of this binary.
+type Apply = fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<StoredState>), Failure>;
+
+/// One [`WorkflowUpdate`] without its types.
+#[derive(Clone, Copy)]
+pub(in crate::actors) struct DeclaredUpdate {
+    pub(super) apply: Apply,
+    pub(super) compare: Compare,
+}
+
+impl DeclaredUpdate {
+    pub(super) fn of<W: WorkflowUpdate<U>, U: Serialize + DeserializeOwned>() -> Self {
+        let apply: Apply = |stored, update, binary| {
+            let mut state = stored.load::<W>(binary)?;
+            let update = match decode_whole::<U>(update)? {
+                (update, None) => update,
+                (_, Some(field)) => {
+                    return Err(Failure::unencodable::<U>(format!(
+                        "the primary does not know its field `{field}`"
+                    )));
+                }
+            };
+
+            Ok(match W::update(&mut state, update) {
+                Ok(accepted) => {
+                    (Ok(encoded_checked(&accepted)?), Some(StoredState::of::<W>(&state, binary)?))
+                }
+                Err(refused) => (Err(encoded_checked(&refused)?), None),
+            })
+        };
+        Self { apply, compare: compare::<U> }
+    }
+}
+
+pub(super) fn typed_verdict<W: WorkflowUpdate<U>, U>(
+    verdict: Verdict,
+) -> Result<Result<W::Accepted, W::Refused>, crate::PayloadError> {
+    match verdict {
+        Ok(accepted) => accepted.decode().map(Ok),
+        Err(refused) => refused.decode().map(Err),
+    }
+}
