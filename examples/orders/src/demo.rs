@@ -1,6 +1,6 @@
 //! Places some orders, so that the live page has workflows to show.
 
-use crate::domain::{Order, Product, Stock, Subscription};
+use crate::domain::{Order, Product, Rejection, Stock, Subscription};
 use std::error::Error;
 use vsr_actor::actors::ActorSystem;
 
@@ -8,26 +8,55 @@ use vsr_actor::actors::ActorSystem;
 #[derive(clap::Args)]
 pub(crate) struct Demo {}
 
+/// Returns the report that `dev` prints.
 pub(crate) async fn place_orders(shop: ActorSystem) -> Result<String, Box<dyn Error>> {
     println!(
         "Placing some orders. The mock provider fails some charges once, so expect a warning and a retry."
     );
-    for (product, count, cents) in [("pen", 500, 250), ("desk", 10, 40_000)] {
-        let product = shop.actor::<Product>(product).with_idempotency_key("first delivery");
-        product.request(Stock::Add { count, cents }).await??;
+    deliver(&shop, "pen", 500, 250).await?;
+    deliver(&shop, "desk", 10, 40_000).await?;
+
+    let mut lines = Vec::new();
+    for (key, product, count) in [("1", "pen", 2), ("2", "desk", 3), ("3", "desk", 11)] {
+        let outcome = buy(&shop, key, order_of(product, count)).await?;
+        lines.push(format!("order {key}, {count} of {product}: {outcome}"));
     }
-    let (mut lines, of) =
-        (Vec::new(), |product: &str, count| Order { customer: "ada".into(), product: product.into(), count });
-    for (key, order) in [("1", of("pen", 2)), ("2", of("desk", 3)), ("3", of("desk", 11))] {
-        let workflow = shop.workflow::<Order>(key);
-        workflow.start(order.clone()).await?;
-        let result = workflow.result().await?.map_or_else(|error| error.to_string(), |_| "shipped".into());
-        lines.push(format!("order {key}, {} of {}: {result}", order.count, order.product));
-    }
-    shop.workflow::<Order>("4").start(of("desk", 1)).await?;
+
+    shop.workflow::<Order>("4").start(order_of("desk", 1)).await?;
     lines.push("order 4, 1 of desk: waits for approval. Look it up on the live page, or approve it:".into());
     lines.push(r#"  orders actors send order 4 '{"Signal": true}'"#.into());
-    shop.workflow::<Subscription>("ada").start(Subscription { order: of("pen", 1), months: 12 }).await?;
+
+    let plan = Subscription { order: order_of("pen", 1), months: 12 };
+    shop.workflow::<Subscription>("ada").start(plan).await?;
     lines.push("subscription ada: orders a pen every 30 days".into());
+
     Ok(lines.join("\n"))
+}
+
+async fn deliver(shop: &ActorSystem, name: &str, count: u32, cents: u32) -> Result<(), Box<dyn Error>> {
+    // With the key, a second run on the same data does not add the stock again.
+    let product = shop.actor::<Product>(name).with_idempotency_key("first delivery");
+
+    let reply = product.request(Stock::Add { count, cents }).await?;
+    reply.map_err(|error| format!("the delivery of {name} was refused: {error:?}"))?;
+    Ok(())
+}
+
+/// Places an order, and describes its end to the customer.
+async fn buy(shop: &ActorSystem, key: &str, order: Order) -> Result<String, Box<dyn Error>> {
+    let workflow = shop.workflow::<Order>(key);
+    workflow.start(order).await?;
+
+    let Err(error) = workflow.result().await? else {
+        return Ok("shipped".into());
+    };
+    Ok(match error.reason() {
+        Some(Rejection::Declined) => "declined, try another card".into(),
+        Some(Rejection::SoldOut) => "sold out, try fewer".into(),
+        _ => error.to_string(),
+    })
+}
+
+fn order_of(product: &str, count: u32) -> Order {
+    Order { customer: "ada".into(), product: product.into(), count }
 }

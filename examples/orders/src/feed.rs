@@ -9,9 +9,11 @@ use std::{
 };
 use vsr_actor::{
     ClientSecurity, RemoteClient,
-    actors::feed::*,
-    actors::prelude::*,
-    actors::workflows::{Run, WorkflowError},
+    actors::{
+        feed::FeedItem,
+        prelude::*,
+        workflows::{Run, WorkflowError},
+    },
 };
 
 type Ending = Result<Receipt, WorkflowError>;
@@ -26,27 +28,45 @@ pub(crate) struct Feed {
     servers: Vec<String>,
 }
 
-const TABLES: &str = "PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS cursor AS SELECT '' AS at;
+const TABLES: &str = "
+    PRAGMA journal_mode = WAL;
+    CREATE TABLE IF NOT EXISTS cursor AS SELECT '' AS at;
     CREATE TABLE IF NOT EXISTS endings (key TEXT, cents INTEGER, error TEXT, ended_at REAL);
-    CREATE INDEX IF NOT EXISTS endings_by_key ON endings (key)";
+    CREATE INDEX IF NOT EXISTS endings_by_key ON endings (key);
+";
 
 pub(crate) async fn run(Feed { database, servers }: Feed) -> Result<(), Box<dyn Error>> {
-    let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none());
-    let (shop, mut db) = (ActorSystem::remote(client.await?), Connection::open(database)?);
+    let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none()).await?;
+    let shop = ActorSystem::remote(client);
+
+    let mut db = Connection::open(database)?;
     db.execute_batch(TABLES)?;
+
     loop {
-        let from: String = db.query_row("SELECT at FROM cursor", (), |row| row.get(0))?;
-        let mut feed = shop.feed::<Run<Order>>(from.parse()?);
-        // The update matches no row if another feeder was faster.
-        while let (batch, tx) = (feed.next().await?, db.transaction()?)
-            && let ends = [batch.to.to_string(), batch.from.to_string()]
-            && tx.execute("UPDATE cursor SET at = ? WHERE at = ?", ends)? == 1
-        {
-            for item in batch.items {
-                apply(&tx, item)?;
-            }
-            tx.commit()?;
+        follow(&shop, &mut db).await?;
+    }
+}
+
+/// Applies batches from the stored cursor on. Returns once another feeder has been faster.
+async fn follow(shop: &ActorSystem, db: &mut Connection) -> Result<(), Box<dyn Error>> {
+    let cursor: String = db.query_row("SELECT at FROM cursor", (), |row| row.get(0))?;
+    let mut feed = shop.feed::<Run<Order>>(cursor.parse()?);
+
+    loop {
+        let batch = feed.next().await?;
+
+        // The cursor and the rows change in one transaction, so a crash neither loses nor repeats a batch.
+        let transaction = db.transaction()?;
+        let cursors = [batch.to.to_string(), batch.from.to_string()];
+        let moved = transaction.execute("UPDATE cursor SET at = ? WHERE at = ?", cursors)?;
+        if moved == 0 {
+            return Ok(());
         }
+
+        for item in batch.items {
+            apply(&transaction, item)?;
+        }
+        transaction.commit()?;
     }
 }
 
@@ -70,13 +90,19 @@ fn replace(db: &Connection, key: &str, ending: Option<Ending>) -> rusqlite::Resu
     }
 
     db.execute("DELETE FROM endings WHERE key = ?", [key])?;
-    ending.map_or(Ok(()), |ending| insert(db, key, ending, None))
+    if let Some(ending) = ending {
+        insert(db, key, ending, None)?;
+    }
+    Ok(())
 }
 
 fn insert(db: &Connection, key: &str, ending: Ending, time: Option<SystemTime>) -> rusqlite::Result<()> {
     let (cents, error) = columns(&ending);
-    let seconds = time.and_then(|time| Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64()));
-    db.execute("INSERT INTO endings VALUES (?, ?, ?, ?)", (key, cents, error, seconds)).map(drop)
+    let since_epoch = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let seconds = since_epoch.map(|duration| duration.as_secs_f64());
+
+    db.execute("INSERT INTO endings VALUES (?, ?, ?, ?)", (key, cents, error, seconds))?;
+    Ok(())
 }
 
 fn columns(ending: &Ending) -> (Option<u64>, Option<String>) {

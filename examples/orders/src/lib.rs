@@ -7,8 +7,11 @@ pub mod mock;
 pub mod provider;
 pub mod support;
 
-use domain::*;
+use domain::{ChangeAddress, Delivery, Order, Product, Rejection, Stock, Types};
+use provider::Provider;
+use support::{ByCustomer, ByStatus, NeedsApproval, Summarize};
 use vsr_actor::actors::{prelude::*, workflows::Run};
+use vsr_gateway::Gateway;
 use vsr_server::{Program, Server, process, settings::Layer};
 
 #[derive(clap::Args, Default, Deserialize)]
@@ -26,23 +29,37 @@ impl Layer for Settings {
 }
 
 /// Returns the server. The version and the code are parameters so that the tests can build a later release.
-pub fn server<const VERSION: u32>(code: fn(provider::Provider) -> Effects) -> Server<Actors<Types, VERSION>> {
-    let effects = move |program: &Program, Settings { provider_url }| {
-        Ok(code(provider::Provider::new(&provider_url.map_or_else(|| mock::spawn_for_dev(program), Ok)?)))
+pub fn server<const VERSION: u32>(code: fn(Provider) -> Effects) -> Server<Actors<Types, VERSION>> {
+    let effects = move |program: &Program, settings: Settings| {
+        let url = match settings.provider_url {
+            Some(url) => url,
+            None => mock::spawn_for_dev(program)?,
+        };
+        Ok(code(Provider::new(&url)))
     };
-    // `Reserve` and `Release` are not listed, so only an order can send them.
-    let gateway = vsr_gateway::Gateway::new("orders")
-        .try_call::<Product, _>("add", |Delivery { count, cents }| Stock::Add { count, cents })
-        .state::<Product>()
-        .workflow::<Order>()
-        .workflow_events::<Order>()
-        .query::<Run<Order>, support::Summarize>()
-        .find::<support::ByCustomer, support::Summarize>()
-        .find::<support::ByStatus, support::Summarize>();
+
     Server::with_effects_from("orders", effects)
         .about("An order service on workflows")
-        .gateway(gateway)
+        .gateway(gateway())
         .demo(|demo::Demo {}, cluster| demo::place_orders(ActorSystem::new(cluster.client())))
         .command("feed", |program, flags| process::run(program, process::Level::WARN, feed::run(flags)))
         .command("mock", mock::command)
+}
+
+fn gateway() -> Gateway {
+    Gateway::new("orders")
+        // For the warehouse. `Reserve` and `Release` are not listed, so only an order can send them.
+        .try_call::<Product, _>("add", |Delivery { count, cents }| Stock::Add { count, cents })
+        .state::<Product>()
+        // For one order. Its route `signal` approves it, so grant that only to clerks.
+        .workflow::<Order>()
+        .workflow_state::<Order>()
+        .workflow_reason::<Order, Rejection>()
+        .workflow_events::<Order>()
+        .update::<Order, ChangeAddress>()
+        // For the support staff.
+        .query::<Run<Order>, Summarize>()
+        .find::<ByCustomer, Summarize>()
+        .find::<ByStatus, Summarize>()
+        .find::<NeedsApproval, Summarize>()
 }

@@ -46,33 +46,36 @@ async fn receive(
     if path == "charges" && body.cents > CENTS_MAX {
         return StatusCode::PAYMENT_REQUIRED;
     }
+
     let Ledger(orders) = &mut *ledger.lock().expect("no handler panics");
     let is_flaky = path == "charges" && orders.len() % 3 == 0;
-    let is_new = orders
-        .entry(body.order)
-        .or_default()
-        .entry(path)
-        .or_default()
-        .insert(key.into(), body.cents)
-        .is_none();
+    let requests = orders.entry(body.order).or_default().entry(path).or_default();
+    let is_new = requests.insert(key.into(), body.cents).is_none();
+
     // The hard case for a caller: the request took effect, but the answer says otherwise.
     if is_new && is_flaky { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::OK }
 }
 
+async fn show(ledger: Shared) -> Json<Ledger> {
+    Json(ledger.lock().expect("no handler panics").clone())
+}
+
 /// Serves the mock in a task, and returns its URL.
 pub fn spawn(address: SocketAddr) -> Result<String, Box<dyn Error + Send + Sync>> {
-    let listener = std::net::TcpListener::bind(address)
-        .map_err(|error| format!("cannot listen on {address}: {error}"))?;
-    listener.set_nonblocking(true)?;
+    let listener = bind(address).map_err(|error| format!("cannot listen on {address}: {error}"))?;
     let url = format!("http://{}", listener.local_addr()?);
-    let routes = Router::new()
-        .route("/{path}", post(receive))
-        .route("/", get(async |ledger: Shared| Json(ledger.lock().expect("no handler panics").clone())));
-    tokio::spawn(
-        axum::serve(tokio::net::TcpListener::from_std(listener)?, routes.with_state(Arc::default()))
-            .into_future(),
-    );
+
+    let routes =
+        Router::new().route("/{path}", post(receive)).route("/", get(show)).with_state(Arc::default());
+    tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(url)
+}
+
+/// Binds without an await, because the function that makes the effects is synchronous.
+fn bind(address: SocketAddr) -> std::io::Result<tokio::net::TcpListener> {
+    let listener = std::net::TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    tokio::net::TcpListener::from_std(listener)
 }
 
 /// Only `dev` may use the mock without being told to.
@@ -94,7 +97,9 @@ pub(crate) struct Mock {
 pub(crate) fn command(program: &Program, Mock { listen }: Mock) -> ExitCode {
     process::run(program, Level::WARN, async {
         let mut stop = StopSignal::new()?;
-        println!("Use --provider-url {}", spawn(listen).map_err(|error| error.to_string())?);
+        let url = spawn(listen).map_err(|error| error.to_string())?;
+        println!("Use --provider-url {url}");
+
         Ok(stop.received().await?)
     })
 }

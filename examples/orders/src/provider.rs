@@ -1,26 +1,75 @@
 //! The client of the payment provider and the carrier.
 
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
+use crate::domain::Rejection;
+use axum::http::{Request, StatusCode};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::TokioExecutor,
+};
+use serde_json::{Value, json};
 use vsr_actor::actors::{Attempt, EffectError, Retry};
 
+/// Its methods take `self`, because the future of a step must own all that it uses. Clones share their connections.
 #[derive(Clone, Debug)]
-pub struct Provider(Client<HttpConnector, String>, String);
+pub struct Provider {
+    client: Client<HttpConnector, String>,
+    url: String,
+}
 
 impl Provider {
     pub fn new(url: &str) -> Self {
-        Self(Client::builder(hyper_util::rt::TokioExecutor::new()).build_http(), url.into())
+        let client = Client::builder(TokioExecutor::new()).build_http();
+        Self { client, url: url.trim_end_matches('/').into() }
     }
 
-    /// The library repeats a request that fails, with the same key.
-    pub async fn post(self, path: &str, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
-        let request = axum::http::Request::post(format!("{}/{path}", self.1.trim_end_matches('/')))
-            .header("Content-Type", "application/json")
-            .header("Idempotency-Key", attempt.key)
-            .body(serde_json::json!({ "order": attempt.actor.key(), "cents": cents }).to_string())?;
-        match self.0.request(request).await?.status() {
-            status if status.is_success() => Ok(()),
-            status if status == 402 => Err(Retry::never("the card was declined").into()),
-            status => Err(format!("the provider answered {status}").into()),
+    /// Charges the card, or fails for good with [`Rejection::Declined`].
+    pub async fn charge(self, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
+        match self.send("charges", &attempt, body(&attempt, cents)).await? {
+            StatusCode::PAYMENT_REQUIRED => Err(Retry::reject(Rejection::Declined).into()),
+            status => check(status),
         }
+    }
+
+    /// Hands the parcel to the carrier.
+    pub async fn ship(
+        self,
+        attempt: Attempt,
+        cents: u64,
+        address: Option<String>,
+    ) -> Result<(), EffectError> {
+        let mut shipment = body(&attempt, cents);
+        if let Some(address) = address {
+            shipment["address"] = address.into();
+        }
+
+        check(self.send("shipments", &attempt, shipment).await?)
+    }
+
+    /// Sends a request that has only an amount, such as a refund.
+    pub async fn post(self, path: &str, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
+        check(self.send(path, &attempt, body(&attempt, cents)).await?)
+    }
+
+    async fn send(&self, path: &str, attempt: &Attempt, body: Value) -> Result<StatusCode, EffectError> {
+        // All attempts at a step have the same key, by which the provider recognises a repeat.
+        let request = Request::post(format!("{}/{path}", self.url))
+            .header("Content-Type", "application/json")
+            .header("Idempotency-Key", &attempt.key)
+            .body(body.to_string())?;
+
+        Ok(self.client.request(request).await?.status())
+    }
+}
+
+fn body(attempt: &Attempt, cents: u64) -> Value {
+    json!({ "order": attempt.actor.key(), "cents": cents })
+}
+
+/// The library retries a step after any error that does not say otherwise.
+fn check(status: StatusCode) -> Result<(), EffectError> {
+    match status {
+        _ if status.is_success() => Ok(()),
+        StatusCode::PAYMENT_REQUIRED => Err(Retry::never("the card was declined").into()),
+        _ => Err(format!("the provider answered {status}").into()),
     }
 }

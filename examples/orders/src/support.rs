@@ -1,6 +1,6 @@
 //! What the support staff asks about orders.
 
-use crate::domain::Order;
+use crate::domain::{Order, Stage};
 use schemars::JsonSchema;
 use std::{cmp::Reverse, time::SystemTime};
 use vsr_actor::actors::{prelude::*, reads::*, workflows::Run};
@@ -15,7 +15,7 @@ impl Index for ByCustomer {
     type Key = (String, Reverse<SystemTime>);
 
     fn keys(_: &str, run: &Run<Order>) -> impl IntoIterator<Item = Self::Key> {
-        run.input().map(|order| order.customer).zip(run.started_at().map(Reverse))
+        Some((run.input()?.customer, Reverse(run.started_at()?)))
     }
 }
 
@@ -29,19 +29,41 @@ impl Index for ByStatus {
     type Key = (String, SystemTime);
 
     fn keys(_: &str, run: &Run<Order>) -> impl IntoIterator<Item = Self::Key> {
-        run.status().map(|status| status.to_string()).zip(run.started_at())
+        Some((run.status()?.to_string(), run.started_at()?))
+    }
+}
+
+/// The orders that wait for a clerk, the oldest first.
+#[derive(Debug)]
+pub struct NeedsApproval;
+
+impl Index for NeedsApproval {
+    const NAME: &str = "needs-approval";
+    type Actor = Run<Order>;
+    type Key = SystemTime;
+
+    fn keys(_: &str, run: &Run<Order>) -> impl IntoIterator<Item = Self::Key> {
+        let is_listed = match run.state() {
+            Some(tracking) => tracking.stage == Stage::AwaitingApproval,
+            // An order of the first release has no stage. It may be waiting, so the clerk must see it until it ends.
+            None => run.result().is_none(),
+        };
+
+        if is_listed { run.started_at() } else { None }
     }
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Summarize;
 
-/// All fields are null for an order that does not exist.
+/// All fields are null or absent for an order that does not exist.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Summary {
     pub order: Option<Order>,
     pub status: Option<String>,
     pub error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<Stage>,
 }
 
 impl ActorQuery<Summarize> for Run<Order> {
@@ -49,7 +71,11 @@ impl ActorQuery<Summarize> for Run<Order> {
     type Answer = Summary;
 
     fn query(&self, _: Summarize) -> Summary {
-        let error = self.result().and_then(Result::err).map(|error| error.to_string());
-        Summary { order: self.input(), status: self.status().map(|status| status.to_string()), error }
+        Summary {
+            order: self.input(),
+            status: self.status().map(|status| status.to_string()),
+            error: self.result().and_then(Result::err).map(|error| error.to_string()),
+            stage: self.state().map(|tracking| tracking.stage),
+        }
     }
 }

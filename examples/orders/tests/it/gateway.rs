@@ -35,7 +35,7 @@ fn shop_with(variables: &str) -> (Shop, Process) {
 }
 
 /// Returns the status, and the whole answer.
-fn send(shop: &Shop, line: &str, header: &str, body: &str) -> (u16, String) {
+pub(crate) fn send(shop: &Shop, line: &str, header: &str, body: &str) -> (u16, String) {
     let request = format!(
         "{line} HTTP/1.1\r\n{header}\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
          Content-Length: {}\r\n\r\n{body}",

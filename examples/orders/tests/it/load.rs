@@ -118,7 +118,8 @@ impl<'a> Load<'a> {
         let WorkflowCounts { completed, failed, cancelled, .. } = stats.workflows["order"];
         println!("{completed} orders were shipped, {failed} failed and {cancelled} were cancelled");
         assert_eq!((completed + failed + cancelled, stats.dead_letters), (orders, 0));
-        assert!(stats.indexes.iter().map(|index| index.entries).eq([orders; 2]));
+        let entries = BTreeMap::from_iter(stats.indexes.iter().map(|index| (&*index.name, index.entries)));
+        assert_eq!(entries, [("by-customer", orders), ("by-status", orders), ("needs-approval", 0)].into());
         assert!(failed > 0 && cancelled > 0);
     }
 }

@@ -21,6 +21,8 @@ mod released;
 #[cfg(unix)]
 mod shop;
 mod simulation;
+#[cfg(unix)]
+mod tracking;
 mod unit;
 #[cfg(unix)]
 mod upgrade;

@@ -1,7 +1,10 @@
 //! The directories and the backup of release `7e24123` open, and their workflows finish with that release's step keys.
 //! `tests/fixtures/README.md` describes them.
 
-use crate::shop::{CURRENT, NEXT, Shop, json};
+use crate::{
+    shop::{CURRENT, NEXT, Shop, json},
+    tracking::{await_state, change_address},
+};
 use axum::{
     Json, Router,
     extract::{Path, State},
@@ -157,7 +160,14 @@ fn the_workflows_in_the_directories_finish_with_their_keys() {
 
 #[test]
 fn the_workflows_in_the_backup_finish_with_their_keys() {
-    assert_eq!(Group::from_backup(CURRENT).finish(NEXT), released_requests());
+    let group = Group::from_backup(CURRENT);
+
+    // An order of format 1 has no state and takes no update, but a clerk still finds it.
+    group.shop.await_output("actors find order needs-approval", "waiting\n");
+    await_state(&group.shop, "waiting", &Value::Null);
+    assert_eq!(change_address(&group.shop, "waiting", "office").1["code"], "not-updatable");
+
+    assert_eq!(group.finish(NEXT), released_requests());
 }
 
 #[test]

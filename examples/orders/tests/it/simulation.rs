@@ -103,7 +103,7 @@ fn two_thousand_seeds_pass() {
 #[test]
 fn a_missing_undo_action_is_found() {
     let careless = async |Order { product, count, .. }, cx: WorkflowContext<Order>| {
-        let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await??;
+        let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await?.map_err(Rejection::from)?;
         cx.step("charge", async |_| Ok(())).await?;
         Ok(Receipt { product, count, cents })
     };

@@ -24,7 +24,7 @@ fn an_expensive_order_is_shipped_once_it_is_approved() {
 fn an_order_without_approval_is_undone_after_three_days() {
     let mut test = desk();
     test.advance(3 * DAY);
-    assert_eq!(test.result(), Some(Err("not approved".into())));
+    assert_eq!(test.result(), Some(Err(Rejection::NotApproved.into())));
     assert_eq!(
         test.operations(),
         [
@@ -35,6 +35,63 @@ fn an_order_without_approval_is_undone_after_three_days() {
             "undo: call product desk"
         ]
     );
+}
+
+#[test]
+fn the_address_can_change_at_each_stage_before_shipping() {
+    let to = |address: &str| ChangeAddress { address: address.into() };
+    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    assert_eq!(test.update(to("home")), Ok(Ok(Stage::Reserving)));
+
+    test.on_call::<Product>(|_, _| Ok(40_000));
+    assert_eq!(test.update(to("hotel")), Ok(Ok(Stage::Paying)));
+
+    test.on_step("charge", |_| Ok(()));
+    assert_eq!(test.update(to("office")), Ok(Ok(Stage::AwaitingApproval)));
+
+    test.signal(true).unwrap();
+    assert_eq!(test.update(to("beach")), Ok(Err(AddressRefusal::TooLate)));
+
+    test.on_step("ship", |_| Ok(()));
+    let tracking = test.state().unwrap();
+    assert_eq!(tracking.stage, Stage::Shipped);
+    assert_eq!(tracking.address.unwrap(), "office");
+}
+
+#[test]
+fn a_cancelled_order_is_aborted_while_its_refund_is_pending() {
+    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    test.on_call::<Product>(|_, _| Ok(40_000)).on_step("charge", |_| Ok(()));
+
+    test.cancel();
+    assert_eq!(test.status(), WorkflowStatus::Running);
+    assert_eq!(test.state().unwrap().stage, Stage::Aborted);
+}
+
+#[test]
+fn a_declined_order_releases_its_stock_and_refunds_nothing() {
+    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    test.on_call::<Product>(|_, _| Ok(40_000)).reject_step("charge", Rejection::Declined);
+
+    assert_eq!(test.operations(), ["call product desk", "step charge", "undo: call product desk"]);
+    assert_eq!(test.result().unwrap().unwrap_err().reason(), Some(Rejection::Declined));
+}
+
+#[test]
+fn a_refusal_is_stored_as_the_text_of_7e24123() {
+    for (error, text) in [
+        (StockError::ZeroCount, "the count must be at least 1"),
+        (StockError::NoSuchProduct, "no such product"),
+        (StockError::SoldOut, "sold out"),
+    ] {
+        let mut reply = Some(Err(error));
+        let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+        test.on_call::<Product>(move |_, _| reply.take().unwrap());
+
+        let stored = test.timeline().entries.remove(0).value.unwrap();
+        assert_eq!(stored.decode::<Result<u64, String>>().unwrap(), Err(text.into()));
+        assert_eq!(test.result().unwrap().unwrap_err().to_string(), text);
+    }
 }
 
 #[test]
@@ -76,9 +133,9 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
 #[test]
 fn a_product_says_why_it_refuses_a_reservation() {
     let mut pen = vsr_actor::actors::TestActor::<Product>::new("pen");
-    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Err("no such product".into()));
+    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Err(StockError::NoSuchProduct));
     pen.request(Stock::Add { count: 1, cents: 250 }).unwrap().unwrap();
-    assert_eq!(pen.request(Stock::Reserve(0)).unwrap(), Err("the count must be at least 1".into()));
-    assert_eq!(pen.request(Stock::Reserve(2)).unwrap(), Err("sold out".into()));
+    assert_eq!(pen.request(Stock::Reserve(0)).unwrap(), Err(StockError::ZeroCount));
+    assert_eq!(pen.request(Stock::Reserve(2)).unwrap(), Err(StockError::SoldOut));
     assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Ok(250));
 }

@@ -1,0 +1,27 @@
+//! The rules of the shop. Products are actors. Orders and subscriptions are workflows.
+
+mod order;
+mod product;
+mod rejection;
+mod subscription;
+mod tracking;
+
+pub use order::{APPROVAL_CENTS, Order, Receipt, order};
+pub use product::{Delivery, Product, Stock, StockError};
+pub use rejection::Rejection;
+pub use subscription::{Subscription, subscription};
+pub use tracking::{AddressRefusal, ChangeAddress, Stage, Tracking};
+
+use crate::provider::Provider;
+use std::time::Duration;
+use vsr_actor::actors::{Effects, workflows::Run};
+
+/// The types of actors that the group stores.
+pub type Types = (Product, Run<Order>, Run<Subscription>);
+
+pub const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Registers the code of both workflows.
+pub fn workflows(provider: Provider) -> Effects {
+    Effects::new().workflow(move |input, cx| order(input, cx, provider.clone())).workflow(subscription)
+}

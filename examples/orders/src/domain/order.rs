@@ -1,0 +1,118 @@
+//! An order reserves stock, charges the card, awaits approval if it is expensive, and ships.
+
+use super::{ChangeAddress, DAY, Product, Rejection, Stage, Stock};
+use crate::{
+    provider::Provider,
+    support::{ByCustomer, ByStatus, NeedsApproval, Summarize},
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use vsr_actor::actors::{
+    reads::Reads,
+    workflows::{Run, Workflow, WorkflowContext, WorkflowError},
+};
+
+/// A more expensive order waits for a clerk's approval.
+pub const APPROVAL_CENTS: u64 = 10_000;
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Order {
+    pub customer: String,
+    pub product: String,
+    pub count: u32,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Receipt {
+    pub product: String,
+    pub count: u32,
+    pub cents: u64,
+}
+
+impl Workflow for Order {
+    const NAME: &str = "order";
+    const RETENTION: Duration = Duration::MAX;
+    // An order that a restore has lost is not charged again when its customer repeats it.
+    const UNIQUE_KEYS: bool = true;
+    /// The clerk's verdict.
+    type Signal = bool;
+    type Output = Receipt;
+
+    fn reads() -> Reads<Run<Self>> {
+        Reads::new()
+            .index::<ByCustomer>()
+            .index::<ByStatus>()
+            .index::<NeedsApproval>()
+            .query::<Summarize>()
+            .update::<ChangeAddress>()
+    }
+}
+
+type Context = WorkflowContext<Order>;
+
+/// Runs one order. After an error or a cancellation, the library runs the undo actions, the last one first.
+pub async fn order(order: Order, cx: Context, provider: Provider) -> Result<Receipt, WorkflowError> {
+    let result = fulfil(order, &cx, provider).await;
+
+    let last_stage = if result.is_ok() { Stage::Shipped } else { Stage::Aborted };
+    cx.state(|tracking| tracking.stage = last_stage);
+    result
+}
+
+async fn fulfil(order: Order, cx: &Context, provider: Provider) -> Result<Receipt, WorkflowError> {
+    let Order { product, count, .. } = order;
+
+    let cents = reserve(cx, product.clone(), count).await?;
+    pay(cx, provider.clone(), cents).await?;
+    if cents > APPROVAL_CENTS {
+        await_approval(cx).await?;
+    }
+    ship(cx, provider, cents).await?;
+
+    // The parcel has left, so nothing may refund it any more.
+    cx.commit();
+    Ok(Receipt { product, count, cents })
+}
+
+/// Returns the price of the items.
+async fn reserve(cx: &Context, product: String, count: u32) -> Result<u64, WorkflowError> {
+    let reply = cx
+        .call::<Product>(&product, Stock::Reserve(count))
+        .undo(cx, move |cx, _| cx.call::<Product>(product, Stock::Release(count)))
+        .await?;
+
+    reply.map_err(|error| Rejection::from(error).into())
+}
+
+async fn pay(cx: &Context, provider: Provider, cents: u64) -> Result<(), WorkflowError> {
+    cx.state(|tracking| tracking.stage = Stage::Paying);
+
+    let refunder = provider.clone();
+    let charge = move |cents, attempt| provider.charge(attempt, cents);
+    let refund = move |cents, attempt| refunder.post("refunds", attempt, cents);
+
+    // A charge that was given up may have been made, so it is refunded too. A declined one is not.
+    cx.step_with("charge", cents, charge).undo(cx, move |cx, _| cx.step_with("refund", cents, refund)).await
+}
+
+async fn await_approval(cx: &Context) -> Result<(), WorkflowError> {
+    cx.state(|tracking| tracking.stage = Stage::AwaitingApproval);
+
+    match cx.signal(3 * DAY).await? {
+        Some(true) => Ok(()),
+        Some(false) | None => Err(Rejection::NotApproved.into()),
+    }
+}
+
+async fn ship(cx: &Context, provider: Provider, cents: u64) -> Result<(), WorkflowError> {
+    // No update comes between these two lines, so the parcel goes to the last address that was accepted.
+    let address = cx.state(|tracking| {
+        tracking.stage = Stage::Shipping;
+        tracking.address.clone()
+    });
+
+    // The address stays out of the step's input, and so out of its key. Otherwise a restore that loses a change of
+    // address would send a second parcel.
+    cx.step_with("ship", cents, move |cents, attempt| provider.ship(attempt, cents, address)).await
+}
