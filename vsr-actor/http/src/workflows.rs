@@ -12,7 +12,10 @@ use crate::{
 use axum::http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
-use std::time::{Duration, UNIX_EPOCH};
+use std::{
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 use vsr_actor::actors::{
     ActorError, ActorLimits, Failure,
     workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
@@ -64,10 +67,10 @@ impl Gateway {
     /// long poll that ends with status 202 while the workflow runs.
     pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(self) -> Self {
         let cancel = async |call: Call| {
-            let before = before_repeat::<W>(&call).await?;
+            let (workflow, before) = for_repeatable::<W>(&call, "cancel:").await?;
             let is_late =
                 before.is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
-            once_sent(keyed::<W>(&call, "cancel:")?.cancel(), |changed| accepted(changed && !is_late)).await
+            once_sent(workflow.cancel(), |changed| accepted(changed && !is_late)).await
         };
         let status = async |call: Call| ok(&status_of(&info::<W>(&call).await?));
         let routes = [
@@ -97,23 +100,27 @@ impl Gateway {
         name: &str,
         input: impl Fn(Caller, B) -> W + Send + Sync + 'static,
     ) -> Self {
+        let input = Arc::new(input);
         let start = move |call: Call| {
-            let input = call.json().map(|body| input(call.sender(), body));
+            let input = input.clone();
             async move {
-                let workflow = keyed::<W>(&call, "start:")?;
-                let request = workflow.start(input?);
-                let is_new = before_repeat::<W>(&call).await?.is_none();
+                let (workflow, before) = for_repeatable::<W>(&call, "start:").await?;
+                let is_new = before.is_none();
+                let request = workflow.start(input(call.sender(), call.json()?));
                 once_sent(request, |changed| accepted(changed && is_new)).await
             }
         };
 
-        let is_forgotten_early =
-            W::RETENTION.max(W::KEY_RETENTION) < ActorLimits::default().idempotency_retention;
         self.with(
-            sending([W::NAME, name], "Starts a workflow, once for each key.", is_forgotten_early, start)
-                .takes::<B>()
-                .returns::<Accepted>(200, "It was started, now or earlier.")
-                .returns::<Problem>(422, "The key belongs to a workflow with another input."),
+            sending(
+                [W::NAME, name],
+                "Starts a workflow, once for each key.",
+                is_forgotten_early::<W>(),
+                start,
+            )
+            .takes::<B>()
+            .returns::<Accepted>(200, "It was started, now or earlier.")
+            .returns::<Problem>(422, "The key belongs to a workflow with another input."),
         )
     }
 
@@ -156,13 +163,25 @@ pub(crate) fn keyed<W: Workflow>(call: &Call, scope: &str) -> Result<WorkflowRef
     })
 }
 
-/// Reads the workflow if the request has an `Idempotency-Key`. A repeat gets the stored reply, which alone would claim
-/// that it has changed something.
-async fn before_repeat<W: Workflow>(call: &Call) -> Result<Option<WorkflowInfo>, Problem> {
-    match call.idempotency_key()? {
-        Some(_) => Ok(call.system.workflow::<W>(call.key()).status().await?),
-        None => Ok(None),
+fn is_forgotten_early<W: Workflow>() -> bool {
+    W::RETENTION.max(W::KEY_RETENTION) < ActorLimits::default().idempotency_retention
+}
+
+/// Returns the workflow for a start or a cancellation. Those need an `Idempotency-Key` only once the workflow is gone.
+///
+/// With a key, it also reads the workflow: a repeat gets the stored reply, which claims that it has changed something.
+async fn for_repeatable<W: Workflow>(
+    call: &Call,
+    scope: &str,
+) -> Result<(WorkflowRef<W>, Option<WorkflowInfo>), Problem> {
+    let honours_key = call.shared.is_strict || is_forgotten_early::<W>();
+    if !honours_key || call.idempotency_key()?.is_none() {
+        return Ok((call.system.workflow(call.key()), None));
     }
+
+    let workflow = keyed::<W>(call, scope)?;
+    let before = workflow.status().await?;
+    Ok((workflow, before))
 }
 
 pub(crate) fn accepted(changed: bool) -> Answer {

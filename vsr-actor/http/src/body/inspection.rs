@@ -42,6 +42,9 @@ impl<'a> Inspection<'a> {
         }
 
         match node {
+            Node::Object(_) if self.is_strict && applicable.has_unclear_tag => {
+                return Err(self.refusal("it must name exactly one of the variants in openapi.json"));
+            }
             Node::Object(fields) => self.visit_fields(&fields, &applicable)?,
             Node::Array(_) if self.is_strict && !is_guess && applicable.allows_only("object") => {
                 return Err(self.refusal("it must be an object with named fields, not an array"));

@@ -5,9 +5,13 @@
 use super::node::Node;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
+use std::ops::Range;
 
 /// Ends a cycle of references.
 const DEPTH_MAX: u8 = 12;
+
+/// Each level multiplies the work by the number of variants.
+const LEVELS_MAX: u8 = 3;
 
 /// The schemas that all hold for one value.
 #[derive(Default)]
@@ -15,9 +19,13 @@ pub(super) struct Applicable<'s> {
     pub(super) schemas: Vec<&'s Value>,
     /// Whether the value may be another variant of an enum than the one that was chosen.
     pub(super) is_guess: bool,
+    /// Whether it is an object that names no variant of a tagged enum, or two.
+    pub(super) has_unclear_tag: bool,
+    /// How many levels below the value may tell the variants of an untagged enum apart.
+    levels: u8,
 }
 
-/// How well a value matches a variant, judged by its own level alone.
+/// How well a value matches a variant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     None,
@@ -30,7 +38,7 @@ enum Fit {
 
 impl<'s> Applicable<'s> {
     pub(super) fn to(node: &Node<'_>, schemas: &[&'s Value], root: &'s Value) -> Self {
-        let mut applicable = Self::default();
+        let mut applicable = Self { levels: LEVELS_MAX, ..Self::default() };
         schemas.iter().for_each(|schema| _ = applicable.add(schema, node, root, 0));
         applicable
     }
@@ -46,30 +54,69 @@ impl<'s> Applicable<'s> {
         for part in target.into_iter().chain(list(&schema["allOf"])) {
             fit = fit.min(self.add(part, node, root, depth + 1));
         }
-        for variants in [&schema["oneOf"], &schema["anyOf"]].into_iter().filter_map(Value::as_array) {
-            fit = fit.min(self.choose(variants, node, root, depth + 1));
+        for (keyword, is_tagged) in [("oneOf", true), ("anyOf", false)] {
+            if let Some(variants) = schema[keyword].as_array() {
+                fit = fit.min(self.choose(variants, is_tagged, node, root, depth + 1));
+            }
         }
         fit
     }
 
     /// Takes the first variant that fits best, as serde does.
-    fn choose(&mut self, variants: &'s [Value], node: &Node<'_>, root: &'s Value, depth: u8) -> Fit {
-        let mut best = Self::default();
-        let mut best_fit = None;
-        for variant in variants {
-            let mut candidate = Self::default();
-            let fit = Some(candidate.add(variant, node, root, depth));
-            if fit > best_fit {
-                best = candidate;
-                best_fit = fit;
-            } else if fit == best_fit && !allows_everything(variant) {
-                best.is_guess = true;
+    fn choose(
+        &mut self,
+        variants: &'s [Value],
+        is_tagged: bool,
+        node: &Node<'_>,
+        root: &'s Value,
+        depth: u8,
+    ) -> Fit {
+        let try_variant = |variant| {
+            let mut candidate = Self { levels: self.levels, ..Self::default() };
+            (candidate.add(variant, node, root, depth), candidate)
+        };
+        let mut candidates: Vec<_> = variants.iter().map(try_variant).collect();
+        if !is_tagged && candidates.iter().filter(|(fit, _)| *fit == Fit::Whole).count() > 1 {
+            for (fit, candidate) in &mut candidates {
+                if *fit == Fit::Whole && !candidate.fits_parts_of(node, root) {
+                    *fit = Fit::FieldOfOtherType;
+                }
             }
         }
 
+        let best_fit = candidates.iter().map(|(fit, _)| *fit).max().unwrap_or(Fit::None);
+        let mut equals =
+            candidates.into_iter().filter(|(fit, _)| *fit == best_fit).map(|(_, candidate)| candidate);
+        let best = equals.next().unwrap_or_default();
+        let has_rival = equals.any(|rival| !rival.schemas.iter().copied().all(allows_everything));
+        let is_unclear =
+            has_rival && is_tagged && matches!((node, best_fit), (Node::Object(_), Fit::None | Fit::Whole));
+
         self.schemas.extend(best.schemas);
-        self.is_guess |= best.is_guess;
-        best_fit.unwrap_or(Fit::None)
+        self.is_guess |= best.is_guess || has_rival;
+        self.has_unclear_tag |= best.has_unclear_tag || is_unclear;
+        best_fit
+    }
+
+    fn fits_parts_of(&self, node: &Node<'_>, root: &'s Value) -> bool {
+        let Some(levels) = self.levels.checked_sub(1) else { return true };
+        let fits = |text: &str, schemas: Vec<&'s Value>| {
+            let Some(part) = Node::parse(text).filter(|_| !schemas.is_empty()) else { return true };
+            let mut applicable = Self { levels, ..Self::default() };
+            schemas.iter().all(|schema| applicable.add(schema, &part, root, 0) == Fit::Whole)
+                && applicable.fits_parts_of(&part, root)
+        };
+
+        match node {
+            Node::Object(fields) => {
+                fields.iter().all(|(name, value)| fits(value, self.of_field(name).unwrap_or_default()))
+            }
+            Node::Array(elements) => elements
+                .iter()
+                .enumerate()
+                .all(|(index, element)| fits(element.get(), self.of_element(index))),
+            _ => true,
+        }
     }
 
     pub(super) fn values(&self, keyword: &'static str) -> impl Iterator<Item = &'s Value> {
@@ -122,10 +169,19 @@ fn allows_everything(schema: &Value) -> bool {
 fn allows_type(schema: &Value, node: &Node<'_>) -> bool {
     let found = node.type_name();
     let allows = |name| name == found || name == "number" && found == "integer";
-    let is_negative = matches!(node, Node::Number(text) if text.starts_with('-'));
-    let is_unsigned = schema["format"].as_str().is_some_and(|format| format.starts_with("uint"));
+    let is_out_of_range = match (node, schema["format"].as_str().and_then(range_of)) {
+        (Node::Number(text), Some(range)) => text.parse().is_ok_and(|number| !range.contains(&number)),
+        _ => false,
+    };
 
-    schema.get("type").is_none_or(|types| type_names(types).any(allows)) && !(is_negative && is_unsigned)
+    schema.get("type").is_none_or(|types| type_names(types).any(allows)) && !is_out_of_range
+}
+
+/// Returns the values of an integer type, such as `uint8`, unless it has 128 bits.
+fn range_of(format: &str) -> Option<Range<i128>> {
+    let (sign, bits) = format.split_once("int")?;
+    let count = 1 << Some(bits.parse().unwrap_or(usize::BITS)).filter(|bits| *bits <= 64)?;
+    Some(if sign == "u" { 0..count } else { -count / 2..count / 2 })
 }
 
 fn list(value: &Value) -> &[Value] {
@@ -139,6 +195,12 @@ fn type_names(types: &Value) -> impl Iterator<Item = &str> {
 fn own_fit(schema: &Value, node: &Node<'_>) -> Fit {
     if !allows_type(schema, node) {
         return Fit::None;
+    }
+    if let Node::String(text) = node {
+        let mut names = list(&schema["enum"]).iter().chain(schema.get("const")).peekable();
+        if names.peek().is_some() && !names.any(|name| name == text) {
+            return Fit::None;
+        }
     }
     let Node::Object(fields) = node else { return Fit::Whole };
 

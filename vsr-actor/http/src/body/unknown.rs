@@ -55,7 +55,7 @@ pub(super) fn check(
 ) -> Result<Vec<String>, String> {
     unlisted.sort_by(|left, right| left.place.cmp(&right.place));
     let groups: Vec<_> = unlisted.chunk_by(|left, right| left.place == right.place).collect();
-    let left = (TRIAL_BYTES_MAX / (body.len() + unlisted.len() * 2 * NONSENSE.len())).clamp(2, TRIALS_MAX);
+    let left = (TRIAL_BYTES_MAX / (body.len() + groups.len() * 2 * NONSENSE.len())).clamp(2, TRIALS_MAX);
     let mut trials = Trials { body, accepts, left, ignored: Vec::new(), untried: Vec::new() };
     trials.sort_out(&groups);
 
@@ -90,8 +90,9 @@ impl<'a> Trials<'a> {
         }
         self.left -= 1;
 
-        let spoilt = fields
-            .clone()
+        let spoilt = groups
+            .iter()
+            .map(|group| &group[0])
             .map(|field| (field.value, NONSENSE.to_owned() + &next_field(field.name(), NONSENSE)));
         if self.accepts_with(spoilt.collect()) {
             self.ignored.extend(fields);
@@ -117,7 +118,11 @@ impl<'a> Trials<'a> {
         // Otherwise `meant` belongs to another variant, or the type hides its errors, and so its aliases.
         let is_read = !accepts_beside(next_field(meant, NONSENSE).repeat(2));
         // An object called `data` was not meant for the text `date`.
-        is_read && (plain(field.name()) == plain(meant) || accepts_beside(next_field(meant, field.value)))
+        let is_scalar = !field.value.starts_with(['{', '[']);
+        is_read
+            && (is_scalar
+                || plain(field.name()) == plain(meant)
+                || accepts_beside(next_field(meant, field.value)))
     }
 
     /// Parses the body with some of its parts replaced.

@@ -278,3 +278,47 @@ async fn a_similar_name_that_cannot_be_meant_does_not_refuse_a_webhook() {
     assert_arrives(&lenient, r#"{"type": "Sold", "data": {}}"#, "Sold", Some("data")).await;
     assert_arrives(&lenient, r#"{"type": "New", "data": "x"}"#, "Other", Some("data")).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_field_is_named_or_refused_if_a_mistake_in_it_selects_another_variant() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Amount {
+        count: u8,
+        paid_by: External,
+    }
+
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[serde(untagged)]
+    enum Extent {
+        Part { order: u8, amount: Amount },
+        Whole { order: u8 },
+    }
+
+    let [lenient, strict] = echoes::<Extent>().await;
+    for amount in
+        [r#"{"count": 1}"#, r#"{"count": 300, "paid_by": "Nothing"}"#, r#"{"count": 1, "paid_by": "none"}"#]
+    {
+        let body = format!(r#"{{"order": 1, "amount": {amount}}}"#);
+        assert_arrives(&lenient, &body, r#"{"order":1}"#, Some("amount")).await;
+        assert_refused(strict.ask_with(ECHO, ONCE, body).await, "amount");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_gateway_refuses_a_tag_whose_fields_it_cannot_check() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[serde(tag = "type")]
+    enum Extent {
+        Part {
+            cents: u64,
+        },
+        #[serde(alias = "all")]
+        Whole {},
+    }
+
+    let [_, strict] = echoes::<Extent>().await;
+    assert_refused(
+        strict.ask_with(ECHO, ONCE, r#"{"type": "all", "cents": 5}"#).await,
+        "one of the variants",
+    );
+}

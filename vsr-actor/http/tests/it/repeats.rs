@@ -112,7 +112,7 @@ async fn the_text_of_a_panic_in_a_step_stays_private() {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeated_start_says_that_it_has_changed_nothing() {
-    let bank = Bank::start(gateway()).await;
+    let bank = Bank::start(gateway().workflow::<Payout>()).await;
 
     for changed in [true, false] {
         let answer = bank.ask_with("POST /payout/start?key=17", ONCE, "50").await;
