@@ -52,6 +52,21 @@ pub(crate) fn missing_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
     })
 }
 
+/// Splits an encoded struct or map into its encoded keys and values.
+pub(crate) fn map_entries(bytes: &[u8]) -> Option<Vec<(&[u8], &[u8])>> {
+    // The three forms of a map differ in the size of their length.
+    let mut rest = match bytes {
+        [0x80..=0x8f, rest @ ..] | [0xde, _, _, rest @ ..] | [0xdf, _, _, _, _, rest @ ..] => rest,
+        _ => return None,
+    };
+    let mut next_value = || {
+        let start = rest;
+        read_value_ref_with_max_depth(&mut rest, READ_MAX as usize).ok()?;
+        Some(&start[..start.len() - rest.len()])
+    };
+    Some(with_stack_for(bytes.len(), || std::iter::from_fn(|| next_value().zip(next_value())).collect()))
+}
+
 pub(super) fn field_names<'a>(value: &'a ValueRef<'_>, found: &mut HashSet<&'a str>) {
     visit_fields(value, &mut |name, _| found.extend(text_of(name)));
 }

@@ -38,7 +38,8 @@ pub(crate) use error::UnreadableState;
 pub(crate) use ignored::Ignored;
 pub(crate) use layout::Layout;
 pub(crate) use lost_fields::{
-    Rewrite, are_permutations, changed_field, lost_field, lost_variant, missing_field, unknown_field,
+    Rewrite, are_permutations, changed_field, lost_field, lost_variant, map_entries, missing_field,
+    unknown_field,
 };
 pub(crate) use named::{
     MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,

@@ -286,7 +286,8 @@ impl<W: WorkflowState> WorkflowContext<W> {
     /// If `access` uses the context, or if the state cannot be decoded or encoded.
     pub fn state<T>(&self, access: impl FnOnce(&mut W::State) -> T) -> T {
         let binary = self.workflow.origin.deployed;
-        self.workflow().change_state(|stored| {
+        let can_load = |stored: &StoredState, binary| stored.load::<W>(binary).is_ok();
+        self.workflow().change_state(can_load, |stored| {
             let mut state = usable(stored.load::<W>(binary));
             let output = access(&mut state);
             (usable(StoredState::of::<W>(&state, binary)), output)
@@ -294,7 +295,7 @@ impl<W: WorkflowState> WorkflowContext<W> {
     }
 
     /// Waits until the state meets a condition, or returns `false` after `timeout`. The condition is checked at once and
-    /// after each change. A cancellation ends the wait like a sleep.
+    /// after each change, once the code waits again. A cancellation ends the wait like a sleep.
     pub fn wait_until(
         &self,
         timeout: Duration,

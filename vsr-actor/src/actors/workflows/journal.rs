@@ -1,7 +1,7 @@
 //! The entries of a journal. They are stored one after another in bincode, each behind its time in milliseconds since
 //! the start. The order of the variants is part of the format.
 
-use super::{WorkflowError, state::StoredState};
+use super::{WorkflowError, state_change::StateChange};
 use crate::actors::Encoded;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -43,7 +43,7 @@ pub(super) enum Entry {
     /// Precedes `Done` for a child that has failed after its commit.
     ChildCommitted(u32),
     /// The name of an accepted update, and the state that it has left.
-    Update(SmolStr, StoredState),
+    Update(SmolStr, StateChange),
     /// The note of an operator who has dealt with a failed undo action by hand.
     Resolved(String),
 }

@@ -189,7 +189,7 @@ impl Decision {
 }
 
 /// What the code has not dealt with at its end.
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Leftovers {
     /// It has taken this many of the first signals, apart from the skipped ones.
     pub(super) signals_read: usize,

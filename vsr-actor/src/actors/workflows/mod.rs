@@ -61,6 +61,7 @@ mod replay;
 mod run;
 mod runner;
 mod state;
+mod state_change;
 mod status;
 mod stored;
 mod test_workflow;

@@ -1,6 +1,6 @@
 //! Failures that have a type of the application.
 
-use super::WorkflowError;
+use super::{WorkflowError, pending::from_journal};
 use crate::actors::value::encoded_checked;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{cell::Cell, fmt::Display};
@@ -8,7 +8,10 @@ use std::{cell::Cell, fmt::Display};
 /// A journal takes an error even when it is full, so that must be small.
 const REASON_BYTES_MAX: usize = 4096;
 
-thread_local!(static IS_REPLAYING: Cell<bool> = const { Cell::new(false) });
+thread_local! {
+    /// Set while the code of a workflow runs: whether its binary may drop fields of the journal.
+    static MAY_DROP_FIELDS: Cell<Option<bool>> = const { Cell::new(None) };
+}
 
 /// Why a workflow or a step has failed, as a value that its code, its parent, callers and feeds can
 /// [match](WorkflowError::reason).
@@ -39,9 +42,12 @@ impl WorkflowError {
     #[must_use]
     pub fn reason<E: FailureReason>(&self) -> Option<E> {
         let Self::Rejected { name, value, .. } = self else { return None };
-        match (name == E::REASON).then(|| value.decode())? {
-            Err(error) if IS_REPLAYING.get() => panic!("a reason in the journal has another type: {error}"),
-            decoded => decoded.ok(),
+        if name != E::REASON {
+            return None;
+        }
+        match MAY_DROP_FIELDS.get() {
+            Some(may_drop_fields) => Some(from_journal(value, may_drop_fields)),
+            None => value.decode().ok(),
         }
     }
 
@@ -53,17 +59,17 @@ impl WorkflowError {
 
 /// Marks this thread as running the code of a workflow, until it is dropped.
 pub(super) struct Replaying {
-    was_replaying: bool,
+    outer: Option<bool>,
 }
 
 impl Replaying {
-    pub(super) fn begin() -> Self {
-        Self { was_replaying: IS_REPLAYING.replace(true) }
+    pub(super) fn begin(may_drop_fields: bool) -> Self {
+        Self { outer: MAY_DROP_FIELDS.replace(Some(may_drop_fields)) }
     }
 }
 
 impl Drop for Replaying {
     fn drop(&mut self) {
-        IS_REPLAYING.set(self.was_replaying);
+        MAY_DROP_FIELDS.set(self.outer);
     }
 }

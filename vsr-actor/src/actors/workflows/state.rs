@@ -1,6 +1,6 @@
 //! The state that a workflow shares with its callers, and the updates by which they change it.
 
-use super::{Workflow, journal::no_value};
+use super::{Workflow, journal::no_value, state_change::StateChange};
 use crate::actors::{
     Encoded, Failure,
     execution::repeats::compare,
@@ -98,7 +98,7 @@ pub(super) struct StoredState {
     /// Empty for the default.
     pub(super) value: Encoded,
     /// The version of the binary that has encoded it.
-    writer: u32,
+    pub(super) writer: u32,
 }
 
 impl Default for StoredState {
@@ -129,8 +129,8 @@ pub(super) fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate
 /// The encoded reply to an update.
 pub(super) type Verdict = Result<Encoded, Encoded>;
 
-/// Returns the reply, and the new state if the update is accepted. The number is the version of this binary.
-type Apply = fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<StoredState>), Failure>;
+/// Returns the reply, and the change if the update is accepted. The number is the version of this binary.
+type Apply = fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<StateChange>), Failure>;
 
 /// One [`WorkflowUpdate`] without its types.
 #[derive(Clone, Copy)]
@@ -152,9 +152,12 @@ impl DeclaredUpdate {
                 }
             };
 
+            // Only this very value has its hash maps in the same order as afterwards.
+            let before = StoredState::of::<W>(&state, binary)?;
             Ok(match W::update(&mut state, update) {
                 Ok(accepted) => {
-                    (Ok(encoded_checked(&accepted)?), Some(StoredState::of::<W>(&state, binary)?))
+                    let change = StateChange::between(&before, StoredState::of::<W>(&state, binary)?);
+                    (Ok(encoded_checked(&accepted)?), Some(change))
                 }
                 Err(refused) => (Err(encoded_checked(&refused)?), None),
             })

@@ -3,7 +3,7 @@
 use super::{
     WorkflowError, WorkflowStatus,
     journal::{MILLISECOND, Outcome},
-    messages::{Obstacle, Waiter},
+    messages::{Leftovers, Obstacle, Waiter},
     state::StoredState,
 };
 use crate::{
@@ -106,6 +106,8 @@ pub(super) struct Safeguards {
     pub(super) cause: Option<WorkflowError>,
     /// The workflow that has started it.
     pub(super) parent: Option<ActorId>,
+    /// Those of a workflow whose undo has failed, in case an operator resolves it.
+    pub(super) leftovers: Option<Box<Leftovers>>,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.

@@ -145,7 +145,9 @@ impl Reader {
             Entry::Seed(_) | Entry::Repeatable(..) | Entry::ChildCommitted(_) => {}
             Entry::Start { input, .. } => self.input = shown(input),
             Entry::Details(details) => self.details = details,
-            Entry::Update(name, state) => self.add(&format!("update {name}"), time, shown(state.value)),
+            Entry::Update(name, change) => {
+                self.add(&format!("update {name}"), time, shown(change.after.value))
+            }
             Entry::Resolved(note) => self.add("resolved by an operator", time, Some(encoded(&note))),
             Entry::Signal(value) | Entry::LateSignal(_, value) => self.add("signal", time, shown(value)),
             Entry::UnreadSignal(value) => self.add("unread signal", time, shown(value)),

@@ -26,7 +26,7 @@ impl<W: WorkflowState> WorkflowRef<W> {
     /// has ended.
     ///
     /// It is `None` if the workflow does not exist. It is also `None` until the code first uses it, unless the type had
-    /// an update when the workflow started.
+    /// an update when the workflow started, and always for a workflow of format 1.
     pub async fn state(&self) -> Result<Option<W::State>, ActorError> {
         let state = self.status().await?.and_then(|info| info.state);
         Ok(state.as_ref().map(shown::<W>).transpose()?)

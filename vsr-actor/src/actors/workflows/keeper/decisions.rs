@@ -171,10 +171,10 @@ impl Keeper<'_, '_> {
             Command::SleepUntil(time) => self.progress.open.push((id, Open::Timer(time))),
             Command::Commit => {}
             Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
-            Command::AwaitOperator(error) => self.await_operator(id, error),
+            Command::AwaitOperator(error) => self.await_operator(id, error, &decision.leftovers),
             Command::AskOperator(error) => {
                 self.safeguards.has_question = true;
-                self.await_operator(id, error);
+                self.await_operator(id, error, &decision.leftovers);
             }
         }
         None

@@ -66,7 +66,8 @@ impl Keeper<'_, '_> {
     }
 
     /// Ends the workflow until an operator retries it, which completes the operation `id`.
-    pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError) {
+    pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError, leftovers: &Leftovers) {
+        self.safeguards.leftovers = self.is_format_2().then(|| Box::new(leftovers.clone()));
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, %error, "a workflow waits for an operator");
         // The code has stopped these timers, and waits for the journal to confirm that.
         let timers = take(&mut self.progress.open);
@@ -89,8 +90,12 @@ impl Keeper<'_, '_> {
 
         let cause = self.safeguards.cause.take().unwrap_or_else(|| cause_in(&failure.to_string()));
         self.safeguards.has_question = false;
+        // The operator has undone the work, even if no action has run.
+        self.safeguards.is_undoing = self.is_format_2();
         self.append(&Entry::Resolved(note.into()));
-        self.end_for_good(Err(cause), &Leftovers { signals_read: usize::MAX, ..Leftovers::default() });
+
+        let leftovers = take(&mut self.safeguards.leftovers);
+        self.end_for_good(Err(cause), &leftovers.unwrap_or_default());
         Ok(true)
     }
 
@@ -154,7 +159,7 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
     for (index, (time, mut entry)) in entries.into_iter().enumerate() {
         match &mut entry {
             Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
-            Entry::Update(_, state) => state.value = no_value(),
+            Entry::Update(_, change) => change.after.value = no_value(),
             Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
             Entry::Details(details) => _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES),
             _ => {}

@@ -17,6 +17,8 @@ impl Keeper<'_, '_> {
     pub(super) fn publish(&mut self, decision: &mut Decision) -> Result<(), String> {
         match decision.state.take() {
             Some(Ok(state)) => self.safeguards.state = Some(state),
+            // No update follows, and the undo actions matter more than what callers read.
+            Some(Err(_)) if self.progress.is_cancelled => {}
             Some(Err(failure)) => return Err(format!("its state cannot be recorded: {failure}")),
             // After a deploy, the code may not have used its state yet.
             None => self.safeguards.state.iter_mut().for_each(|state| *state = Default::default()),
@@ -37,11 +39,12 @@ impl Keeper<'_, '_> {
         let state = self.safeguards.state.clone().unwrap_or_default();
         let (verdict, changed) = (declared.apply)(&state, update, self.call.writer.unwrap_or_default())?;
         self.call.outputs.reply = Some(encoded(&verdict));
-        let Some(state) = changed else { return Ok(false) };
+        let Some(change) = changed else { return Ok(false) };
+        let state = change.after.clone();
 
         at_most("message_bytes_max", state.value.len() as u64, self.call.limits.message_bytes_max)?;
         self.take_room_for_signal(name.len() + state.value.len())?;
-        self.feed(&Entry::Update(name, state.clone()));
+        self.feed(&Entry::Update(name, change));
         self.safeguards.state = Some(state);
         Ok(true)
     }

@@ -46,9 +46,10 @@ impl Replay {
             operations.history.get(id).is_some_and(|record| record.child.is_some() && record.has_tied_action)
         };
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
-        if decision.ends() {
+        if decision.starts.last().is_some_and(|(label, _)| label.kind == Kind::End) {
             decision.leftovers = self.leftovers(&operations);
-        } else {
+        }
+        if !decision.ends() {
             decision.has_returned = operations.returned.is_some();
             decision.cause.clone_from(&operations.cause);
         }

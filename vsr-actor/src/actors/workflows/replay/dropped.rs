@@ -208,10 +208,12 @@ impl Search<'_> {
             .last()
             .and_then(|action| next_operation(&operations.history, action))
             .map(|(_, next)| next.signature.clone());
+        let written = operations.state.clone().filter(|_| operations.state_written_at >= Some(since));
         drop(operations);
 
         // A tied action belongs to an operation that only the trial has.
         for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
+            action.states = written.clone().map(|state| [state.clone(), state]);
             action.first_operation = first_operation(copy, &mut action);
             self.add(action, (id, record), since, next.clone());
         }
@@ -267,9 +269,11 @@ impl Search<'_> {
 /// Starts an action in a trial, to see what it does.
 fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Option<Signature> {
     let first_id = copy.lock().next_id;
+    let state = copy.lock().state.clone();
     copy.lock().poller = Some(thread::current().id());
     _ = caught(|| {
         (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
     });
+    copy.lock().state = state;
     copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())
 }

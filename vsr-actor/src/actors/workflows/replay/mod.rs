@@ -202,7 +202,6 @@ impl Replay {
             return self.play_all().map(drop);
         }
 
-        let _replaying = Replaying::begin();
         let played = caught(|| {
             for (time, entry) in entries {
                 guard::note_progress();
@@ -294,7 +293,7 @@ impl Replay {
     fn deliver(&mut self, workflow: &LoadedWorkflow, entry: Entry) -> Result<(), String> {
         match entry {
             Entry::Done(id, outcome, _) => self.done(workflow, id, outcome)?,
-            Entry::Update(_, state) => workflow.set_state(state),
+            Entry::Update(_, change) => workflow.take_update(change)?,
             Entry::Cancel => self.cancel(workflow)?,
             Entry::Full => self.refuse_all(workflow, WorkflowError::JournalFull)?,
             Entry::Signal(signal) => {
@@ -392,6 +391,7 @@ impl Replay {
     /// Polls the future, and shows it outcomes, until it has seen all that it waits for.
     fn poll(&mut self) -> Result<(), String> {
         let Some((workflow, future)) = &mut self.started else { return Ok(()) };
+        let _replaying = Replaying::begin(workflow.origin.deployed > workflow.version);
         let waker = Waker::from(self.woken.clone());
         workflow.lock().poller = Some(thread::current().id());
 
@@ -410,6 +410,11 @@ impl Replay {
                 .trial_until
                 .is_some_and(|until| operations.moment >= until || operations.returned.is_some());
             let next = if is_trial_over { None } else { operations.show_next() };
+            if next.is_none() && operations.has_new_state && !is_trial_over {
+                drop(operations);
+                workflow.check_conditions();
+                continue;
+            }
             let Some(next) = next else {
                 operations.poller = None;
                 let waits_durably =

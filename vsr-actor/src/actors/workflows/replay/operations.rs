@@ -2,7 +2,7 @@
 
 use super::{
     Origin,
-    conditions::Condition,
+    conditions::{CanLoad, Condition},
     history::{History, Moment, Record, Signature, StandIn},
     outcomes::{Arrival, Outcomes},
     resume::EarlierRun,
@@ -97,6 +97,11 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) assigned_signals: BTreeMap<u32, Arrival>,
 
     pub(super) state: Option<StoredState>,
+    /// Set once the code has used its state.
+    pub(super) can_load_state: Option<CanLoad>,
+    pub(super) state_written_at: Option<Moment>,
+    /// Whether the conditions must be checked again.
+    pub(super) has_new_state: bool,
     /// The timers that end early once the state meets a condition.
     pub(super) conditions: Vec<(u32, Condition)>,
 

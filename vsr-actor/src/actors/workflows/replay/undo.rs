@@ -13,6 +13,8 @@ use crate::actors::{
         Pending, WorkflowError,
         journal::{Kind, Outcome},
         messages::{Command, Control},
+        state::StoredState,
+        state_change::StateChange,
     },
 };
 use std::{any::TypeId, future::poll_fn, mem, sync::Arc, task::Poll};
@@ -49,6 +51,9 @@ pub(in crate::actors::workflows) struct UndoAction {
     pub(super) precedes: u32,
     /// Its first step or message, once it has run.
     pub(super) first_operation: Option<Signature>,
+    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run, unless
+    /// only a trial has made the writes before it.
+    pub(super) states: Option<[StoredState; 2]>,
     earlier_run: EarlierRun,
     failure: Option<WorkflowError>,
 }
@@ -64,6 +69,7 @@ impl Operations {
             follows: code.tied_to.or(self.last_taken),
             precedes: self.next_id,
             first_operation: None,
+            states: None,
             earlier_run: EarlierRun::default(),
             failure: None,
             code,
@@ -164,7 +170,8 @@ impl Undoing<'_> {
         if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
             self.ask_operator(format!("nothing is undone yet, because {doubt}. Retry the workflow to undo it anyway, or delete it to keep its work")).await;
         }
-        self.run_until_done(&mut actions).await;
+        let dropped = doubtful.first().map(|missed| missed.operation.clone());
+        self.run_until_done(&mut actions, dropped).await;
 
         let left = without_substitute(self.workflow, doubtful, &actions);
         let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
@@ -183,7 +190,8 @@ impl Undoing<'_> {
                 left.len()
             ))
             .await;
-            self.run_until_done(&mut Vec::from_iter(left.into_iter().map(|missed| missed.action))).await;
+            self.run_until_done(&mut Vec::from_iter(left.into_iter().map(|missed| missed.action)), None)
+                .await;
         }
     }
 
@@ -211,8 +219,9 @@ impl Undoing<'_> {
         (is_limit && !operations.is_format_1).then(|| "it has failed only at a limit".into())
     }
 
-    /// Runs the actions, the last one first, and those that fail again after each retry by an operator.
-    async fn run_until_done(&self, actions: &mut [UndoAction]) {
+    /// Runs the actions, the last one first, and those that fail again after each retry by an operator. `dropped` is an
+    /// operation that is dealt with afterwards.
+    async fn run_until_done(&self, actions: &mut [UndoAction], dropped: Option<Signature>) {
         if self.workflow.seed.is_some() {
             self.workflow.lock().mark_children(actions, self.workflow.origin.run);
         }
@@ -220,17 +229,14 @@ impl Undoing<'_> {
             self.run(action).await;
         }
 
-        while let Some(failure) = actions.iter_mut().rev().find_map(|action| action.failure.clone()) {
+        while let Some(failure) = work_left(actions, dropped.as_ref()) {
             let risky = actions
                 .iter()
                 .find_map(|action| action.failure.as_ref().and(action.earlier_run.risk.as_ref()))
                 .cloned();
             match risky {
                 Some(risk) => self.ask_operator(format!("{risk}: {failure}")).await,
-                None => {
-                    _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure.to_string())))
-                        .await
-                }
+                None => _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure))).await,
             }
 
             for action in actions.iter_mut().rev() {
@@ -243,7 +249,7 @@ impl Undoing<'_> {
 
     async fn run(&self, action: &mut UndoAction) {
         let (first_id, value) = self.begin(action);
-        let result = (action.code.run)(self.workflow.clone(), value).await;
+        let result = self.run_on_own_state(action, value).await;
         idle(self.workflow).await;
 
         let is_err = result.clone().unwrap_or_default();
@@ -260,6 +266,35 @@ impl Undoing<'_> {
         if let Some((_, earlier_run)) = &mut operations.undoing {
             action.earlier_run = mem::take(earlier_run).followed_by(&records);
         }
+    }
+
+    /// A retry sees the state that the first run saw, so that it repeats its operations exactly. Of its writes, only those
+    /// count that go beyond the last run's.
+    async fn run_on_own_state(
+        &self,
+        action: &mut UndoAction,
+        value: Option<Encoded>,
+    ) -> Result<Option<bool>, WorkflowError> {
+        let shared = self.workflow.lock().state.clone();
+        // Without a state there is nothing to go back to, and callers must not get one.
+        let earlier = action.states.take().filter(|[first, _]| shared.is_some() || !first.value.is_empty());
+        if let Some([first, _]) = &earlier {
+            self.workflow.lock().state = Some(first.clone());
+        }
+
+        let result = (action.code.run)(self.workflow.clone(), value).await;
+
+        let left = self.workflow.lock().state.clone().unwrap_or_default();
+        let first = match earlier {
+            Some([first, last]) => {
+                self.workflow.lock().state = shared;
+                self.workflow.apply(StateChange::between(&last, left.clone()));
+                first
+            }
+            None => shared.unwrap_or_default(),
+        };
+        action.states = Some([first, left]);
+        result
     }
 
     /// Returns the number of the action's first operation, and the value of the operation that it is tied to.
@@ -283,6 +318,31 @@ impl Undoing<'_> {
     fn undo_failed(&self, failure: String) -> WorkflowError {
         WorkflowError::UndoFailed(format!("{failure}{FOLLOWED}{}", self.error)).shortened()
     }
+}
+
+/// Describes all that an operator who resolves the workflow must do by hand, if an action has failed.
+fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<String> {
+    /// The text of an error is cut off, so several failures share this many characters.
+    const SHARED_CHARS: usize = 700;
+
+    let failures: Vec<_> = actions.iter().rev().filter_map(|action| action.failure.as_ref()).collect();
+    let brief = |failure: &&WorkflowError| -> String {
+        failure.to_string().chars().take(SHARED_CHARS / failures.len().min(10)).collect()
+    };
+    let text = match failures[..] {
+        [] => return None,
+        [only] if dropped.is_none() => only.to_string(),
+        [only] => brief(&only),
+        _ => format!(
+            "{} in all: {}",
+            failures.len(),
+            failures.iter().map(brief).collect::<Vec<_>>().join("; ")
+        ),
+    };
+    Some(match dropped {
+        Some(operation) => format!("{text}. The code has also dropped {operation}, which may need an undo"),
+        None => text,
+    })
 }
 
 /// Finds the failure of an action that has returned `Ok`: its value is an actor's `Err` reply or holds one, or it has
