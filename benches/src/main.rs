@@ -81,6 +81,8 @@ enum Command {
     IdempotencyKeys(actors::disk::KeyOptions),
     /// Workflows, deployed in the same way: against Restate if it is installed, with long journals, and asleep.
     Workflows(actors::workflows::Options),
+    /// Finding one stuck workflow among a thousand and among a million, deployed in the same way.
+    StuckWorkflow(actors::stuck::Options),
     /// Indexes, deployed in the same way: their cost for calls, and pages among ten million actors.
     Indexes(actors::indexes::Options),
     /// The migration of five million actors to a new version, deployed in the same way: its cost for calls.
@@ -158,6 +160,7 @@ fn main() -> ExitCode {
             actors::disk::run_keys(&options).map_err(|error| error.to_string())
         }
         Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
+        Command::StuckWorkflow(options) => actors::stuck::run(&options).map_err(|error| error.to_string()),
         Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
         Command::Migration(options) => actors::migration::run(&options).map_err(|error| error.to_string()),
         Command::Rewrite(options) => actors::rewrite::run(&options).map_err(|error| error.to_string()),

@@ -18,6 +18,7 @@ mod replicas;
 mod report;
 mod restate;
 pub(crate) mod rewrite;
+pub(crate) mod stuck;
 pub(crate) mod verify;
 pub(crate) mod workflows;
 

@@ -58,7 +58,7 @@ pub(super) type Chains = Actors<Run<Chain>>;
 
 /// Takes this many steps, or for 0 sleeps for a month.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Chain(u64);
+pub(super) struct Chain(pub(super) u64);
 
 impl Workflow for Chain {
     const NAME: &str = "chain";
@@ -66,7 +66,7 @@ impl Workflow for Chain {
     type Output = u64;
 }
 
-async fn chain(Chain(steps): Chain, cx: WorkflowContext<Chain>) -> Result<u64, WorkflowError> {
+pub(super) async fn chain(Chain(steps): Chain, cx: WorkflowContext<Chain>) -> Result<u64, WorkflowError> {
     if steps == 0 {
         cx.sleep(Duration::from_secs(30 * 86_400)).await?;
     }

@@ -1,13 +1,17 @@
 //! The world outside of the workflows: a bank that honours idempotency keys, and a ledger that is an actor.
 
-use crate::program::Payment;
+use crate::{
+    program::{Payment, Style},
+    wishes::Wishes,
+};
 use std::{
     collections::BTreeMap,
+    fmt,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 use tokio::time::{Instant, sleep};
-use vsr_actor::actors::{Retry, prelude::*};
+use vsr_actor::actors::{Retry, prelude::*, workflows::FailureReason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Booking {
@@ -17,10 +21,31 @@ pub(crate) enum Booking {
     Tip,
 }
 
+/// Begins the text of each `Refusal`.
+pub(crate) const REFUSAL: &str = "typed refusal";
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    SoldOut,
+    Declined(usize),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{REFUSAL}: {self:?}")
+    }
+}
+
+impl FailureReason for Refusal {
+    const REASON: &str = "refusal";
+}
+
 #[derive(Default)]
 pub(crate) struct Books {
     /// The first request with each idempotency key: its order, its booking and its time.
     pub(crate) requests: BTreeMap<String, (String, Booking, Instant)>,
+    /// The states that each order has sent, in all attempts.
+    pub(crate) copies: BTreeMap<String, Vec<Wishes>>,
     /// While it is set, refunds and mails fail permanently.
     pub(crate) is_closed: bool,
 }
@@ -42,9 +67,17 @@ impl Bank {
         is_new
     }
 
-    pub(crate) async fn charge(self, payment: Payment, attempt: Attempt) -> Result<String, EffectError> {
+    pub(crate) async fn charge(
+        self,
+        payment: Payment,
+        style: Style,
+        attempt: Attempt,
+    ) -> Result<String, EffectError> {
         if payment.is_declined {
-            return Err(Retry::never("declined").into());
+            return Err(match style {
+                Style::Plain => Retry::never("declined").into(),
+                Style::Steered => Retry::reject(Refusal::Declined(payment.item)).into(),
+            });
         }
         let is_new = self.post(Booking::Charge(payment.item), attempt);
         sleep(Duration::from_secs(payment.seconds)).await;
@@ -60,6 +93,12 @@ impl Bank {
         self.post(Booking::Refund(item), attempt);
         sleep(Duration::from_millis(500)).await;
         self.check_open()
+    }
+
+    pub(crate) async fn file(self, wishes: Wishes, attempt: Attempt) -> Result<(), EffectError> {
+        self.books().copies.entry(attempt.actor.key().into()).or_default().push(wishes);
+        sleep(Duration::from_secs(1)).await;
+        Ok(())
     }
 
     pub(crate) fn check_open(&self) -> Result<(), EffectError> {

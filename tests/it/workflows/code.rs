@@ -1,8 +1,9 @@
 //! Runs a drawn program as a user would have written it, with the real combinators.
 
 use crate::{
-    bank::{Bank, Booking, Instruction, Ledger},
-    program::{Node, Payment, Program, Undo, Via},
+    bank::{Bank, Booking, Instruction, Ledger, Refusal},
+    program::{Node, Payment, Program, Style, Undo, Via},
+    wishes::Wish,
 };
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use std::{
@@ -12,7 +13,7 @@ use std::{
     },
     time::Duration,
 };
-use vsr_actor::actors::{prelude::*, workflows::*};
+use vsr_actor::actors::{prelude::*, reads::Reads, workflows::*};
 
 pub(crate) const TOO_SLOW: &str = "too slow";
 
@@ -32,6 +33,10 @@ impl Workflow for Job {
     type Signal = ();
     /// The number of signals that it has read.
     type Output = u64;
+
+    fn reads() -> Reads<Run<Self>> {
+        Reads::new().update::<Wish>()
+    }
 }
 
 type Cx = WorkflowContext<Job>;
@@ -41,7 +46,7 @@ pub(crate) fn effects(programs: &Arc<[Program]>, release: usize, bank: &Bank) ->
     let programs = programs.clone();
     let bank = bank.clone();
     Effects::new().workflow(move |job, cx| {
-        let code = Code { cx, bank: bank.clone(), signals: AtomicU64::new(0) };
+        let code = Code { cx, bank: bank.clone(), style: programs[0].style, signals: AtomicU64::new(0) };
         code.job(job, programs.clone(), release)
     })
 }
@@ -49,6 +54,7 @@ pub(crate) fn effects(programs: &Arc<[Program]>, release: usize, bank: &Bank) ->
 struct Code {
     cx: Cx,
     bank: Bank,
+    style: Style,
     signals: AtomicU64,
 }
 
@@ -60,7 +66,11 @@ impl Code {
                 self.pay(Payment { via: Via::Step, undo: Undo::Before, ..payment }).await?
             }
             Job::Order(index) => {
+                self.file_wishes_on_failure();
                 self.in_turn(&programs[index].releases[release]).await?;
+                if self.style == Style::Steered {
+                    close_wishes(&self.cx, &self.bank).await?;
+                }
                 if programs[index].tips {
                     drop(self.cx.send::<Ledger>(self.cx.key(), Instruction::Tip));
                 }
@@ -93,6 +103,8 @@ impl Code {
                     Ok(())
                 }
                 Node::Truck => self.cx.child("truck", Job::Truck).await.map(drop),
+                Node::AwaitWish(seconds) => self.await_wish(*seconds).await,
+                Node::Fail if self.style == Style::Steered => Err(Refusal::SoldOut.into()),
                 Node::Fail => Err("sold out".into()),
                 Node::Loop(nodes) => self.in_turn(nodes).await,
                 Node::Join(pair) => {
@@ -117,6 +129,23 @@ impl Code {
         Ok(())
     }
 
+    async fn await_wish(&self, seconds: u64) -> Done {
+        let count = || self.cx.state(|wishes| wishes.numbers.len());
+        let before = count();
+        let wait =
+            self.cx.wait_until(Duration::from_secs(seconds), move |wishes| wishes.numbers.len() > before);
+        assert_eq!(wait.await?, count() > before, "the wait disagrees with the state");
+
+        file_wishes(&self.cx, &self.bank).await
+    }
+
+    fn file_wishes_on_failure(&self) {
+        if self.style == Style::Steered {
+            let bank = self.bank.clone();
+            self.cx.undo(move |cx| close_wishes(&cx, &bank));
+        }
+    }
+
     fn sleep(&self, seconds: u64) -> Pending<()> {
         self.cx.sleep(Duration::from_secs(seconds))
     }
@@ -130,6 +159,7 @@ impl Code {
         };
         self.cx.step("ship", ship).await?;
         self.cx.commit();
+        self.file_wishes_on_failure();
         Ok(())
     }
 
@@ -141,7 +171,8 @@ impl Code {
         }
 
         let bank = self.bank.clone();
-        let charge = move |payment, attempt| bank.charge(payment, attempt);
+        let style = self.style;
+        let charge = move |payment, attempt| bank.charge(payment, style, attempt);
         let debit = Instruction::Debit(payment);
         let child = format!("{}/{}", cx.key(), payment.item);
         match payment.via {
@@ -161,6 +192,21 @@ impl Code {
         }
         Ok(())
     }
+}
+
+fn close_wishes(cx: &Cx, bank: &Bank) -> Pending<()> {
+    cx.state(|wishes| wishes.is_closed = true);
+    file_wishes(cx, bank)
+}
+
+fn file_wishes(cx: &Cx, bank: &Bank) -> Pending<()> {
+    let wishes = cx.state(|wishes| {
+        wishes.copies += 1;
+        wishes.clone()
+    });
+
+    let bank = bank.clone();
+    cx.step_with("file", wishes, move |wishes, attempt| bank.file(wishes, attempt))
 }
 
 #[derive(Clone)]

@@ -3,11 +3,12 @@
 use crate::{
     bank::{Bank, Instruction, Ledger},
     code::{Job, effects},
-    program::Program,
+    program::{Program, Style},
+    wishes::{Receipt, customer},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
-    task::AbortHandle,
+    task::{AbortHandle, JoinHandle},
     time::{Instant, sleep},
 };
 use vsr_actor::{
@@ -51,6 +52,9 @@ pub(crate) struct Treatment {
     pub(crate) was_warned_of: bool,
     /// It has asked an operator to undo a step by hand.
     pub(crate) has_asked_for_help: bool,
+    pub(crate) receipts: Vec<Receipt>,
+    /// When an operator has resolved it, and the error that it was undoing.
+    pub(crate) resolved: Option<(Instant, WorkflowError)>,
 }
 
 pub(crate) struct Group {
@@ -60,6 +64,8 @@ pub(crate) struct Group {
     pub(crate) system: ActorSystem,
     pub(crate) bank: Bank,
     random: Random,
+    style: Style,
+    customers: Vec<JoinHandle<Vec<Receipt>>>,
     release: usize,
     runner: AbortHandle,
     cluster: Cluster<Machine>,
@@ -74,7 +80,7 @@ fn config() -> Config {
 
 impl Group {
     /// Returns the group once its troubles are over, and an operator has done all that it asks for.
-    pub(crate) async fn run(seed: u64) -> Self {
+    pub(crate) async fn run(seed: u64, style: Style) -> Self {
         use Trouble::*;
 
         let mut random = Random(seed);
@@ -82,7 +88,11 @@ impl Group {
         let mut troubles = vec![Cancellation, Signal];
         troubles.extend(rare.into_iter().filter(|_| random.below(3) == 0));
 
-        let mut group = Self::start(random, if troubles.contains(&Failover) { 3 } else { 1 }).await;
+        let mut group = Self::start(random, style, if troubles.contains(&Failover) { 3 } else { 1 }).await;
+        for index in 0..PROGRAMS {
+            group.place_order(index).await;
+        }
+
         for _ in 0..group.random.below(16) {
             // Without a pause, a trouble meets the turns that the last one has caused.
             let pause = group.random.pick(&[1, 3000, 3000]);
@@ -90,6 +100,12 @@ impl Group {
             let trouble = group.random.pick(&troubles);
             group.cause(trouble).await;
         }
+
+        // A restore would lose the updates that follow its backup.
+        for (treatment, customer) in group.treatments.iter_mut().zip(&mut group.customers) {
+            treatment.receipts = customer.await.unwrap();
+        }
+
         if !group.had(Deploy) && group.random.below(5) == 0 {
             group.cause(Restore).await;
         }
@@ -97,9 +113,9 @@ impl Group {
         group
     }
 
-    async fn start(mut random: Random, replicas: usize) -> Self {
+    async fn start(mut random: Random, style: Style, replicas: usize) -> Self {
         evict_workflows(false);
-        let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random)).collect();
+        let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random, style)).collect();
         let builder =
             Cluster::builder(replicas, Machine::default).config(config()).seed(random.below(1 << 32));
         let cluster = builder.start().await.unwrap();
@@ -107,9 +123,6 @@ impl Group {
         let runner = tokio::spawn(effects(&programs, 0, &bank).run_in(&cluster)).abort_handle();
 
         let system = ActorSystem::new(cluster.client()).with_deadline(1000 * SECOND);
-        for index in 0..PROGRAMS {
-            system.workflow(index.to_string()).start(Job::Order(index)).await.unwrap();
-        }
         let treatments = vec![Treatment::default(); PROGRAMS];
         Self {
             programs,
@@ -118,11 +131,38 @@ impl Group {
             system,
             bank,
             random,
+            style,
+            customers: Vec::new(),
             release: 0,
             runner,
             cluster,
             restored: None,
         }
+    }
+
+    async fn place_order(&mut self, index: usize) {
+        let key = index.to_string();
+        let order = self.system.workflow(&key);
+        let is_overtaken = self.style == Style::Steered && self.random.below(2) == 0;
+        if is_overtaken {
+            self.signal(index).await;
+        }
+        assert_eq!(order.start(Job::Order(index)).await, Ok(!is_overtaken));
+
+        if self.style == Style::Steered {
+            let impatient = self.system.with_deadline(SECOND).workflow(&key);
+            let random = Random(self.random.below(1 << 32));
+            self.customers.push(tokio::spawn(customer(impatient, random)));
+        }
+    }
+
+    async fn signal(&mut self, index: usize) {
+        let order = self.system.workflow(index.to_string());
+        let is_queued = match self.style {
+            Style::Plain => order.signal(()).await.is_ok(),
+            Style::Steered => order.signal_with_start(Job::Order(index), ()).await.is_ok(),
+        };
+        self.treatments[index].signals += u64::from(is_queued);
     }
 
     pub(crate) fn had(&self, trouble: Trouble) -> bool {
@@ -133,11 +173,10 @@ impl Group {
         self.troubles.push((trouble, Instant::now()));
         let index = self.random.below(PROGRAMS as u64) as usize;
         let key = index.to_string();
-        let workflow = self.system.workflow::<Job>(&key);
         let begins = self.random.below(3) > 0;
         match trouble {
             Trouble::Cancellation => self.cancel(index, begins).await,
-            Trouble::Signal => self.treatments[index].signals += u64::from(workflow.signal(()).await.is_ok()),
+            Trouble::Signal => self.signal(index).await,
             Trouble::Retry => self.retry(&key).await,
             Trouble::Eviction => evict_workflows(begins),
             Trouble::Outage => self.set_outage(begins).await,
@@ -180,6 +219,17 @@ impl Group {
             self.treatments[key.parse::<usize>().unwrap()].has_asked_for_help = true;
         }
         self.system.retry_workflow(Job::NAME, key).await.unwrap();
+    }
+
+    /// Resolves about half of the orders whose undo has failed.
+    async fn resolve(&mut self) {
+        for info in self.system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows {
+            let Ok(index) = info.key.parse::<usize>() else { continue };
+            if info.status == WorkflowStatus::UndoFailed && self.random.below(2) == 0 {
+                assert_eq!(self.system.resolve_workflow(Job::NAME, &info.key, "refunded").await, Ok(true));
+                self.treatments[index].resolved = Some((Instant::now(), info.cause.unwrap()));
+            }
+        }
     }
 
     async fn set_outage(&self, is_closed: bool) {
@@ -284,6 +334,9 @@ impl Group {
         self.system.set_limits(ActorLimits::default()).await.unwrap();
         self.system.resume_effects().await.unwrap();
         self.set_outage(false).await;
+        if self.style == Style::Steered {
+            self.resolve().await;
+        }
 
         for round in 1..=16 {
             self.system.retry_dead_letters(None).await.unwrap();

@@ -1,10 +1,11 @@
 //! Compares how a workflow has ended with what the bank and the ledger have seen.
 
 use crate::{
-    bank::{Booking, Ledger},
+    bank::{Booking, Ledger, REFUSAL, Refusal},
     code::{Job, TOO_SLOW},
     group::{Group, SECOND, Treatment, Trouble},
     program::{Node, Payment, Program, Undo, Via},
+    wishes::Wishes,
 };
 use tokio::time::Instant;
 use vsr_actor::actors::workflows::{WorkflowError, WorkflowInfo, WorkflowStatus};
@@ -23,6 +24,9 @@ pub(crate) struct Case<'a> {
     pub(crate) info: WorkflowInfo,
     /// Those of the bank have their times.
     pub(crate) bookings: Vec<(Booking, Option<Instant>)>,
+    /// The states that the bank has received.
+    pub(crate) copies: Vec<Wishes>,
+    state: Wishes,
 }
 
 impl<'a> Case<'a> {
@@ -32,12 +36,14 @@ impl<'a> Case<'a> {
         let treatment = Some(&group.treatments[index]).filter(|treatment| !treatment.is_deleted)?;
         let info = group.system.workflow::<Job>(&key).status().await.unwrap().unwrap();
         let (ledger, _) = group.system.actor::<Ledger>(&key).state().await.unwrap();
+        let state = group.system.workflow::<Job>(&key).state().await.unwrap().unwrap();
 
         let books = group.bank.books();
         let requests = books.requests.values().filter(|(order, ..)| *order == key);
         let mut bookings: Vec<_> = requests.map(|(_, booking, time)| (*booking, Some(*time))).collect();
         bookings.extend(ledger.bookings.into_iter().map(|booking| (booking, None)));
-        Some(Self { group, program: &group.programs[index], treatment, info, bookings })
+        let copies = books.copies.get(&key).cloned().unwrap_or_default();
+        Some(Self { group, program: &group.programs[index], treatment, info, bookings, copies, state })
     }
 
     pub(crate) fn judge(&self) -> Verdict {
@@ -45,6 +51,10 @@ impl<'a> Case<'a> {
         let doubled =
             if self.group.had(Trouble::Restore) { "charged twice after a restore" } else { "charged twice" };
         charges.into_iter().try_for_each(|(booking, _)| require(self.count(*booking) == 1, doubled))?;
+        self.check_updates()?;
+        if let Some((time, cause)) = &self.treatment.resolved {
+            return self.check_resolution(*time, cause);
+        }
 
         match self.info.status {
             WorkflowStatus::Running => return Err("waits for nothing"),
@@ -56,6 +66,10 @@ impl<'a> Case<'a> {
             }
             _ => {}
         }
+
+        let is_filed = self.state.numbers.is_empty() || self.copies.iter().any(|copy| copy.is_closed);
+        require(is_filed, "an update has not reached the bank")?;
+        self.check_reason()?;
         self.check_ending()?;
         self.check_cancellation()?;
         self.check_payments()
@@ -71,6 +85,63 @@ impl<'a> Case<'a> {
 
     fn had_any(&self, troubles: &[Trouble]) -> bool {
         troubles.iter().any(|trouble| self.group.had(*trouble))
+    }
+
+    /// Returns the wishes that were promised for this copy or an earlier one.
+    fn promised(&self, copy: u64) -> Vec<u64> {
+        let receipts = self.treatment.receipts.iter();
+        let due = receipts.filter(|receipt| receipt.first_copy().is_some_and(|first| first <= copy));
+        due.map(|receipt| receipt.number).collect()
+    }
+
+    fn check_updates(&self) -> Verdict {
+        let accepted = self.promised(u64::MAX);
+        require(self.state.numbers == accepted, "the state disagrees with the replies to updates")?;
+
+        for copy in &self.copies {
+            require(
+                !copy.is_closed || copy.numbers == accepted,
+                "the bank disagrees with the replies to updates",
+            )?;
+            // Another release may count its copies differently.
+            require(
+                self.was_changed() || copy.numbers == self.promised(copy.copies),
+                "an update has seen a stale state",
+            )?;
+        }
+
+        let last = self.treatment.receipts.iter().rfind(|receipt| receipt.first_copy().is_some());
+        let is_late =
+            last.zip(self.treatment.cancelled_at).is_some_and(|(receipt, time)| receipt.sent_at > time);
+        require(!is_late || self.info.committed, "updated after the cancellation")
+    }
+
+    fn check_resolution(&self, resolved_at: Instant, cause: &WorkflowError) -> Verdict {
+        require(self.info.error.as_ref() == Some(cause), "resolved with another error")?;
+
+        // Its children are not resolved, and may still refund.
+        let steps =
+            self.program.leaves(0).into_iter().filter_map(Node::payment).filter(|payment| payment.is_step());
+        let refunds: Vec<_> = steps.map(|payment| Booking::Refund(payment.item)).collect();
+        let mut later = self.bookings.iter().filter(|(_, time)| *time > Some(resolved_at));
+        require(!later.any(|(booking, _)| refunds.contains(booking)), "refunded after its resolution")
+    }
+
+    fn check_reason(&self) -> Verdict {
+        let Some(error) = &self.info.error else { return Ok(()) };
+        let leaves = [self.program.leaves(0), self.program.leaves(1)].concat();
+        match error.reason() {
+            None => require(!error.to_string().starts_with(REFUSAL), "a failure has lost its type"),
+            Some(Refusal::SoldOut) => require(leaves.contains(&&Node::Fail), "rejected without a cause"),
+            Some(Refusal::Declined(item)) => {
+                let mut payments = leaves.into_iter().filter_map(Node::payment);
+                let declined = payments.find(|payment| payment.item == item && payment.is_declined);
+                let payment = declined.ok_or("rejected without a cause")?;
+
+                let is_tied = payment.is_step() && payment.undo == Undo::Tied;
+                require(!is_tied || self.count(Booking::Refund(item)) == 0, "a rejected step was undone")
+            }
+        }
     }
 
     fn check_ending(&self) -> Verdict {

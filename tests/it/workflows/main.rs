@@ -8,10 +8,13 @@ mod code;
 mod group;
 mod judge;
 mod program;
+mod wishes;
 
 use group::{Group, PROGRAMS};
 use judge::Case;
+use program::Style;
 use std::collections::BTreeMap;
+use vsr_actor::actors::workflows::WorkflowError;
 
 #[derive(Default)]
 struct Report {
@@ -26,13 +29,19 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn run(seed: u64, report: &mut Report) {
-    let group = Group::run(seed).await;
+async fn run(seed: u64, style: Style, report: &mut Report) {
+    let group = Group::run(seed, style).await;
     let troubles: Vec<_> = group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
     let mut situations = troubles.clone();
     for index in 0..PROGRAMS {
         let Some(case) = Case::of(&group, index).await else { continue };
         situations.push(case.info.status.to_string());
+        situations.extend(case.treatment.receipts.iter().map(|receipt| receipt.situation().into()));
+        situations.extend(case.treatment.resolved.as_ref().map(|_| "resolved".into()));
+        if matches!(case.info.error, Some(WorkflowError::Rejected { .. })) {
+            situations.push("rejected".into());
+        }
+
         let Err(fault) = case.judge() else { continue };
 
         let seeds = report.faults.entry(fault).or_default();
@@ -51,7 +60,7 @@ async fn run(seed: u64, report: &mut Report) {
 
 async fn describe(group: &Group, case: &Case<'_>) {
     let bookings: Vec<_> = case.bookings.iter().map(|(booking, _)| booking).collect();
-    println!("{:?}\n{:?}\n{:?}\n{bookings:?}", case.program, case.treatment, case.info);
+    println!("{:?}\n{:?}\n{:?}\n{bookings:?}\n{:?}", case.program, case.treatment, case.info, case.copies);
     for entry in group.system.workflow_timeline("job", &case.info.key).await.unwrap().unwrap().entries {
         let [began, ended] = [Some(entry.started_at), entry.ended_at]
             .map(|time| Some((time? - case.info.started_at) / 1_000_000));
@@ -59,19 +68,33 @@ async fn describe(group: &Group, case: &Case<'_>) {
     }
 }
 
-#[test]
-fn generated_programs_do_their_work_once_or_undo_it_once() {
+fn explore(style: Style, expected: &[&str]) {
     let seeds = variable("VSR_SEEDS").unwrap_or(50);
     let mut report = Report::default();
     for seed in (variable("VSR_SEED").unwrap_or(0)..).take(seeds as usize) {
-        run(seed, &mut report);
+        run(seed, style, &mut report);
     }
 
     println!("{} programs: {:?}", seeds * PROGRAMS as u64, report.situations);
     assert!(report.faults.is_empty(), "{:?}", report.faults);
-    for situation in ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"] {
+
+    let common = ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"];
+    for &situation in common.iter().chain(expected) {
         assert!(seeds < 50 || report.situations.contains_key(situation), "{situation} has not occurred");
     }
+}
+
+#[test]
+fn generated_programs_do_their_work_once_or_undo_it_once() {
+    explore(Style::Plain, &[]);
+}
+
+#[test]
+fn generated_programs_keep_accepted_updates_and_discard_refused_ones() {
+    explore(
+        Style::Steered,
+        &["update accepted", "update refused", "update not executed", "rejected", "resolved", "Eviction"],
+    );
 }
 
 #[test]
@@ -79,7 +102,7 @@ fn seeds_that_have_found_faults_pass() {
     let mut report = Report::default();
     // Too many parents; a full journal while a branch waits; and dropped branches whose neighbours register undo actions too.
     for seed in [108, 298, 1311, 1503] {
-        run(seed, &mut report);
+        run(seed, Style::Plain, &mut report);
     }
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 }

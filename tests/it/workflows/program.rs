@@ -3,6 +3,14 @@
 use serde::{Deserialize, Serialize};
 use vsr_test_support::Random;
 
+/// The features that programs and their callers use.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Style {
+    Plain,
+    /// Also state, updates, typed failures, signals with a start, and resolutions.
+    Steered,
+}
+
 /// How a payment reaches the bank.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Via {
@@ -50,6 +58,8 @@ pub(crate) enum Node {
     Timeout(Payment, u64),
     Sleep(u64),
     Signal(u64),
+    /// Waits this many seconds for an update, and sends the state to the bank.
+    AwaitWish(u64),
     /// Awaits the child that all workflows of a group share.
     Truck,
     Fail,
@@ -82,11 +92,12 @@ pub(crate) struct Program {
     pub(crate) releases: [Vec<Node>; 2],
     /// Whether it ends with a message that it does not await.
     pub(crate) tips: bool,
+    pub(crate) style: Style,
 }
 
 impl Program {
-    pub(crate) fn draw(random: &mut Random) -> Self {
-        let mut author = Author { random, items: 0 };
+    pub(crate) fn draw(random: &mut Random, style: Style) -> Self {
+        let mut author = Author { random, items: 0, style };
         let mut first = author.several(|author| author.node(2));
         if author.random.below(4) == 0 {
             first.insert(author.index(first.len() + 1), Node::Ship);
@@ -104,7 +115,7 @@ impl Program {
             2 => second.swap(index, index.saturating_sub(1)),
             _ => {}
         }
-        Self { releases: [first, second], tips: author.random.below(3) == 0 }
+        Self { releases: [first, second], tips: author.random.below(3) == 0, style }
     }
 
     pub(crate) fn leaves(&self, release: usize) -> Vec<&Node> {
@@ -115,6 +126,7 @@ impl Program {
 struct Author<'a> {
     random: &'a mut Random,
     items: usize,
+    style: Style,
 }
 
 impl Author<'_> {
@@ -127,6 +139,11 @@ impl Author<'_> {
     }
 
     fn node(&mut self, depth: u32) -> Node {
+        // The branches of `Buffered` are polled late, when the state may have changed again.
+        if self.style == Style::Steered && depth > 0 && self.index(4) == 0 {
+            return Node::AwaitWish(self.random.pick(&[0, 1, 5]));
+        }
+
         match self.index(if depth == 0 { 9 } else { 13 }) {
             0..4 => Node::Pay(self.payment()),
             4 | 5 => Node::Timeout(self.payment(), self.random.pick(&[2, 8, 8])),

@@ -73,7 +73,17 @@ impl Workflow for Payout {
     type Output = Result<i64, String>;
 }
 
-type Types = (Wallet, Note, Rate, Hall, listings::Basket, Run<Review>, Run<Payout>, Run<callers::Expense>);
+type Types = (
+    Wallet,
+    Note,
+    Rate,
+    Hall,
+    listings::Basket,
+    Run<Review>,
+    Run<Payout>,
+    Run<callers::Expense>,
+    Run<steering::Order>,
+);
 
 pub(super) struct Bank {
     cluster: Cluster<Actors<Types>>,

@@ -7,6 +7,7 @@ mod callers;
 mod floats;
 mod listings;
 mod repeats;
+mod steering;
 mod streams;
 mod waits;
 

@@ -1,5 +1,6 @@
 //! Workflows in a group. Each test brings its own code for one type.
 
+mod attention;
 mod backups;
 mod calls;
 mod cancellation;
@@ -13,12 +14,17 @@ mod keys;
 mod limits;
 mod operators;
 mod order;
+mod parcel;
+mod reasons;
 mod refunds;
 mod retries;
 mod settings;
+mod signal_with_start;
 mod signals;
+mod state;
 mod stored;
 mod undo;
+mod updates;
 mod upgrades;
 
 use super::*;
