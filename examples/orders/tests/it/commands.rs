@@ -43,7 +43,7 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
     shop.await_output("workflows list order --version 0", "reason\nc running 0 2");
     let (has_succeeded, output) = shop.run("actors delete order --all");
     assert!(!has_succeeded && output.contains("have not ended"), "{output}");
-    assert_eq!(shop.ok("workflows delete order c"), "deleted order c\n");
+    assert!(shop.ok("workflows delete order c").starts_with("deleted order c\nDone, and not undone"));
     for (line, message) in [
         ("workflows show order c", "no workflow has this key"),
         ("workflows retry order c", "no workflow has this key"),

@@ -17,6 +17,10 @@ mod load;
 #[cfg(unix)]
 mod openapi;
 #[cfg(unix)]
+mod operator;
+#[cfg(unix)]
+mod outage;
+#[cfg(unix)]
 mod released;
 #[cfg(unix)]
 mod shop;

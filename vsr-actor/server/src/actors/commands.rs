@@ -1,19 +1,14 @@
 //! The commands `actors`, `dead-letters` and `effects`.
 
 use super::{
-    erase, find, json,
-    route::{Answer, List, PATH, Request},
+    client::{Format, send, unquoted},
+    erase,
+    protocol::{List, Question, Request, Search},
     send::Call,
 };
-use crate::{
-    AdminClient, Program,
-    process::{self, Level},
-};
+use crate::{AdminClient, Program};
 use clap::{Args, Subcommand};
-use std::{
-    io::{self, Write},
-    process::ExitCode,
-};
+use std::process::ExitCode;
 use vsr_actor::actors::Position;
 
 /// Lists, finds, shows, calls or deletes the actors of a running group, or changes their limits.
@@ -55,9 +50,9 @@ enum ActorsAction {
     /// Lists the indexes, with the progress of those that are being filled.
     Indexes(Format),
     /// Lists actors in the order of an index.
-    Find(find::Search),
+    Find(Search),
     /// Prints one actor's answer to a query, as JSON.
-    Query(find::Question),
+    Query(Question),
     /// Sends a message to an actor as a call, and prints the reply as JSON. The first message creates the actor.
     Send {
         /// The name of the actor's type.
@@ -110,14 +105,6 @@ enum ActorsAction {
     },
 }
 
-#[derive(Args)]
-#[command(about = None, long_about = None)]
-pub(super) struct Format {
-    /// Prints one JSON object per line, and shortens nothing.
-    #[arg(long)]
-    pub(super) json: bool,
-}
-
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("there is no `=`: write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
@@ -149,15 +136,6 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
         ActorsAction::Limits { changes } => Request::Limits(changes),
     };
     send(program, &client, vec![request])
-}
-
-/// Prints an error if a key is not the JSON string that it should be.
-pub(super) fn unquoted(key: String, is_quoted: bool) -> Option<String> {
-    let key = if is_quoted { serde_json::from_str(&key) } else { Ok(key) };
-    key.inspect_err(|_| {
-        eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted")
-    })
-    .ok()
 }
 
 /// Lists, retries or discards the messages whose handlers failed.
@@ -304,33 +282,4 @@ pub(super) fn effects(program: &Program, EffectsCommand { action, client }: Effe
 /// Returns a request for each id, or one for all.
 fn each<I>(ids: Vec<I>, all: bool, request: fn(Option<I>) -> Request) -> Vec<Request> {
     ids.into_iter().map(Some).chain(all.then_some(None)).map(request).collect()
-}
-
-/// Sends the requests in order, and prints all pages of their answers.
-pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> ExitCode {
-    process::run(program, Level::WARN, async {
-        let mut notes = Vec::new();
-        for request in requests {
-            let mut page = Some(request);
-            while let Some(request) = page.take() {
-                let text = client.call(program, PATH, serde_json::to_string(&request)?).await?;
-                let Answer { output, note, next } = serde_json::from_str(&text).map_err(|error| {
-                    format!("the answer is invalid ({error}): use the binary that the replica runs")
-                })?;
-                let is_value = matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
-                let output = if is_value { json::indented(&output) + "\n" } else { output };
-                notes.extend(note.filter(|note| !notes.contains(note)));
-                page = match io::stdout().write_all(output.as_bytes()) {
-                    Ok(()) => next,
-                    // The reader, such as `head`, wants no more pages. Further changes are still made.
-                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe => None,
-                    Err(error) => return Err(format!("cannot write to standard output: {error}").into()),
-                };
-            }
-        }
-        for note in notes {
-            eprintln!("{note}");
-        }
-        Ok(())
-    })
 }

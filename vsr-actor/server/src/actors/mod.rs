@@ -1,11 +1,14 @@
 //! Servers whose state machine hosts durable actors.
 
+mod client;
 mod commands;
 pub(crate) mod effects;
 mod erase;
 mod find;
 mod json;
 pub(crate) mod monitor;
+mod plain;
+mod protocol;
 mod route;
 mod send;
 mod table;
@@ -49,7 +52,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         server.machine.verify = Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
         server.routes.push((
-            route::PATH,
+            protocol::PATH,
             Arc::new(|app, replica, body| {
                 let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();

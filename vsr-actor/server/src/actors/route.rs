@@ -4,131 +4,48 @@ use super::{
     effects::check_name,
     find, json,
     monitor::{PAUSED, held, held_effects, stored_values},
-    send::{Call, Sending},
+    protocol::{Answer, List, Outcome, Request, check_type},
+    send::SendJson,
     table::{self, Row},
     workflows,
 };
 use crate::Program;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::error::Error;
 use tokio::task::JoinSet;
 use vsr_actor::{
     ErrorChain,
     actors::{ActorLimits, ActorSystem, DiskLimits, EffectStatus, PendingEffect, Position, Stats},
 };
 
-pub(super) const PATH: &str = "/actors";
-
 /// What the route works on.
 pub(super) struct Group {
     pub(super) system: ActorSystem,
     /// The names of the effects that have a function.
     pub(super) names: Vec<&'static str>,
-    pub(super) send: fn(&ActorSystem, &Call) -> Option<Sending>,
+    pub(super) send: SendJson,
 }
 
 impl Group {
     fn check_effect_type(&self, stats: &Stats, name: &str) -> Result<(), String> {
-        let pending = stats.effect_types.iter().map(|it| it.name.as_str());
+        let pending = stats.effect_types.iter().map(|effect| effect.name.as_str());
         let held = stats.held_effect_types.iter().map(String::as_str);
         check_name(name, self.names.iter().copied().chain(pending).chain(held))
     }
 }
-
-/// In a change, an id of `None` means all.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) enum Request {
-    List {
-        list: List,
-        json: bool,
-    },
-    Show {
-        type_name: String,
-        key: String,
-    },
-    Limits(Vec<(String, String)>),
-    RetryDeadLetters(Option<u64>),
-    DiscardDeadLetters(Option<u64>),
-    ResumeEffects,
-    RetryEffects(Option<Position>),
-    DiscardEffects(Option<Position>),
-    DeleteEffect(Position),
-    HoldEffects(Option<String>),
-    ResumeEffectType(String),
-    /// Retries or discards the effects of one type, one page at a time. `after` has the end of the last page and the
-    /// position at the first, and `count` is that of the earlier pages.
-    ChangeEffects {
-        name: String,
-        discards: bool,
-        after: Option<(Position, Position)>,
-        count: u64,
-    },
-    Send(Call),
-    DeleteActor {
-        type_name: String,
-        key: String,
-    },
-    /// Deletes one page at a time. `count` is that of the earlier pages.
-    DeleteType {
-        type_name: String,
-        count: u64,
-    },
-    Indexes {
-        json: bool,
-    },
-    Find(find::Search),
-    Query(find::Question),
-    Workflows(workflows::route::Request),
-}
-
-impl Request {
-    /// Describes a request for the log, unless it only reads or carries a message.
-    fn audit(&self) -> Option<String> {
-        let is_logged = match self {
-            Self::Workflows(request) => request.is_change(),
-            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) => false,
-            _ => !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_)),
-        };
-        serde_json::to_string(self).ok().filter(|_| is_logged)
-    }
-}
-
-/// One page of a list.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) enum List {
-    Types,
-    Keys { type_name: String, after: Option<String> },
-    DeadLetters { after: Option<u64> },
-    Effects { after: Option<Position> },
-    SomeEffects { after: Option<Position>, name: Option<String>, failing: bool },
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Answer {
-    /// The text for standard output.
-    pub(super) output: String,
-    /// The text for standard error.
-    pub(super) note: Option<String>,
-    /// The request for the next page.
-    pub(super) next: Option<Request>,
-}
-
-pub(super) type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Answers a request. The command puts the binary's name before the commands that an error names.
 pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
     let request: Request = serde_json::from_str(&body).map_err(|error| {
         format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
     })?;
+
     let audit = request.audit();
     let subject = match request {
         Request::Workflows(_) => "workflows",
         Request::DeleteActor { .. } | Request::DeleteType { .. } => "actors",
         _ => "effects or dead letters",
     };
+
     let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
     if let Some(command) = audit.filter(|_| answer.next.is_none()) {
         tracing::info!(command, outcome = answer.output.lines().last(), "an operator has changed {subject}");
@@ -142,31 +59,20 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         one for which a workflow waits is delivered again instead of being discarded";
     const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
     const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
+
     let system = &group.system;
     let stats = system.stats().await?;
     let held = held(&stats);
+
     let (output, note) = match request {
         Request::List { list, json } => return page(group, &stats, list, json).await,
-        Request::Workflows(request) => return workflows::route::answer(system, &stats, request).await,
+        Request::Workflows(request) => {
+            return workflows::route::answer(system, group.send, &stats, request).await;
+        }
         Request::Indexes { json } => (find::indexes(&stats, json), None),
         Request::Find(search) => return find::page(system, &stats, search).await,
         Request::Query(question) => (find::query(system, &stats, question).await?, None),
-        Request::Show { type_name, key } => {
-            check_type(&stats, &type_name)?;
-            let it = system.overview(&type_name, &key).await?;
-            if it.actor.is_none()
-                && it.events.is_empty()
-                && it.messages.total + it.dead_letters.total + it.effects.total == 0
-            {
-                let advice = if key.starts_with('"') {
-                    "add --quoted if its double quotes are from the list".into()
-                } else {
-                    format!("`actors list {type_name}` lists the keys")
-                };
-                return Err(format!("no actor has this key: {advice}").into());
-            }
-            (table::actor(&type_name, &key, &it, &stats), None)
-        }
+        Request::Show { type_name, key } => (show(system, &stats, &type_name, &key).await?, None),
         Request::Send(call) => {
             check_type(&stats, &call.type_name)?;
             let sending = (group.send)(system, &call).ok_or("this binary does not have that actor type")?;
@@ -227,28 +133,7 @@ async fn execute(group: &Group, request: Request) -> Outcome {
             None,
         ),
         Request::ChangeEffects { name, discards, after, count } => {
-            after.map_or_else(|| group.check_effect_type(&stats, &name), |_| Ok(()))?;
-            let head = after.map_or(stats.position, |(_, head)| head);
-            let (effects, last) =
-                change_page(system, &name, discards, (after.map(|(last, _)| last), head)).await?;
-            let steps = workflows::discards::note(&stats, &effects).filter(|_| discards);
-            let count = count + effects.len() as u64;
-            let after = last.map(|last| (last, head));
-            // A discard cannot be undone, so the operator needs to know what it has hit.
-            let output: String = effects
-                .iter()
-                .filter(|_| discards)
-                .map(|effect| format!("discarded effect {}\n", effect.id))
-                .collect();
-            if after.is_some() {
-                let next = Some(Request::ChangeEffects { name, discards, after, count });
-                return Ok(Answer { output, note: steps, next });
-            }
-            let warning =
-                "This includes effects that had not failed. An attempt in flight may still succeed.";
-            let note = (discards && count > 0).then(|| warning.into()).or(held);
-            let verb = if discards { "discarded" } else { "queued" };
-            (output + &changed(verb, "effect", None::<u64>, count, "")?, joined(steps, note))
+            return change_effects(group, &stats, name, discards, after, count).await;
         }
         Request::RetryEffects(id) => {
             (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
@@ -262,6 +147,60 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         }
     };
     Ok(Answer { output, note, next: None })
+}
+
+async fn show(system: &ActorSystem, stats: &Stats, type_name: &str, key: &str) -> Outcome<String> {
+    check_type(stats, type_name)?;
+    let overview = system.overview(type_name, key).await?;
+    let pending = overview.messages.total + overview.dead_letters.total + overview.effects.total;
+    if overview.actor.is_some() || !overview.events.is_empty() || pending > 0 {
+        return Ok(table::actor(type_name, key, &overview, stats));
+    }
+
+    let advice = if key.starts_with('"') {
+        "add --quoted if its double quotes are from the list".into()
+    } else {
+        format!("`actors list {type_name}` lists the keys")
+    };
+    Err(format!("no actor has this key: {advice}").into())
+}
+
+/// Answers [`Request::ChangeEffects`].
+async fn change_effects(
+    group: &Group,
+    stats: &Stats,
+    name: String,
+    discards: bool,
+    after: Option<(Position, Position)>,
+    count: u64,
+) -> Outcome {
+    if after.is_none() {
+        group.check_effect_type(stats, &name)?;
+    }
+
+    let head = after.map_or(stats.position, |(_, head)| head);
+    let (effects, last) =
+        change_page(&group.system, &name, discards, (after.map(|(last, _)| last), head)).await?;
+    let steps = workflows::discards::note(stats, &effects).filter(|_| discards);
+    let count = count + effects.len() as u64;
+    let after = last.map(|last| (last, head));
+
+    // A discard cannot be undone, so the operator needs to know what it has hit.
+    let output: String = effects
+        .iter()
+        .filter(|_| discards)
+        .map(|effect| format!("discarded effect {}\n", effect.id))
+        .collect();
+    if after.is_some() {
+        let next = Some(Request::ChangeEffects { name, discards, after, count });
+        return Ok(Answer { output, note: steps, next });
+    }
+
+    let warning = "This includes effects that had not failed. An attempt in flight may still succeed.";
+    let note = (discards && count > 0).then(|| warning.into()).or(held(stats));
+    let verb = if discards { "discarded" } else { "queued" };
+    let total = changed(verb, "effect", None::<u64>, count, "")?;
+    Ok(Answer { output: output + &total, note: joined(steps, note), next: None })
 }
 
 /// Deletes the next actors of a type, after `before` others.
@@ -291,21 +230,24 @@ async fn change_page(
     (after, head): (Option<Position>, Position),
 ) -> Outcome<(Vec<PendingEffect>, Option<Position>)> {
     let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
-    let chosen =
-        page.iter().filter(|it| it.name() == name && it.status != EffectStatus::Discarded && it.id <= head);
+    let chosen = page.iter().filter(|effect| {
+        effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head
+    });
     let change = |id| {
-        let (system, one) = (system.clone(), Some(id));
+        let system = system.clone();
+        let one = Some(id);
         async move {
             let count =
                 if discards { system.discard_effects(one).await } else { system.retry_effects(one).await };
             count.map(|count| (count > 0).then_some(id)).transpose()
         }
     };
+
     let results = chosen.map(|effect| change(effect.id)).collect::<JoinSet<_>>().join_all().await;
     let mut ids = results.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
     ids.sort_unstable();
     let changed = page.iter().filter(|effect| ids.binary_search(&effect.id).is_ok()).cloned().collect();
-    Ok((changed, page.last().map(|it| it.id).filter(|last| *last < head)))
+    Ok((changed, page.last().map(|effect| effect.id).filter(|last| *last < head)))
 }
 
 fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
@@ -319,14 +261,6 @@ fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &
         (Some(id), _) => Ok(format!("{verb} {noun} {id}\n")),
         (None, _) => Ok(format!("{verb} {count} {noun}{}\n", if count == 1 { "" } else { "s" })),
     }
-}
-
-pub(super) fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
-    if stats.actors.contains_key(name) {
-        return Ok(());
-    }
-    let known: Vec<_> = stats.actors.keys().map(|name| json::word(name)).collect();
-    Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", ")).into())
 }
 
 async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
@@ -402,14 +336,16 @@ async fn limits(
             humantime::format_duration(duration).to_string().into()
         };
     }
-    let (new, new_for_disk) =
-        (serde_json::from_value(groups[0].clone())?, serde_json::from_value(groups[1].clone())?);
+
+    let new = serde_json::from_value(groups[0].clone())?;
+    let new_for_disk = serde_json::from_value(groups[1].clone())?;
     if new != limits {
         system.set_limits(new).await?;
     }
     if new_for_disk != disk_limits {
         system.set_disk_limits(new_for_disk).await?;
     }
+
     let line = |(name, value): (&String, &Value)| {
         vec![name.clone(), value.as_str().map_or_else(|| value.to_string(), Into::into)]
     };

@@ -19,6 +19,9 @@ pub(super) struct Call {
 /// Returns the reply as JSON.
 pub(super) type Sending = BoxFuture<'static, Result<String, String>>;
 
+/// [`send`] for the actor types of this binary.
+pub(super) type SendJson = fn(&ActorSystem, &Call) -> Option<Sending>;
+
 /// Returns `None` if `T` has no type of that name.
 pub(super) fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
     let mut sender = Sender { system, call, sending: None };
@@ -56,7 +59,7 @@ fn invalid(error: serde_json::Error) -> String {
     )
 }
 
-fn failed(error: &dyn std::error::Error, outcome: Outcome) -> String {
+pub(super) fn failed(error: &dyn std::error::Error, outcome: Outcome) -> String {
     let advice = match outcome {
         Outcome::NotExecuted => "The message was not handled",
         _ => "The message may have been handled, so repeat it only with the same --idempotency-key",

@@ -162,17 +162,17 @@ pub(super) fn or_null(json: Option<String>) -> String {
 }
 
 /// Shows seconds in the largest unit of which there are at least two.
-fn rounded(seconds: u64) -> String {
+pub(super) fn rounded(seconds: u64) -> String {
     let units = [(86_400, "d"), (3600, "h"), (60, "m")];
     let (size, unit) = units.into_iter().find(|(size, _)| seconds >= 2 * size).unwrap_or((1, "s"));
     format!("{}{unit}", seconds / size)
 }
 
-fn name(actor: &ActorId) -> String {
+pub(super) fn name(actor: &ActorId) -> String {
     format!("{} {}", json::word(actor.type_name()), json::word(actor.key()))
 }
 
-fn id_object(actor: &ActorId) -> String {
+pub(super) fn id_object(actor: &ActorId) -> String {
     json::object(&[("type", json::string(actor.type_name())), ("key", json::string(actor.key()))])
 }
 

@@ -40,8 +40,9 @@ const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 const PAGE: &str = concat!(
     include_str!("page.html"),
     include_str!("actors.html"),
-    include_str!("workflows.html"),
-    include_str!("indexes.html")
+    include_str!("indexes.html"),
+    include_str!("attention.html"),
+    include_str!("workflows.html")
 );
 const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");
 /// The page may connect only to this port, and other pages may not frame it.
@@ -182,6 +183,7 @@ impl Live {
         let mut update = Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
         update.panels = lock(&self.0.panels).clone();
         update.actor_types = lock(&self.0.actor_types).clone();
+        update.program = self.0.program.name.into();
         update.console = self.0.program.console.as_ref().map(ConsoleInfo::from);
         if let Some(group) = self.group() {
             let (statuses, roster) = (group.statuses(), group.roster());

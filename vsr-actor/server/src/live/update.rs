@@ -33,6 +33,9 @@ pub(crate) struct Update {
     /// The names of the actor types, which the page can look up.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub(crate) actor_types: Vec<String>,
+    /// The name of the program.
+    #[serde(skip_deserializing)]
+    pub(crate) program: String,
     /// `None` if the page has no console.
     #[serde(skip_deserializing)]
     pub(crate) console: Option<ConsoleInfo>,

@@ -1,6 +1,6 @@
 //! Tells an operator which workflows `effects discard` fails.
 
-use crate::actors::json;
+use crate::actors::table;
 use std::collections::BTreeSet;
 use vsr_actor::actors::{ActorError, ActorSystem, EffectStatus, PendingEffect, Position, Stats};
 
@@ -28,20 +28,31 @@ pub(in crate::actors) async fn before_discard(
     Ok(note(stats, &chosen))
 }
 
-/// Names the workflows whose steps are among these effects.
+/// Names the workflows whose steps are among these effects, and says what they do next.
 pub(in crate::actors) fn note(stats: &Stats, discarded: &[PendingEffect]) -> Option<String> {
-    let is_step = |effect: &&PendingEffect| {
-        stats.workflows.contains_key(effect.actor.type_name()) && effect.name() != "workflow-turn"
+    let describe = |is_undo| {
+        let steps = discarded
+            .iter()
+            .filter(|effect| stats.workflows.contains_key(effect.actor.type_name()))
+            .filter(|effect| effect.workflow_step().is_some_and(|step| step.is_undo == is_undo));
+        let workflows: BTreeSet<_> = steps.map(|effect| &effect.actor).collect();
+        let names: Vec<_> = workflows.iter().copied().take(NAMES_MAX).map(table::name).collect();
+
+        let next = if is_undo {
+            "end as undo-failed and wait for an operator"
+        } else {
+            "fail and run their undo actions"
+        };
+        (!names.is_empty()).then(|| {
+            format!(
+                " Unless their code handles that, these workflows {next} ({} in all): {}.",
+                workflows.len(),
+                names.join(", ")
+            )
+        })
     };
-    let workflows: BTreeSet<_> = discarded.iter().filter(is_step).map(|effect| &effect.actor).collect();
-    let names = workflows
-        .iter()
-        .take(NAMES_MAX)
-        .map(|workflow| format!("{} {}", json::word(workflow.type_name()), json::word(workflow.key())));
-    let names = names.reduce(|list, name| format!("{list}, {name}"))?;
-    Some(format!(
-        "This gives up a step that may have reached its receiver. Unless their code handles that, these workflows fail and \
-         run their undo actions ({} in all): {names}.",
-        workflows.len()
-    ))
+
+    let consequences: String = [false, true].into_iter().filter_map(describe).collect();
+    (!consequences.is_empty())
+        .then(|| format!("This gives up a step that may have reached its receiver.{consequences}"))
 }

@@ -1,28 +1,37 @@
 //! The command `workflows`.
 
+mod attention;
+mod changes;
+mod check;
 pub(super) mod discards;
+mod list;
 pub(super) mod route;
+mod rows;
+mod show;
+mod wide;
 
 use super::{
-    commands::{Format, send, unquoted},
-    json,
-    route::Request as ActorRequest,
+    client::{Format, send, unquoted},
+    protocol::{
+        Request as ActorRequest,
+        workflows::{Change, Filter, Message, Request},
+    },
 };
 use crate::{
-    AdminClient, Settings,
-    backup::input_path,
-    command_line::{Command, MakeEffects, with_effects},
+    AdminClient,
+    command_line::{Command, MakeEffects},
     machine::App,
-    process::{self, Level},
-    program::print,
     settings::Layer,
 };
-use clap::{Args, Subcommand};
-use route::{Change, Filter, Request};
-use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
-use vsr_actor::actors::{Actor, ActorId, ActorTypes, VisitActor};
+use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use std::{
+    io::{self, IsTerminal},
+    path::PathBuf,
+    process::ExitCode,
+};
+use vsr_actor::actors::{Actor, ActorTypes, VisitActor};
 
-/// Lists, shows, cancels or retries workflows, or checks new code against a backup.
+/// Lists, shows, signals, updates or repairs workflows, or checks new code against a backup.
 ///
 /// If the replica requires an admin token, set VSR_ADMIN_TOKEN.
 #[derive(Args)]
@@ -35,36 +44,28 @@ struct WorkflowsCommand<S: Args> {
 
 #[derive(Subcommand)]
 enum Action<S: Args> {
-    /// Counts the workflows of each type by status, or lists those of one type.
+    /// Prints the workflows that need an operator, the oldest first, and the failing steps by their errors.
+    Attention(Format),
+    /// Counts the workflows of each type by status, or lists those that a type or a filter selects.
     List {
         /// The name of a type of workflow.
         #[arg(value_name = "TYPE")]
         name: Option<String>,
-        /// Lists only the workflows with this status.
-        #[arg(long, requires = "name", value_parser = route::STATUSES)]
-        status: Vec<String>,
-        /// Lists only the unfinished workflows that started under this version or an earlier one.
-        #[arg(long, requires = "name")]
-        version: Option<u32>,
-        /// Lists only the workflows that have passed their point of no return.
-        #[arg(long, requires = "name")]
-        committed: bool,
-        /// Lists only the workflows that have ended without reading all their signals.
-        #[arg(long, requires = "name")]
-        unread: bool,
         #[command(flatten)]
-        format: Format,
+        filter: Filter,
+        #[command(flatten)]
+        layout: Layout,
     },
     /// Prints the operations of one workflow, with their attempts and errors.
     Show {
         #[command(flatten)]
         workflow: One,
         #[command(flatten)]
-        format: Format,
+        layout: Layout,
     },
     /// Asks a workflow to stop and to undo its work. Steps that have begun finish first, unless they make it stuck.
     Cancel(One),
-    /// Continues a stuck workflow now, or runs its failed undo actions again.
+    /// Continues a stuck workflow now, runs its failed undo actions again, or ends the backoff of its steps.
     Retry {
         /// The name of the workflow's type.
         #[arg(value_name = "TYPE")]
@@ -78,6 +79,30 @@ enum Action<S: Args> {
         /// Selects all workflows of the type that are stuck, or whose undo action has failed, unless they need a decision.
         #[arg(long, conflicts_with = "key")]
         all: bool,
+    },
+    /// Ends a workflow whose undo has failed, after you have done the rest by hand. It keeps its record and its first error.
+    Resolve {
+        #[command(flatten)]
+        workflow: One,
+        /// What you have done. The timeline keeps it.
+        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+        note: String,
+    },
+    /// Queues a signal for a workflow.
+    Signal {
+        #[command(flatten)]
+        workflow: One,
+        #[command(flatten)]
+        content: Content,
+    },
+    /// Asks a workflow to change its state, and prints the reply as JSON. It fails if the workflow refuses.
+    Update {
+        #[command(flatten)]
+        workflow: One,
+        /// The name of the update.
+        update: String,
+        #[command(flatten)]
+        content: Content,
     },
     /// Removes a workflow permanently, without running its undo actions.
     Delete(One),
@@ -105,6 +130,43 @@ struct One {
     quoted: bool,
 }
 
+impl One {
+    fn change(self, change: Change) -> Option<Request> {
+        Some(Request::Change { name: self.name, key: unquoted(self.key, self.quoted)?, change })
+    }
+
+    fn message(self, Content { value, idempotency_key }: Content) -> Option<Message> {
+        Some(Message { name: self.name, key: unquoted(self.key, self.quoted)?, value, idempotency_key })
+    }
+}
+
+#[derive(Args)]
+struct Content {
+    /// The value, such as true, '"Approve"' or '{"street": "Elm"}'.
+    #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    value: String,
+    /// Makes it safe to repeat the command: it takes effect once for this key.
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<String>,
+}
+
+#[derive(Args)]
+struct Layout {
+    /// Prints one JSON object per line, and shortens nothing.
+    #[arg(long)]
+    json: bool,
+    /// Prints all columns, as on a terminal, even to a pipe or a file.
+    #[arg(long, conflicts_with = "json")]
+    wide: bool,
+}
+
+impl Layout {
+    /// Scripts rely on the narrow tables, so only a terminal gets the wide ones without asking.
+    fn is_wide(&self) -> bool {
+        self.wide || !self.json && io::stdout().is_terminal()
+    }
+}
+
 /// Returns the command, unless no type in `T` is a workflow.
 pub(super) fn command<T: ActorTypes, const VERSION: u32, S: Layer + 'static>(
     make: Option<MakeEffects<S>>,
@@ -119,93 +181,46 @@ pub(super) fn command<T: ActorTypes, const VERSION: u32, S: Layer + 'static>(
 
     let mut found = HasWorkflow(false);
     T::visit(&mut found);
-    let command = Command::new("workflows", move |app, WorkflowsCommand::<S> { action, client }| {
-        let change = |One { name, key, quoted }, change| {
-            unquoted(key, quoted).map(|key| Request::Change { name, key, change })
-        };
-        let request = match action {
-            Action::Check { file, own } => return check::<T, VERSION, S>(app, make.as_ref(), own, file),
-            Action::List { name: None, format: Format { json }, .. } => Some(Request::Counts { json }),
-            Action::List {
-                name: Some(name),
-                status,
-                version,
-                committed,
-                unread,
-                format: Format { json },
-            } => Some(Request::List {
-                name,
-                after: None,
-                filter: Filter { status, version, committed, unread },
-                json,
-            }),
-            Action::Show { workflow: One { name, key, quoted }, format: Format { json } } => {
-                unquoted(key, quoted).map(|key| Request::Show { name, key, json })
-            }
-            Action::Cancel(workflow) => change(workflow, Change::Cancel),
-            Action::Delete(workflow) => change(workflow, Change::Delete),
-            Action::Retry { name, key: Some(key), quoted, .. } => {
-                change(One { name, key, quoted }, Change::Retry)
-            }
-            Action::Retry { name, key: None, .. } => Some(Request::RetryAll { name, after: None, count: 0 }),
-        };
-        request.map_or(ExitCode::from(2), |it| send(&app.program, &client, vec![ActorRequest::Workflows(it)]))
-    });
+    let command =
+        Command::new("workflows", move |app, command| run::<T, VERSION, S>(app, make.as_ref(), command));
     found.0.then_some(command)
 }
 
-fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
+fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
     app: &App,
     make: Option<&MakeEffects<S>>,
-    own: S,
-    file: PathBuf,
+    WorkflowsCommand { action, client }: WorkflowsCommand<S>,
 ) -> ExitCode {
-    let loaded = Settings::default().load_with(own, &app.program);
-    let effects = match loaded.and_then(|(_, own)| with_effects(app.clone(), make, own)) {
-        Ok(app) => app.effects.map(|task| task.effects).unwrap_or_default(),
-        Err(error) => return process::fail(&app.program, &error),
+    let program = &app.program;
+    let request = match action {
+        Action::Check { file, own } => return check::check::<T, VERSION, S>(app, make, own, file),
+        Action::Attention(Format { json }) => Some(Request::Attention { json }),
+        Action::List { name: None, filter, layout } if filter == Filter::default() => {
+            Some(Request::Counts { json: layout.json })
+        }
+        Action::List { name: Some(name), filter, layout }
+            if !layout.is_wide() && !filter.failing && filter.older_than.is_none() =>
+        {
+            Some(Request::List { name, after: None, filter, json: layout.json })
+        }
+        Action::List { name, filter, layout } => {
+            return wide::list(program, &client, name, &filter, layout.json);
+        }
+        Action::Show { workflow: One { name, key, quoted }, layout } => match unquoted(key, quoted) {
+            Some(key) if layout.is_wide() => return wide::show(program, &client, &name, &key),
+            key => key.map(|key| Request::Show { name, key, json: layout.json, wide: false }),
+        },
+        Action::Cancel(workflow) => workflow.change(Change::Cancel),
+        Action::Delete(workflow) => workflow.change(Change::Delete),
+        Action::Resolve { workflow, note } => workflow.change(Change::Resolve { note }),
+        Action::Retry { name, key: Some(key), quoted, .. } => One { name, key, quoted }.change(Change::Retry),
+        Action::Retry { name, key: None, .. } => Some(Request::RetryAll { name, after: None, count: 0 }),
+        Action::Signal { workflow, content } => workflow.message(content).map(Request::Signal),
+        Action::Update { workflow, update, content } => {
+            workflow.message(content).map(|message| Request::Update { update, message })
+        }
     };
-    process::run(&app.program, Level::WARN, async {
-        let check = effects.check_backup::<T, VERSION>(input_path(&file), crate::progress::reporter())?;
-        for (workflow, reason) in &check.stuck {
-            print(&format!(
-                "{} {}: {}\n",
-                json::word(workflow.type_name()),
-                json::word(workflow.key()),
-                json::harmless(reason)
-            ));
-        }
-        print_warnings(&check.warnings);
-        if check.still_stuck > 0 {
-            print(&format!("stuck already, and not resumed by this binary: {}\n", check.still_stuck));
-        }
-        match (check.stuck.len(), check.replayed - check.still_stuck) {
-            (0, all) => {
-                print(&format!("this binary continues all {all} unfinished workflows\n"));
-                Ok(())
-            }
-            (stuck, all) => Err(format!(
-                "{stuck} of {all} unfinished workflows would be stuck: do not deploy this binary"
-            )
-            .into()),
-        }
-    })
-}
 
-/// Prints each warning once, because the workflows of one type often share theirs.
-fn print_warnings(warnings: &[(ActorId, String)]) {
-    let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for (workflow, warning) in warnings {
-        keys.entry((workflow.type_name(), warning)).or_default().push(workflow.key());
-    }
-
-    for ((name, warning), keys) in keys {
-        let others = if keys.len() > 1 { format!(" and {} more", keys.len() - 1) } else { String::new() };
-        eprintln!(
-            "warning: {} {}{others}: {}",
-            json::word(name),
-            json::word(keys[0]),
-            json::harmless(warning)
-        );
-    }
+    let Some(request) = request else { return ExitCode::from(2) };
+    send(program, &client, vec![ActorRequest::Workflows(request)])
 }

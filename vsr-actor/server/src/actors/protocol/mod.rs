@@ -1,0 +1,109 @@
+//! The requests and answers of the admin route `/actors`.
+
+mod find;
+pub(super) mod workflows;
+
+pub(super) use find::{Question, Search};
+
+use super::{json, send::Call};
+use serde::{Deserialize, Serialize};
+use std::error::Error;
+use vsr_actor::actors::{Position, Stats};
+
+pub(super) const PATH: &str = "/actors";
+
+/// In a change, an id of `None` means all.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum Request {
+    List {
+        list: List,
+        json: bool,
+    },
+    Show {
+        type_name: String,
+        key: String,
+    },
+    Limits(Vec<(String, String)>),
+    RetryDeadLetters(Option<u64>),
+    DiscardDeadLetters(Option<u64>),
+    ResumeEffects,
+    RetryEffects(Option<Position>),
+    DiscardEffects(Option<Position>),
+    DeleteEffect(Position),
+    HoldEffects(Option<String>),
+    ResumeEffectType(String),
+    /// Retries or discards the effects of one type, one page at a time. `after` has the end of the last page and the
+    /// position at the first, and `count` is that of the earlier pages.
+    ChangeEffects {
+        name: String,
+        discards: bool,
+        after: Option<(Position, Position)>,
+        count: u64,
+    },
+    Send(Call),
+    DeleteActor {
+        type_name: String,
+        key: String,
+    },
+    /// Deletes one page at a time. `count` is that of the earlier pages.
+    DeleteType {
+        type_name: String,
+        count: u64,
+    },
+    Indexes {
+        json: bool,
+    },
+    Find(Search),
+    Query(Question),
+    Workflows(workflows::Request),
+}
+
+impl Request {
+    /// Describes a request for the log, unless it only reads or carries a message.
+    pub(super) fn audit(&self) -> Option<String> {
+        let is_logged = match self {
+            Self::Workflows(request) => request.is_logged(),
+            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) => false,
+            _ => !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_)),
+        };
+        serde_json::to_string(self).ok().filter(|_| is_logged)
+    }
+}
+
+/// One page of a list.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum List {
+    Types,
+    Keys { type_name: String, after: Option<String> },
+    DeadLetters { after: Option<u64> },
+    Effects { after: Option<Position> },
+    SomeEffects { after: Option<Position>, name: Option<String>, failing: bool },
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Answer {
+    /// The text for standard output.
+    pub(super) output: String,
+    /// The text for standard error.
+    pub(super) note: Option<String>,
+    /// The request for the next page.
+    pub(super) next: Option<Request>,
+}
+
+pub(super) type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
+
+impl From<String> for Answer {
+    fn from(output: String) -> Self {
+        Self { output, note: None, next: None }
+    }
+}
+
+pub(super) fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
+    if stats.actors.contains_key(name) {
+        return Ok(());
+    }
+    let known: Vec<_> = stats.actors.keys().map(|name| json::word(name)).collect();
+    Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", ")).into())
+}

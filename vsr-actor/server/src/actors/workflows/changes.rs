@@ -1,0 +1,210 @@
+//! Carries out an operator's changes to workflows, and says what follows from them.
+
+use super::{
+    list::{candidates, is_unfinished, needs_operator},
+    rows,
+};
+use crate::actors::{
+    json,
+    plain::Plain,
+    protocol::{
+        Answer, Outcome, Request as ActorRequest,
+        workflows::{Change, Message, Request},
+    },
+    send::{Call, SendJson, failed},
+};
+use serde_json::Value;
+use std::time::Duration;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use vsr_actor::actors::{
+    ActorSystem, Failure, Stats,
+    workflows::{Timeline, TimelineEntry, WorkflowStatus},
+};
+
+/// How long a retry waits for the workflow's code, which does not run while effects are held.
+const TURN_TIMEOUT: Duration = Duration::from_secs(3);
+const TURN_POLL: Duration = Duration::from_millis(20);
+
+/// The most operations that one sentence names.
+const NAMES_MAX: usize = 20;
+
+const UNCHANGED: &str =
+    "the workflow has ended, has committed, or was cancelled before: see `workflows show`";
+const NOT_UNDO_FAILED: &str = "only a workflow that is undo-failed can be resolved: see `workflows show`";
+
+pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: Change) -> Outcome {
+    let before = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?;
+    let (verb, note) = match change {
+        Change::Cancel => {
+            if !system.cancel_workflow(name, key).await? {
+                return Err(UNCHANGED.into());
+            }
+            ("requested the cancellation of", cancellation_note(&before).map(Into::into))
+        }
+        Change::Retry => ("retried", Some(retry(system, name, &before).await?)),
+        Change::Resolve { note } => {
+            if !system.resolve_workflow(name, key, &note).await? {
+                return Err(NOT_UNDO_FAILED.into());
+            }
+            ("resolved", None)
+        }
+        Change::Delete => {
+            system.delete_workflow(name, key).await?;
+            ("deleted", deletion_note(&before))
+        }
+    };
+
+    Ok(Answer { output: format!("{verb} {} {}\n", json::word(name), json::word(key)), note, next: None })
+}
+
+fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
+    if timeline.info.status == WorkflowStatus::Stuck {
+        return Some(
+            "It was stuck. If its code does not match its journal, it undoes its work once that is fixed.",
+        );
+    }
+
+    let is_failing = timeline.entries.iter().any(|entry| entry.effect.is_some() && entry.error.is_some());
+    is_failing.then_some(
+        "It waits for a step that is being retried. If that cannot succeed, `workflows show` has its effect \
+         for `effects discard`.",
+    )
+}
+
+/// Names what a deleted workflow leaves behind. The journal does not say which operation an undo action reverses.
+fn deletion_note(timeline: &Timeline) -> Option<String> {
+    let is_done = |entry: &TimelineEntry| entry.ended_at.is_some() && !entry.has_failed && !entry.is_dropped;
+    let operations = timeline.entries.iter().filter(|entry| entry.has_effect);
+    let (done, uncertain): (Vec<_>, Vec<_>) = operations.partition(|entry| is_done(entry));
+    let (undone, done): (Vec<_>, Vec<_>) = done.into_iter().partition(|entry| entry.is_undo);
+
+    let lines = [
+        sentence("Done, and not undone by the deletion", &done),
+        sentence("Undo actions that had run", &undone),
+        sentence("Pending or failed, and may have taken effect", &uncertain),
+    ];
+    let lines: Vec<_> = lines.into_iter().flatten().collect();
+    (is_unfinished(&timeline.info) && !lines.is_empty()).then(|| lines.join("\n"))
+}
+
+fn sentence(title: &str, entries: &[&TimelineEntry]) -> Option<String> {
+    let name = |entry: &&TimelineEntry| match &entry.key {
+        Some(key) => format!("{entry} (key {key})"),
+        None => entry.to_string(),
+    };
+    let mut names: Vec<_> = entries.iter().take(NAMES_MAX).map(name).collect();
+    if entries.len() > NAMES_MAX {
+        names.push(format!("and {} more", entries.len() - NAMES_MAX));
+    }
+
+    (!names.is_empty()).then(|| json::harmless(&format!("{title}: {}.", names.join(", "))))
+}
+
+/// Returns a description of the workflow afterwards.
+async fn retry(system: &ActorSystem, name: &str, before: &Timeline) -> Outcome<String> {
+    let key = &before.info.key;
+    if !system.retry_workflow(name, key).await? {
+        return Err(UNCHANGED.into());
+    }
+
+    for entry in &before.entries {
+        if let (Some(effect), Some(_)) = (entry.effect, entry.due) {
+            system.retry_effects(Some(effect)).await?;
+        }
+    }
+
+    // The retry has happened, so a read that fails must not fail the command.
+    Ok(match timeout(TURN_TIMEOUT, status_after_turn(system, name, key)).await {
+        Ok(Ok(status)) => json::harmless(&status),
+        Ok(Err(error)) => format!("Its new status cannot be read: {error}."),
+        Err(_) => "Its code has not finished its turn yet: see `workflows show` and `effects list`.".into(),
+    })
+}
+
+async fn status_after_turn(system: &ActorSystem, name: &str, key: &str) -> Outcome<String> {
+    loop {
+        let overview = system.overview(name, key).await?;
+        let has_turn = overview.effects.first.iter().any(|effect| effect.workflow_step().is_none());
+        if !has_turn && overview.messages.total == 0 {
+            break;
+        }
+        sleep(TURN_POLL).await;
+    }
+
+    let info = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?.info;
+    let status = info.status;
+    Ok(match (rows::reason(&info), info.waits_for) {
+        (Some(reason), _) => format!("Its status is now {status}: {reason}"),
+        (None, Some(wait)) => format!("Its status is now {status}, at: {wait}."),
+        (None, None) => format!("Its status is now {status}."),
+    })
+}
+
+/// Answers [`Request::RetryAll`].
+pub(super) async fn retry_page(
+    system: &ActorSystem,
+    name: String,
+    after: Option<String>,
+    mut count: usize,
+) -> Outcome {
+    let (page, last) = candidates(system, &name, after.as_deref(), true).await?;
+
+    let mut output = String::new();
+    let mut retries = JoinSet::new();
+    for info in page {
+        if info.needs_decision {
+            output +=
+                &format!("skipped {}: read its reason, and retry it by its key\n", json::word(&info.key));
+        } else if needs_operator(&info) {
+            let system = system.clone();
+            let name = name.clone();
+            retries.spawn(async move { system.retry_workflow(&name, &info.key).await });
+        }
+    }
+    for retried in retries.join_all().await {
+        count += usize::from(retried?);
+    }
+
+    if last.is_none() {
+        output += &format!("retried {count} workflow{}\n", if count == 1 { "" } else { "s" });
+    }
+    let next = last.map(|last| Request::RetryAll { name, after: Some(last), count });
+    Ok(Answer { output, note: None, next: next.map(ActorRequest::Workflows) })
+}
+
+pub(super) async fn signal(system: &ActorSystem, send: SendJson, message: Message) -> Outcome {
+    let Message { name, key, value, idempotency_key } = message;
+    let output = format!("queued the signal for {} {}\n", json::word(&name), json::word(&key));
+
+    // The text is passed on, because a parsed value would round the largest numbers.
+    parse(&value)?;
+    let call = Call { type_name: name, key, message: json::object(&[("Signal", value)]), idempotency_key };
+    send(system, &call).ok_or("this binary does not have that workflow type")?.await?;
+    Ok(output.into())
+}
+
+pub(super) async fn update(system: &ActorSystem, stats: &Stats, update: &str, message: Message) -> Outcome {
+    let Message { name, key, value, idempotency_key } = message;
+    let known = stats.workflow_updates.get(&name).map_or(&[][..], Vec::as_slice);
+    if !known.iter().any(|known| known == update) {
+        let known = if known.is_empty() { "none".into() } else { known.join(", ") };
+        return Err(format!("there is no update {}: this type has {known}", json::string(update)).into());
+    }
+
+    let value = parse(&value)?;
+    match system.update_workflow(&name, &key, update, Plain(&value), idempotency_key.as_deref()).await {
+        Ok(Ok(reply)) => Ok(format!("{}\n", json::value(&reply)).into()),
+        Ok(Err(refusal)) => {
+            Err(format!("the workflow has refused the update: {}", json::value(&refusal)).into())
+        }
+        Err(error) => Err(failed(&error, error.outcome()).into()),
+    }
+}
+
+fn parse(value: &str) -> Result<Value, String> {
+    serde_json::from_str(value)
+        .map_err(|error| format!("the value is not JSON ({error}): a text needs double quotes"))
+}
