@@ -19,6 +19,7 @@ mod disk_group;
 mod disk_reserve;
 #[cfg(feature = "disk")]
 mod disk_space;
+mod effect_batches;
 mod effect_commands;
 mod effect_fields;
 mod effect_scheduling;
@@ -26,12 +27,14 @@ mod effects;
 #[cfg(feature = "disk")]
 mod erasure;
 mod events;
+mod feed_starts;
 mod feeds;
 mod fields;
 mod format;
 mod format_1;
 #[cfg(all(feature = "disk", target_os = "linux"))]
 mod full_volume;
+mod handler_time;
 mod indexes;
 mod isolation;
 mod large;

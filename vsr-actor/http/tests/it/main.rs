@@ -9,6 +9,7 @@ mod listings;
 mod repeats;
 mod steering;
 mod streams;
+mod uploads;
 mod waits;
 
 use axum::{Router, body::Body, http::Request, response::Response};

@@ -1,0 +1,28 @@
+//! Whether a new feed begins with a copy.
+
+use super::*;
+use vsr_actor::actors::feed::{FeedCursor, FeedItem};
+
+async fn items_of_new_feed(system: &ActorSystem) -> Vec<FeedItem<Probe, u64>> {
+    let mut feed = system.feed(FeedCursor::default());
+    let mut items = Vec::new();
+    while let Ok(batch) = timeout(5 * SECOND, feed.next()).await {
+        items.extend(batch.unwrap().items);
+    }
+    items
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_from_before_the_first_event_is_copied_although_another_feed_has_started_earlier() {
+    let (_cluster, system) = start().await;
+    items_of_new_feed(&system).await;
+    system.run("silent", [Note(7)]).await;
+    system.run("later", [Note(1), Publish(1)]).await;
+
+    let items = items_of_new_feed(&system).await;
+    assert!(matches!(items[0], FeedItem::Reset), "{items:?}");
+    assert!(
+        items.iter().any(|item| matches!(item, FeedItem::Actor { key, .. } if key == "silent")),
+        "{items:?}"
+    );
+}

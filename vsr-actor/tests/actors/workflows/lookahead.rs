@@ -1,0 +1,171 @@
+//! A step's job takes the next turn itself. That turn counts only if nothing has overtaken it.
+
+use super::{parcel::*, *};
+use crate::effect_batches::committed;
+use std::sync::mpsc;
+
+const TURNS: Option<&str> = Some("workflow-turn");
+
+#[tokio::test(start_paused = true)]
+async fn a_workflow_takes_two_operations_more_than_it_has_steps() {
+    let group = Group::start(async |steps, cx, _| {
+        for step in 0..steps {
+            cx.step_with("work", step, async |_, _| Ok(())).await?;
+        }
+        done()
+    })
+    .await;
+    // The first requests also open sessions.
+    assert_eq!(group.result(2).await, done());
+    sleep(SECOND).await;
+
+    for steps in [0, 1, 3, 100] {
+        let before = committed(&group.cluster).await;
+        assert_eq!(group.result(steps).await, done());
+        assert_eq!(committed(&group.cluster).await - before, steps + 2);
+    }
+}
+
+/// Returns in the middle of a first step that takes a second.
+async fn begin_step(group: &Group) -> WorkflowRef<Flow> {
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(group.world.names(), ["charge"]);
+    flow
+}
+
+async fn charge_and_ship(_: u64, cx: Cx, world: World) -> Ended {
+    world.charge(&cx).await?;
+    world.step(&cx, "ship", 1).await.and(done())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancellation_during_a_step_prevents_the_next() {
+    let group = Group::start(charge_and_ship).await;
+    let flow = begin_step(&group).await;
+
+    assert_eq!(flow.cancel().await, Ok(true));
+    assert_eq!(ended(&flow).await, Err(WorkflowError::Cancelled));
+    assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hold_of_turns_during_a_step_delays_the_next() {
+    let group = Group::start(charge_and_ship).await;
+    let flow = begin_step(&group).await;
+
+    group.system.hold_effects(TURNS).await.unwrap();
+    sleep(10 * SECOND).await;
+    assert_eq!(group.world.names(), ["charge"]);
+
+    group.system.resume_effects().await.unwrap();
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+/// Sends a request so close to the end of a step that the code runs on without it.
+async fn assert_overtakes(request: impl AsyncFnOnce(&WorkflowRef<Parcel>), expected: Ended) {
+    let step_end = Arc::new(tokio::sync::Notify::new());
+    let gate = step_end.clone();
+    let (passes, passed) = mpsc::channel();
+    let depot = Depot::start(move |_, cx| {
+        let gate = gate.clone();
+        let passes = passes.clone();
+        async move {
+            cx.step("pack", async move |_| {
+                gate.notified().await;
+                Ok(())
+            })
+            .await?;
+
+            passes.send(()).unwrap();
+            let address = cx.state(|tracking| tracking.address.clone());
+            Ok(cx.signal(SECOND).await?.map_or(address, |()| "signalled".into()))
+        }
+    })
+    .await;
+
+    tokio::join!(request(&depot.parcel), async { step_end.notify_one() });
+    assert_eq!(timeout(10 * SECOND, depot.parcel.result()).await.unwrap(), Ok(expected));
+    assert_eq!(passed.try_iter().count(), 2, "the code runs for the guess, and again with the request");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signal_wins_against_a_guessed_turn() {
+    assert_overtakes(async |parcel| parcel.signal(()).await.unwrap(), Ok("signalled".into())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_wins_against_a_guessed_turn() {
+    let update = async |parcel: &WorkflowRef<Parcel>| {
+        assert_eq!(parcel.update(to("home")).await, Ok(Ok(String::new())))
+    };
+    assert_overtakes(update, Ok("home".into())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancellation_wins_against_a_guessed_turn() {
+    assert_overtakes(
+        async |parcel| assert_eq!(parcel.cancel().await, Ok(true)),
+        Err(WorkflowError::Cancelled),
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_of_an_idle_workflow_is_not_executed_while_turns_are_held() {
+    let depot = Depot::start(deliver).await;
+    for held in [TURNS, None] {
+        depot.system.hold_effects(held).await.unwrap();
+        let reply = depot.parcel.update(to("office")).await;
+        assert!(matches!(reply, Err(ActorError::Failed(Failure::WorkflowBusy { .. }))), "{reply:?}");
+        depot.system.resume_effects().await.unwrap();
+    }
+
+    assert_eq!(depot.parcel.update(to("home")).await, Ok(Ok(String::new())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_behind_a_step_neither_repeats_nor_loses_it() {
+    let mut group = Group::start(async |_, cx, world| {
+        world.charge(&cx).await?;
+        panic!("a bug")
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    assert_contains(&group.stuck("key").await, "panic");
+
+    group.deploy(group.world.effects(charge_and_ship));
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+/// Only real time has a watchdog.
+#[tokio::test]
+async fn a_hang_behind_a_step_neither_repeats_nor_loses_it() {
+    let mut config = config();
+    config.handler_timeout = SECOND;
+    let cluster = Cluster::builder(1, Flows::default).config(config).start().await.unwrap();
+    let system = ActorSystem::new(cluster.client());
+
+    let (release, released) = mpsc::channel::<()>();
+    let released = Arc::new(Mutex::new(released));
+    let world = World::default();
+    let effects = world.effects(move |_, cx, world| {
+        let released = released.clone();
+        async move {
+            world.charge(&cx).await?;
+            _ = released.lock().unwrap().recv();
+            done()
+        }
+    });
+    let runner = tokio::spawn(effects.run_in(&cluster));
+    let group = Group { cluster, system, world, runner };
+    let flow = group.begin("key", 0).await;
+    group.stuck("key").await;
+
+    drop(release);
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_eq!(timeout(30 * SECOND, ended(&flow)).await.unwrap(), done());
+    assert_eq!(group.world.names(), ["charge"]);
+}

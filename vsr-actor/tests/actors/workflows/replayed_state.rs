@@ -1,0 +1,324 @@
+//! The state that the code sees when it runs again: after a deploy, in a retried undo action, or in a dropped branch.
+
+use super::*;
+use std::mem;
+use vsr_actor::actors::reads::Reads;
+
+#[derive(Serialize, Deserialize)]
+struct Tab;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Bill {
+    items: Vec<u64>,
+    paid: u64,
+    is_approved: bool,
+    note: String,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Change {
+    Add(u64),
+    Approve,
+    Annotate,
+}
+
+type TabCx = WorkflowContext<Tab>;
+
+impl Workflow for Tab {
+    const NAME: &str = "tab";
+    type Signal = ();
+    type Output = String;
+
+    fn reads() -> Reads<Run<Self>> {
+        Reads::new().update::<Change>()
+    }
+}
+
+impl WorkflowState for Tab {
+    type State = Bill;
+}
+
+impl WorkflowUpdate<Change> for Tab {
+    const UPDATE: &str = "change";
+    type Accepted = ();
+    type Refused = ();
+
+    fn update(bill: &mut Bill, change: Change) -> Result<(), ()> {
+        match change {
+            Change::Add(item) => bill.items.push(item),
+            Change::Approve => bill.is_approved = true,
+            Change::Annotate => bill.note += "urgent",
+        }
+        Ok(())
+    }
+}
+
+/// Books each idempotency key once.
+#[derive(Clone, Default)]
+struct Bank {
+    bookings: Arc<Mutex<Vec<(String, String)>>>,
+    refused: Arc<Mutex<Option<&'static str>>>,
+}
+
+impl Bank {
+    /// Starts a step without an input, so that only its place in the code decides its key.
+    fn book(&self, cx: &TabCx, name: &'static str, amount: u64) -> Pending<()> {
+        let bank = self.clone();
+        cx.step(name, async move |attempt| {
+            sleep(SECOND).await;
+            let booking = format!("{name} {amount}");
+            if *bank.refused.lock().unwrap() == Some(&booking) {
+                return Err(Retry::never("down").into());
+            }
+
+            let mut bookings = bank.bookings.lock().unwrap();
+            if bookings.iter().all(|(key, _)| *key != attempt.key) {
+                bookings.push((attempt.key, booking));
+            }
+            Ok(())
+        })
+    }
+}
+
+struct Shop {
+    cluster: Cluster<Actors<Run<Tab>>>,
+    system: ActorSystem,
+    tab: WorkflowRef<Tab>,
+    bank: Bank,
+    runner: Option<JoinHandle<()>>,
+}
+
+impl Shop {
+    /// Starts a workflow, which waits for the first deploy of its code.
+    async fn open() -> Self {
+        let cluster = Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
+        let system = ActorSystem::new(cluster.client());
+        let tab = system.workflow("key");
+        tab.start(Tab).await.unwrap();
+        Self { cluster, system, tab, bank: Bank::default(), runner: None }
+    }
+
+    async fn deploy<F>(&mut self, code: impl Fn(TabCx, Bank) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Ended> + Send + 'static,
+    {
+        if let Some(runner) = &self.runner {
+            runner.abort();
+            let primary = self.cluster.primary().await.unwrap();
+            self.cluster.crash(primary).await.unwrap();
+            self.cluster.restart(primary).await.unwrap();
+            self.system.with_deadline(HOUR).stats().await.unwrap();
+        }
+
+        let bank = self.bank.clone();
+        let effects = Effects::new().workflow(move |Tab, cx| code(cx, bank.clone()));
+        self.runner = Some(tokio::spawn(effects.run_in(&self.cluster)));
+        sleep(5 * SECOND).await;
+    }
+
+    async fn change(&self, change: Change) {
+        assert_eq!(self.tab.update(change).await, Ok(Ok(())));
+        sleep(SECOND).await;
+    }
+
+    fn refuse(&self, booking: &'static str) {
+        *self.bank.refused.lock().unwrap() = Some(booking);
+    }
+
+    async fn repair_and_retry(&self) {
+        *self.bank.refused.lock().unwrap() = None;
+        self.system.retry_workflow("tab", "key").await.unwrap();
+    }
+
+    async fn assert_settles(&self, status: WorkflowStatus, expected: &[&str]) -> WorkflowInfo {
+        sleep(15 * SECOND).await;
+        let info = self.tab.status().await.unwrap().unwrap();
+        assert_eq!(info.status, status, "{info:?}");
+
+        let bookings = self.bank.bookings.lock().unwrap();
+        assert_eq!(Vec::from_iter(bookings.iter().map(|(_, booking)| booking)), expected);
+        info
+    }
+}
+
+async fn charge_and_remember(cx: &TabCx, bank: Bank) -> Result<(), WorkflowError> {
+    bank.book(cx, "charge", 5).await?;
+    cx.state(|bill| bill.paid = 5);
+    cx.undo(move |cx| bank.book(&cx, "refund", cx.state(|bill| bill.paid)));
+    Ok(())
+}
+
+async fn charge_items(cx: &TabCx, bank: Bank) -> Ended {
+    for item in cx.state(|bill| mem::take(&mut bill.items)) {
+        bank.book(cx, "charge", item).await?;
+    }
+    done()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refund_reads_a_write_that_a_deploy_has_added_before_an_update() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        bank.book(&cx, "charge", 5).await?;
+        cx.undo(move |cx| bank.book(&cx, "refund", 5));
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    shop.change(Change::Annotate).await;
+
+    shop.deploy(async |cx, bank| {
+        charge_and_remember(&cx, bank).await?;
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    shop.tab.cancel().await.unwrap();
+    shop.assert_settles(WorkflowStatus::Cancelled, &["charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_a_deploy_has_moved_behind_an_update_counts_once() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        cx.state(|bill| bill.items.push(1));
+        cx.wait_until(DAY, |bill| bill.is_approved).await?;
+        charge_items(&cx, bank).await
+    })
+    .await;
+    shop.change(Change::Annotate).await;
+
+    shop.deploy(async |cx, bank| {
+        cx.wait_until(DAY, |bill| bill.is_approved).await?;
+        cx.state(|bill| bill.items.push(1));
+        charge_items(&cx, bank).await
+    })
+    .await;
+    shop.change(Change::Approve).await;
+    shop.assert_settles(WorkflowStatus::Completed, &["charge 1"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_looser_condition_that_ends_a_wait_before_an_accepted_update_makes_the_workflow_stuck() {
+    async fn charge_batch(cx: TabCx, bank: Bank, size: usize) -> Ended {
+        cx.wait_until(DAY, move |bill| bill.items.len() >= size).await?;
+        charge_items(&cx, bank).await
+    }
+
+    let mut shop = Shop::open().await;
+    shop.deploy(|cx, bank| charge_batch(cx, bank, 5)).await;
+    for item in 1..=3 {
+        shop.change(Change::Add(item)).await;
+    }
+
+    shop.deploy(|cx, bank| charge_batch(cx, bank, 2)).await;
+    shop.system.retry_workflow("tab", "key").await.unwrap();
+    let info = shop.assert_settles(WorkflowStatus::Stuck, &[]).await;
+    assert_contains(&info.stuck.unwrap(), "before an update that was accepted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_undo_action_finds_the_item_that_its_first_run_has_taken() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 5");
+    shop.deploy(async |cx, bank| {
+        cx.state(|bill| bill.items.push(5));
+        cx.undo(async move |cx: TabCx| {
+            while let Some(item) = cx.state(|bill| bill.items.pop()) {
+                bank.book(&cx, "refund", item).await?;
+            }
+            Ok(())
+        });
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_undo_action_does_not_add_to_the_state_twice() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 5");
+    shop.deploy(async |cx, bank| {
+        cx.undo(move |cx| {
+            cx.state(|bill| bill.paid += 5);
+            bank.book(&cx, "refund", cx.state(|bill| bill.paid))
+        });
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_undo_action_that_removes_refunded_items_keeps_the_key_of_each() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 2");
+    shop.deploy(async |cx, bank| {
+        cx.state(|bill| bill.items = vec![1, 2, 3]);
+        cx.undo(async move |cx: TabCx| {
+            while let Some(item) = cx.state(|bill| bill.items.last().copied()) {
+                bank.book(&cx, "refund", item).await?;
+                cx.state(|bill| bill.items.pop());
+            }
+            Ok(())
+        });
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &["refund 3"]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["refund 3", "refund 2", "refund 1"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_undo_action_of_a_dropped_branch_reads_the_write_before_it() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let fail = async { cx.sleep(SECOND / 2).await.and(Ended::Err("sold out".into())) };
+        tokio::try_join!(charge_and_remember(&cx, bank), fail).and(done())
+    })
+    .await;
+
+    shop.assert_settles(WorkflowStatus::Failed, &["charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_approval_that_one_branch_uses_up_does_not_end_the_wait_of_another() {
+    async fn pay_if_approved(cx: &TabCx, bank: &Bank) -> Ended {
+        if cx.wait_until(10 * SECOND, |bill| bill.is_approved).await? {
+            cx.state(|bill| bill.is_approved = false);
+            bank.book(cx, "pay", 1).await?;
+        }
+        done()
+    }
+
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
+    })
+    .await;
+
+    shop.change(Change::Approve).await;
+    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workflow_whose_state_is_too_large_can_be_cancelled() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        charge_and_remember(&cx, bank).await?;
+        cx.state(|bill| bill.note = "x".repeat(70_000));
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::Stuck, &["charge 5"]).await;
+
+    shop.tab.cancel().await.unwrap();
+    shop.assert_settles(WorkflowStatus::Cancelled, &["charge 5", "refund 5"]).await;
+}
