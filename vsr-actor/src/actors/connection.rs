@@ -2,7 +2,7 @@
 
 use super::{
     ActorError, ActorTypes, Actors, Failure,
-    operation::{Caller, CheckedCommand, Command},
+    operation::{Caller, CheckedCommand, Command, ReplyBytes},
     read::{Read, ReadAnswer},
     type_list::find,
 };
@@ -16,10 +16,10 @@ use vsr_core::OpNumber;
 #[async_trait]
 pub(super) trait GroupClient: Send + Sync {
     /// Commits a command with its encoded message, and returns the encoded reply.
-    async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError>;
+    async fn execute(&self, command: Command, message: Bytes) -> Result<ReplyBytes, ActorError>;
 
     /// Like [`execute`](Self::execute), without running the application's code.
-    async fn submit(&self, request: CheckedCommand) -> Result<Vec<u8>, ActorError>;
+    async fn submit(&self, request: CheckedCommand) -> Result<ReplyBytes, ActorError>;
 
     /// Runs a linearizable read.
     async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError>;
@@ -41,7 +41,7 @@ macro_rules! connection {
     ($client:ident, $query:ident, $may_be_older:literal) => {
         #[async_trait]
         impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
-            async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError> {
+            async fn execute(&self, command: Command, message: Bytes) -> Result<ReplyBytes, ActorError> {
                 let caller = || Caller::with(VERSION, self.active_version());
                 let first = caller();
                 let copy =
@@ -58,7 +58,7 @@ macro_rules! connection {
                 }
             }
 
-            async fn submit(&self, request: CheckedCommand) -> Result<Vec<u8>, ActorError> {
+            async fn submit(&self, request: CheckedCommand) -> Result<ReplyBytes, ActorError> {
                 Ok(self.request(request.into()).await?.0.result?)
             }
 

@@ -118,7 +118,7 @@ pub enum Failure {
     #[error("no workflow has this key: it was never started, or has expired since its end")]
     NoWorkflow,
     /// A signal has come too late.
-    #[error("the workflow has ended, and takes no more signals: read its result")]
+    #[error("the workflow has ended, and takes no more signals or updates: read its result")]
     WorkflowEnded,
     /// The key belongs to a workflow with another input.
     #[error(

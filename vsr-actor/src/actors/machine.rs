@@ -215,7 +215,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
 
     fn prefetch(&self, operations: &[ActorOperation<T>]) {
         self.state.store.prefetch(operations.iter().filter_map(|operation| match &operation.0.command {
-            Command::Call { to, .. } => Some((to.type_name.as_str(), to.key())),
+            Command::Call { to, .. } => Some((to.type_name.as_bytes(), to.key())),
             _ => None,
         }));
     }

@@ -8,7 +8,7 @@ use super::{
     type_list::for_each,
 };
 use crate::{Handle, observe::ActorGauges};
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, sync::atomic::Ordering::Relaxed, time::Duration};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,6 +35,7 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
             head.queue_bytes + head.waiting.bytes,
             is_damaged,
             actors.state.limited_dead_letters(),
+            actors.catalog.clone(),
         )
     };
     let system = ActorSystem::new(client.clone()).with_deadline(SAMPLE_INTERVAL);
@@ -42,7 +43,11 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     let mut stalls = Stalls::default();
     loop {
         if let Ok(sample) = client.read_stale(read).await {
-            let (mut stats, table, queue_bytes, is_damaged, dead_letters) = sample.value;
+            let (mut stats, table, queue_bytes, is_damaged, dead_letters, catalog) = sample.value;
+            for (type_name, declared) in &catalog.types {
+                gauges.add_handler_time(type_name, declared.handler_time.swap(0, Relaxed));
+            }
+
             stats.deliveries_paused |= replica.holds_deliveries();
             gauges.set(&types, &stats);
             let event_bytes = if stats.is_on_disk { stats.event_bytes } else { 0 };

@@ -6,6 +6,7 @@
 
 use super::{
     ActorId, ActorLimits, ActorTypes, DiskLimits, Failure, Position, sites,
+    state::fields::Fields,
     type_list::{find, for_each},
     types::{AnyMessage, Find, guarded},
     value::{append, decode},
@@ -76,6 +77,17 @@ pub(super) enum Command {
     Erase,
     /// Makes a type record its deletions. Only its steps are logged. Since format 6.
     Follow(SmolStr),
+    /// Its message is a series of [`Completion`]s, each of which is logged as a `FinishEffect`. Since format 6.
+    FinishEffects,
+}
+
+/// The result of one effect in a batch.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Completion<'a> {
+    pub(super) id: Position,
+    pub(super) type_name: &'a str,
+    #[serde(serialize_with = "super::state::record::as_bytes")]
+    pub(super) message: &'a [u8],
 }
 
 /// How the version of a caller's binary compares with the active one.
@@ -167,12 +179,28 @@ impl CheckedCommand {
 
 /// Returns the command of an encoded operation, and its message.
 pub(super) fn split_request(bytes: &[u8]) -> Result<(Command, &[u8]), PayloadError> {
+    if let Some(call) = split_plain_call(bytes) {
+        return Ok(call);
+    }
+
     // The limit keeps a wrong length from allocating much memory.
     let config = bincode::config::standard().with_limit::<{ 1 << 20 }>();
     let bytes = strip_format::<Command>(bytes)?;
     let (command, read) =
         bincode::serde::borrow_decode_from_slice(bytes, config).map_err(invalid::<Command>)?;
     Ok((command, &bytes[read..]))
+}
+
+/// Reads the most frequent request without serde: a call that has no idempotency key.
+#[inline]
+fn split_plain_call(bytes: &[u8]) -> Option<(Command, &[u8])> {
+    let mut fields = Fields(bytes.strip_prefix(&[FORMAT, TWO_BYTES, 0, 0])?);
+    let key = fields.text()?;
+    let type_name = fields.text()?;
+    let message = fields.0.strip_prefix(&[0])?;
+
+    let to = ActorId { key: key.into(), type_name: type_name.into() };
+    Some((Command::Call { to, idempotency: None }, message))
 }
 
 fn strip_format<T>(bytes: &[u8]) -> Result<&[u8], PayloadError> {
@@ -228,17 +256,20 @@ impl<T> fmt::Debug for ActorOperation<T> {
     }
 }
 
+/// Every replica has a copy of each reply, and most are short.
+pub(super) type ReplyBytes = smallvec::SmallVec<[u8; 24]>;
+
 /// The result of an operation.
 #[derive(Debug)]
 pub(super) struct CommandResult {
     /// Stands for the result when replicas compare their replies.
     hash: u32,
-    pub(super) result: Result<Vec<u8>, Failure>,
+    pub(super) result: Result<ReplyBytes, Failure>,
 }
 
 impl CommandResult {
-    pub(super) fn replied(reply: Vec<u8>, hash: u32) -> Self {
-        Self { hash, result: Ok(reply) }
+    pub(super) fn replied(reply: &[u8], hash: u32) -> Self {
+        Self { hash, result: Ok(ReplyBytes::from_slice(reply)) }
     }
 
     pub(super) fn failed(failure: Failure) -> Self {
@@ -262,7 +293,7 @@ impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
 
     fn decode(from: Bytes) -> Result<Self, PayloadError> {
         let (hash, result) = match strip_format::<Self>(&from)?.split_first_chunk() {
-            Some((hash, [0, reply @ ..])) => (hash, Ok(reply.to_vec())),
+            Some((hash, [0, reply @ ..])) => (hash, Ok(ReplyBytes::from_slice(reply))),
             Some((hash, [1, failure @ ..])) => (hash, Err(decode(failure)?)),
             _ => return Err(invalid::<Self>("it has no status")),
         };

@@ -27,6 +27,13 @@ impl Position {
     pub fn previous(self) -> Self {
         Self { index: self.index.saturating_sub(1), ..self }
     }
+
+    /// Like `to_string`, with one allocation.
+    pub(super) fn text(self) -> String {
+        let mut text = String::with_capacity(48);
+        _ = fmt::write(&mut text, format_args!("{self}"));
+        text
+    }
 }
 
 /// The text is not a [`Position`].

@@ -420,6 +420,7 @@ impl<A: Actor> TestActor<A> {
             seed: seed.into(),
             writer: Some(self.deployed),
             has_format_6: true,
+            are_turns_held: false,
             position,
             timer,
             outputs: &mut outputs,

@@ -77,6 +77,8 @@ pub(super) struct Call<'a> {
     pub(super) writer: Option<u32>,
     /// Whether the state has format 6, so that new workflows get journals of format 2.
     pub(super) has_format_6: bool,
+    /// Whether an operator holds the turns of workflows.
+    pub(super) are_turns_held: bool,
     /// The position of the last effect or event.
     pub(super) position: Position,
     /// `None` unless the message is that of a timer.

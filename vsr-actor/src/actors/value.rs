@@ -170,7 +170,7 @@ impl<'de> Deserialize<'de> for Encoded {
 
 /// Appends one of the layer's own values in bincode.
 pub(super) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
-    bincode::serde::encode_into_std_write(value, into, bincode::config::standard())
+    codec::write_bincode(value, into, bincode::config::standard())
         .expect("these types can always be encoded");
 }
 

@@ -182,6 +182,7 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
         deserialize_str str, deserialize_string string, deserialize_bytes bytes, deserialize_byte_buf buffer,
     }
 
+    #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.inner.deserialize_identifier(visitor)
     }
@@ -248,6 +249,7 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
         self.inner.deserialize_map(visitor)
     }
 
+    #[inline]
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
@@ -312,6 +314,7 @@ impl<'de, V: Visitor<'de>, R: StringReader, O: ReadObserver> Visitor<'de> for Gu
         self.inner.visit_seq(parts).inspect(|_| self.observer.end())
     }
 
+    #[inline]
     fn visit_map<A: MapAccess<'de>>(self, parts: A) -> Result<V::Value, A::Error> {
         let parts = self.descend::<_, A::Error>(parts)?;
         self.inner.visit_map(parts)
@@ -341,11 +344,13 @@ impl<'de, A: SeqAccess<'de>, R: StringReader, O: ReadObserver> SeqAccess<'de> fo
 impl<'de, A: MapAccess<'de>, R: StringReader, O: ReadObserver> MapAccess<'de> for Guarded<'_, A, R, O> {
     type Error = A::Error;
 
+    #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         let seed = self.wrap(seed, self.observer.at(0).seed::<S>());
         self.inner.next_key_seed(seed)
     }
 
+    #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         let seed = self.wrap(seed, self.observer.at(1).seed::<S>());
         self.inner.next_value_seed(seed)

@@ -3,6 +3,7 @@
 use super::{
     bulk::Bulk,
     deserializer::{Guarded, ReadObserver},
+    in_place::Decoder,
     nesting::{DepthLimit, READ_MAX},
     strings::{Borrowed, Forwarded, Stream, TRUNCATED, describe_io},
 };
@@ -13,7 +14,7 @@ use bincode::{
     serde::{DecodeError as SerdeDecodeError, EncodeError as SerdeEncodeError, OwnedSerdeDecoder},
 };
 use serde::{
-    Deserialize, Serialize,
+    Serialize,
     de::{DeserializeOwned, DeserializeSeed},
 };
 use std::{
@@ -136,15 +137,10 @@ impl Named {
         depth: DepthLimit<'_>,
         observer: impl ReadObserver,
     ) -> Result<T, String> {
-        let mut decoder = rmp_serde::Deserializer::from_read_ref(from);
-        decoder.set_max_depth(READ_MAX as usize);
+        let mut decoder = Decoder::new(from);
         let seed = Guarded::seed(depth, Forwarded, observer);
         let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
-        // This decoder does not reveal its position. It is at the end if it cannot read another marker.
-        match bool::deserialize(&mut decoder) {
-            Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
-            _ => Err("bytes are left over".into()),
-        }
+        if decoder.rest.is_empty() { Ok(value) } else { Err("bytes are left over".into()) }
     }
 
     fn read_from<T: DeserializeOwned>(
@@ -182,7 +178,7 @@ fn refuse_trailing(bytes: usize) -> Result<(), String> {
 }
 
 #[inline]
-pub(super) fn write_bincode(
+pub(crate) fn write_bincode(
     value: &impl Serialize,
     into: &mut Vec<u8>,
     config: impl Config,

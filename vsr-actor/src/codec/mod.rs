@@ -14,6 +14,7 @@ mod deserializer;
 mod error;
 mod formats;
 mod ignored;
+mod in_place;
 mod layout;
 mod lost_fields;
 mod named;
@@ -35,6 +36,7 @@ pub(crate) use carried_fields::with_unknown_fields;
 pub(crate) use description::Description;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
+pub(crate) use formats::write_bincode;
 pub(crate) use ignored::Ignored;
 pub(crate) use layout::Layout;
 pub(crate) use lost_fields::{

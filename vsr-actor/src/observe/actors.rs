@@ -11,6 +11,9 @@ meters! {
 
     /// Actors, by the name of their type.
     actors: Gauge by "type": &'static str;
+    /// The time that the messages of each type have taken while this replica was the primary, with decoding, encoding and
+    /// index keys. One thread runs them all, so the group is at its limit when their rates add up to almost a second.
+    actor_handler_nanoseconds_total: Counter by "type": &'static str;
     /// Messages that wait for delivery.
     actor_queued_messages: Gauge;
     /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.
@@ -143,6 +146,10 @@ impl ActorGauges {
         ] {
             gauge.take(value as f64);
         }
+    }
+
+    pub(crate) fn add_handler_time(&mut self, type_name: &'static str, nanoseconds: u64) {
+        self.0.actor_handler_nanoseconds_total.take(type_name, nanoseconds);
     }
 
     pub(crate) fn set_disk(&mut self, event_usage: f64, is_damaged: bool) {

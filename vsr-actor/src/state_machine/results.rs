@@ -129,6 +129,17 @@ impl Slice {
         move || began.is_some_and(|began| began.elapsed() >= time)
     }
 
+    /// Runs code, and adds its nanoseconds to `total`.
+    #[inline]
+    pub(crate) fn timing<T>(&self, total: &AtomicU64, code: impl FnOnce() -> T) -> T {
+        let began = self.began.map(|_| Instant::now());
+        let value = code();
+        if let Some(began) = began {
+            total.fetch_add(began.elapsed().as_nanos() as u64, Relaxed);
+        }
+        value
+    }
+
     /// Runs code that may wait for the disk.
     pub(crate) fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
         self.progress.read_edges.fetch_add(1, Relaxed);

@@ -35,6 +35,8 @@ pub struct EffectConfig {
     pub attempts_max: Option<u32>,
     /// The most attempts in flight. An eighth of them is reserved for actors that have none in flight, and a
     /// failed one keeps its place for 100 ms, or for `backoff_min` if that is less. The default is 64.
+    ///
+    /// Below the default, a successful attempt also keeps its place until its result is committed.
     pub concurrency: usize,
     /// The time between the starts of two attempts, which [`rate_limit`](Self::rate_limit) sets. The default is
     /// zero.

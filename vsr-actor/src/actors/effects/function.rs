@@ -35,6 +35,16 @@ pub(in crate::actors) trait Function: Send + Sync {
 
     fn give_up(&self, effect: &PendingEffect, version: u32, gave_up: GaveUp) -> Outcome;
 
+    /// Whether its messages have only the library's own types, which need no check.
+    fn is_of_library(&self) -> bool {
+        false
+    }
+
+    /// Returns the message for a step that has succeeded, although its job was cut off in the turn behind it.
+    fn succeeded(&self, _: &Shared, _: &Job) -> Option<Bytes> {
+        None
+    }
+
     /// Returns the message for a step that was cancelled before its first attempt.
     fn withdrawn(&self, _: &PendingEffect) -> Option<Bytes> {
         None
@@ -91,7 +101,7 @@ fn outcome<E: Effect>(effect: &PendingEffect, version: u32, result: Result<E::Ou
     let encode = || -> Result<_, EffectError> {
         let (effect, _) = decode_written::<E>(&effect.effect, effect.writer, version)?;
         let Some(message) = effect.into_message(result) else { return Ok(None) };
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(64);
         encode_checked(&message, &mut bytes)?;
         Ok(Some(bytes.into()))
     };

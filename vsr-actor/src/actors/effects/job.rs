@@ -2,6 +2,7 @@
 
 use super::{
     Attempt,
+    clock::ReplicatedClock,
     config::Advice,
     function::{Function, Outcome, Unfinished, outcome_failed},
     scheduler::{Job, Setback, Work},
@@ -25,10 +26,13 @@ use crate::{
     util::tasks::Boxed,
 };
 use bytes::Bytes;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 use tokio::{
     select,
-    sync::oneshot,
+    sync::{oneshot, watch},
     time::{sleep, timeout},
 };
 use tracing::{Instrument, instrument::WithSubscriber};
@@ -45,28 +49,44 @@ const CUT_OFF: &str = "its only attempt was cut off, so it may or may not have r
 pub(in crate::actors) struct Shared {
     pub(in crate::actors) connection: Arc<dyn GroupClient>,
     pub(in crate::actors) replays: Replays,
+    pub(in crate::actors) clock: ReplicatedClock,
+    pub(in crate::actors) are_turns_held: AtomicBool,
     pub(super) counters: AttemptCounters,
     pub(super) find: Find,
 }
 
 pub(super) struct Worker {
-    pub(super) job: Job,
+    pub(super) job: Arc<Job>,
     pub(super) function: Option<Arc<dyn Function>>,
     /// The version of this binary, or `None` if the group has format 1.
     pub(super) version: Option<u32>,
     pub(super) shared: Arc<Shared>,
     pub(super) guard: Arc<Guard>,
+    /// Whether it still counts towards the concurrency of its kind.
+    pub(super) has_place: bool,
+    /// A graceful stop waits for the jobs that have one.
+    pub(super) _delays_stop: Option<watch::Receiver<bool>>,
+}
+
+/// A setback with its reason, if the effect needs another job.
+pub(super) type Ending = Option<(Setback, String)>;
+
+/// How far a job has got by itself.
+pub(super) enum Reached {
+    /// The runner must commit this message.
+    Success(Message),
+    End(Ending),
 }
 
 /// The message for an effect's actor, which that can decode. It is empty if there is none.
 #[derive(Default)]
 pub(super) struct Message {
-    bytes: Bytes,
-    introduced_in: u32,
+    pub(super) bytes: Bytes,
+    pub(super) introduced_in: u32,
 }
 
 impl Message {
-    fn of_library(bytes: Bytes) -> Self {
+    pub(super) fn of_library(bytes: Bytes) -> Self {
         Self { bytes, introduced_in: 0 }
     }
 
@@ -94,17 +114,37 @@ enum Problem {
 }
 
 impl Worker {
-    /// Returns a setback with its reason if the effect needs another job. `abort` ends the attempt, but no commit.
-    pub(super) async fn run(&self, abort: oneshot::Receiver<()>) -> Option<(Setback, String)> {
-        let Job { work, attempt, backoff, .. } = self.job;
-        let done = match work {
+    /// `abort` ends the attempt, but no commit. The rare paths are boxed, to keep the task of every job small.
+    pub(super) async fn run(&self, abort: oneshot::Receiver<()>) -> Reached {
+        let done = match self.function.as_ref().filter(|_| self.job.is_ordinary()) {
+            Some(function) => match self.attempt_until(function, abort).await {
+                Ok(Ok(message)) => return Reached::Success(message),
+                attempted => Box::pin(self.conclude(attempted)).await,
+            },
+            None => Box::pin(self.work(abort)).await,
+        };
+        Reached::End(Box::pin(self.end(done)).await)
+    }
+
+    pub(super) async fn commit_alone(&self, message: Message) -> Ending {
+        let done = self.conclude(Ok(Ok(message))).await;
+        self.end(done).await
+    }
+
+    async fn work(&self, abort: oneshot::Receiver<()>) -> Result<(), Problem> {
+        match self.job.work {
             Work::Notify if self.job.is_withdrawn() => self.withdraw().await,
             Work::Attempt | Work::AnnouncedAttempt => self.attempt_and_finish(abort).await,
             Work::Notify => self.notify().await,
             // The effect was only in flight beside the cause of the crashes.
             Work::SetAside if self.guard.culprits.explains_crashes() => self.attempt_and_finish(abort).await,
             Work::SetAside => self.fail(SET_ASIDE).await,
-        };
+        }
+    }
+
+    /// Tells the group about a setback.
+    async fn end(&self, done: Result<(), Problem>) -> Ending {
+        let Job { attempt, backoff, .. } = *self.job;
         let uncounted = |delay| Setback { attempts: attempt - 1, delay };
         // The log gets no delay for a job that this binary cannot do, so that the next binary starts it at once.
         let (setback, reported, error) = match done.err()? {
@@ -139,13 +179,25 @@ impl Worker {
             // The next reading shows what has become of the effect.
             return Ok(());
         } else {
-            select! {
-                biased;
-                attempted = self.attempt(function.clone()) => attempted,
-                _ = abort => Err(Problem::Aborted),
-            }
+            self.attempt_until(function, abort).await
         };
+        self.conclude(attempted).await
+    }
 
+    async fn attempt_until(&self, function: &Arc<dyn Function>, abort: oneshot::Receiver<()>) -> Attempted {
+        select! {
+            biased;
+            attempted = self.attempt(function.clone()) => attempted,
+            _ = abort => self.known_success().map(Ok).ok_or(Problem::Aborted),
+        }
+    }
+
+    fn known_success(&self) -> Option<Message> {
+        self.function.as_ref()?.succeeded(&self.shared, &self.job).map(Message::of_library)
+    }
+
+    /// Commits the result of an attempt, or gives the effect up if that was the last one.
+    async fn conclude(&self, attempted: Attempted) -> Result<(), Problem> {
         match attempted {
             Ok(outcome) => match self.finish(outcome).await {
                 Ok(()) => Ok(()),
@@ -193,6 +245,8 @@ impl Worker {
             Site { input: self.job.attempt.into(), ..sites::of_effect(Code::Effect, &self.job.effect) };
         let limit = self.job.config.timeout;
         let ended = self.run_guarded(site, limit, self.timed_attempt(function)).await;
+        let ended =
+            ended.or_else(|stopped| self.known_success().map(|message| Some(Ok(Ok(message)))).ok_or(stopped));
 
         let counters = &self.shared.counters;
         let failed = |error| Err(Problem::Failed(error, None));
@@ -224,8 +278,9 @@ impl Worker {
         let job = self.job.clone();
         let effect = &self.job.effect;
         let trace = effect.progress.trace;
-        let attempt =
-            Attempt { key: effect.id.to_string(), actor: effect.actor.clone(), number: job.attempt, trace };
+        // A step has a key of its own, and a turn needs none.
+        let key = if function.is_of_library() && trace.is_none() { String::new() } else { effect.id.text() };
+        let attempt = Attempt { key, actor: effect.actor.clone(), number: job.attempt, trace };
         let span = trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
 
         let version = self.binary_version();
@@ -233,6 +288,7 @@ impl Worker {
         let run = async move {
             Some(
                 match timeout(job.config.timeout, function.run(&shared, &job, version, attempt)).await.ok()? {
+                    Ok(Ok(Some(bytes))) if function.is_of_library() => Ok(Ok(Message::of_library(bytes))),
                     Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
                     Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
                     Err(Unfinished::Failed(error)) => {
@@ -241,7 +297,10 @@ impl Worker {
                 },
             )
         };
-        Box::pin(run.instrument(span.unwrap_or_else(tracing::Span::none)).with_current_subscriber())
+        match span {
+            Some(span) => Box::pin(run.instrument(span).with_current_subscriber()),
+            None => Box::pin(run.with_current_subscriber()),
+        }
     }
 
     async fn run_guarded<T: Send + 'static>(

@@ -2,8 +2,9 @@
 
 use super::EffectConfig;
 use crate::actors::{ActorId, Position};
+use foldhash::HashMap;
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, VecDeque},
     time::Duration,
 };
 
@@ -48,8 +49,9 @@ impl Lane {
 
     fn change<R>(&mut self, actor: &ActorId, change: impl FnOnce(&mut Share) -> R) -> R {
         let share = self.shares.entry(actor.clone()).or_default();
-        let (had_turn, waiting) =
-            (self.order.remove(&(share.running, share.turn)).is_some(), share.ready.len());
+        let waiting = share.ready.len();
+        let had_turn = waiting > 0 && self.order.remove(&(share.running, share.turn)).is_some();
+
         let result = change(share);
         if !had_turn || share.ready.len() < waiting {
             self.turns += 1;

@@ -1,5 +1,7 @@
 //! Effects on the world outside the group.
 
+mod clock;
+mod completions;
 mod config;
 pub(super) mod function;
 pub(super) mod job;

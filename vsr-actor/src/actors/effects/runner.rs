@@ -1,9 +1,11 @@
 //! Follows the table of effects, and starts the jobs that the scheduler plans.
 
 use super::{
-    Effects,
-    job::{Message, Shared, Worker, commit},
-    scheduler::{Job, Pending, Scheduler, Setback},
+    EffectConfig, Effects,
+    clock::ReplicatedClock,
+    completions::{Completions, commit_batch},
+    job::{Ending, Message, Reached, Shared, Worker, commit},
+    scheduler::{Pending, Scheduler},
 };
 use crate::{
     Client, RequestError,
@@ -20,7 +22,7 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
 use tokio::{
@@ -65,7 +67,11 @@ impl Listeners {
     }
 }
 
-type Ended = (Job, Option<(Setback, String)>);
+/// The output of one of the runner's tasks.
+enum Report {
+    Job(Worker, Reached),
+    Batch(Vec<(Worker, Ending)>),
+}
 
 /// Dropping it cancels the attempts in flight.
 pub(super) struct Runner<T: ActorTypes, const VERSION: u32> {
@@ -79,9 +85,12 @@ pub(super) struct Jobs {
     shared: Arc<Shared>,
     scheduler: Scheduler,
     origin: Instant,
-    tasks: JoinSet<Ended>,
+    tasks: JoinSet<Report>,
+    completions: Completions,
+    /// See [`Pending::batch_version`].
+    batch_version: Option<u32>,
     /// Dropping a sender aborts that effect's attempt.
-    aborts: BTreeMap<Position, oneshot::Sender<()>>,
+    aborts: foldhash::HashMap<Position, oneshot::Sender<()>>,
     /// When a failure of each kind was last logged, and how many have followed.
     logged: BTreeMap<Kind, (Instant, u64)>,
     /// The steps that have settings, but have not run here yet.
@@ -95,6 +104,8 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
         let shared = Arc::new(Shared {
             connection: Arc::new(client.clone()),
             replays: crate::actors::workflows::Replays::new(VERSION),
+            clock: ReplicatedClock::new(),
+            are_turns_held: false.into(),
             counters: AttemptCounters::new(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
@@ -116,6 +127,8 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
                 scheduler,
                 origin: Instant::now(),
                 tasks,
+                completions: Completions::default(),
+                batch_version: None,
                 aborts,
                 logged,
                 unused_settings,
@@ -157,20 +170,30 @@ impl Jobs {
         let is_stopping = *self.is_stopping.borrow();
         self.scheduler.stopping = is_stopping.then(|| self.effects.workflows.keys().copied().collect());
 
+        self.batch_version = pending.batch_version;
+        self.shared.clock.observe(pending.time);
+        self.shared.are_turns_held.store(pending.table.is_held(TURN), Relaxed);
+
         let plan = self.scheduler.plan(&pending, self.origin.elapsed());
         plan.aborts.iter().for_each(|id| _ = self.aborts.remove(id));
         for job in plan.jobs {
             let (sender, abort) = oneshot::channel();
             self.aborts.insert(job.effect.id, sender);
-            let function = self.effects.function_for(job.effect.kind());
-            let version = pending.has_results.then_some(version);
-            let worker = Worker { job, function, version, shared: self.shared.clone(), guard: guard.clone() };
-            self.unused_settings.remove(&worker.job.effect.kind());
-            let delays_stop = (!is_stopping).then(|| self.is_stopping.subscribe());
+            let kind = job.effect.kind();
+            self.unused_settings.remove(&kind);
+
+            let worker = Worker {
+                job: Arc::new(job),
+                function: self.effects.function_for(kind),
+                version: pending.has_results.then_some(version),
+                shared: self.shared.clone(),
+                guard: guard.clone(),
+                has_place: true,
+                _delays_stop: (!is_stopping).then(|| self.is_stopping.subscribe()),
+            };
             self.tasks.spawn(async move {
-                let setback = worker.run(abort).await;
-                drop(delays_stop);
-                (worker.job, setback)
+                let reached = worker.run(abort).await;
+                Report::Job(worker, reached)
             });
         }
     }
@@ -183,7 +206,7 @@ impl Jobs {
             sleep(FALLBACK_INTERVAL).await;
             commits.next().await;
         };
-        let mut ended = select! {
+        let first = select! {
             biased;
             Some(ended) = self.tasks.join_next() => Some(ended),
             _ = news => None,
@@ -191,16 +214,60 @@ impl Jobs {
             () = sleep_until(due) => None,
             () = fallback => None,
         };
-        while let Some(result) = ended.take().or_else(|| self.tasks.try_join_next()) {
-            self.end(result);
+        self.take_reports(first);
+    }
+
+    /// Takes one report and all others that are ready, and commits their results together.
+    fn take_reports(&mut self, mut first: Option<Result<Report, JoinError>>) {
+        let now = self.origin.elapsed();
+        while let Some(report) = first.take().or_else(|| self.tasks.try_join_next()) {
+            match report {
+                Ok(Report::Job(worker, Reached::Success(message))) => self.complete(worker, message, now),
+                Ok(Report::Job(worker, Reached::End(ending))) => self.end(&worker, ending, now),
+                Ok(Report::Batch(ended)) => {
+                    self.completions.end_batch();
+                    for (worker, ending) in ended {
+                        self.end(&worker, ending, now);
+                    }
+                }
+                // A job contains the application's panics, so its task fails only when the runtime shuts down.
+                Err(_) => {}
+            }
+        }
+
+        while let Some(batch) = self.completions.next_batch() {
+            self.tasks.spawn(async { Report::Batch(commit_batch(batch).await) });
         }
     }
 
-    fn end(&mut self, ended: Result<Ended, JoinError>) {
-        // A job contains the application's panics, so its task fails only when the runtime shuts down.
-        let Ok((job, setback)) = ended else { return };
+    fn complete(&mut self, mut worker: Worker, message: Message, now: Duration) {
+        // A message that waits for its version must not hold up others.
+        let is_due = self.batch_version.is_some_and(|active| message.introduced_in <= active);
+        if !is_due || !Completions::accepts(&message) {
+            self.tasks.spawn(async move {
+                let ending = worker.commit_alone(message).await;
+                Report::Job(worker, Reached::End(ending))
+            });
+            return;
+        }
+
+        // Otherwise each commit would end fewer effects than callers request with it. A lowered concurrency may be meant
+        // to limit what a crash repeats.
+        if worker.job.config.concurrency >= EffectConfig::new().concurrency && self.completions.has_room() {
+            self.scheduler.free_place(&worker.job, false, now);
+            worker.has_place = false;
+        }
+        self.completions.push(worker, message);
+    }
+
+    fn end(&mut self, worker: &Worker, setback: Ending, now: Duration) {
+        let job = &worker.job;
         let was_aborted = self.aborts.remove(&job.effect.id).is_none();
-        self.scheduler.end_job(&job, setback.as_ref().map(|(setback, _)| *setback), self.origin.elapsed());
+        if worker.has_place {
+            self.scheduler.free_place(job, setback.is_some(), now);
+        }
+        self.scheduler.end_job(job, setback.as_ref().map(|(setback, _)| *setback), now);
+
         let Some((_, reason)) = setback.filter(|_| !was_aborted) else { return };
         let (effect, now) = (&job.effect, Instant::now());
         self.warn_of_unused_settings(&effect.kind());
@@ -236,7 +303,7 @@ impl Jobs {
     /// Waits for the jobs in flight, and starts none. Cancel safe.
     pub(super) async fn finish(&mut self) {
         while let Some(ended) = self.tasks.join_next().await {
-            self.end(ended);
+            self.take_reports(Some(ended));
         }
     }
 

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     actors::{
-        EffectStatus, PendingEffect, Position,
+        EffectStatus, Encoded, PendingEffect, Position,
         bugs::Bug,
         state::{
             State,
@@ -19,10 +19,11 @@ use crate::{
     },
     util::random::mix,
 };
+use foldhash::HashMap;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     mem,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -40,10 +41,12 @@ const NOTICES: EffectConfig = EffectConfig::new().concurrency(256);
 
 /// What a runner reads from the state.
 pub(in crate::actors) struct Pending {
-    table: EffectTable,
+    pub(super) table: EffectTable,
     head: Position,
     /// The replicated time of the last operation.
-    time: u64,
+    pub(super) time: u64,
+    /// The active version, if the group takes results in batches.
+    pub(super) batch_version: Option<u32>,
     /// Whether the group has format 2, in which it records attempts.
     pub(in crate::actors) has_results: bool,
 }
@@ -54,6 +57,7 @@ impl Pending {
             table: head.effects.clone(),
             head: head.history.head(),
             time: head.time,
+            batch_version: head.has_format_6.then_some(head.version),
             has_results: *has_results,
         }
     }
@@ -84,9 +88,16 @@ pub(in crate::actors) struct Job {
     pub(in crate::actors) backoff: Duration,
     /// Whether the effect is known to have had no attempt.
     pub(in crate::actors) is_untried: bool,
+    /// Set when a step has succeeded, before its job runs the workflow's code.
+    pub(in crate::actors) step_result: OnceLock<Encoded>,
 }
 
 impl Job {
+    /// Whether it is a first attempt that nothing suspects of a crash, and that may be repeated. Only those take shortcuts.
+    pub(in crate::actors) fn is_ordinary(&self) -> bool {
+        self.work == Work::Attempt && self.attempt == 1 && !self.config.at_most_once
+    }
+
     pub(in crate::actors) fn why_discarded(&self) -> &'static str {
         if self.effect.progress.is_cancelled {
             "its actor has cancelled it"
@@ -323,14 +334,20 @@ impl Scheduler {
             config,
             backoff: backoff(id, known.setbacks, &config),
             is_untried: mem::take(&mut known.is_untried),
+            step_result: OnceLock::new(),
         })
     }
 
-    /// Ends a job. Without a setback, the next reading decides whether its effect is done.
+    /// Lets the next attempt of a job's kind begin.
+    pub(in crate::actors) fn free_place(&mut self, job: &Job, has_failed: bool, now: Duration) {
+        let lane =
+            self.lanes.entry(Some(job.effect.kind()).filter(|_| job.work != Work::Notify)).or_default();
+        lane.end(&job.effect.actor, has_failed, now);
+    }
+
+    /// Ends a job that has freed its place. Without a setback, the next reading decides whether its effect is done.
     pub(in crate::actors) fn end_job(&mut self, job: &Job, setback: Option<Setback>, now: Duration) {
-        let (effect, id) = (&job.effect, job.effect.id);
-        let lane = self.lanes.entry(Some(effect.kind()).filter(|_| job.work != Work::Notify)).or_default();
-        lane.end(&effect.actor, setback.is_some(), now);
+        let id = job.effect.id;
         self.suspect.take_if(|(suspect, _)| *suspect == id);
         self.ended.push(id);
         if let (Some(known), Some(Setback { attempts, delay })) = (self.known.remove(&id), setback) {

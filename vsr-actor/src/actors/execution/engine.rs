@@ -27,6 +27,7 @@ use crate::{
         },
         types::{Call, Delivery, Failed, Source, guarded},
         value::{append, encode},
+        workflows::TURN,
     },
     encoding::results::Slice,
     guard::{self, Code},
@@ -38,7 +39,7 @@ use std::time::Duration;
 use vsr_disk::ReadError;
 
 /// How long one result continues with timers and queued messages. Later ticks do the rest.
-const DELIVERY_TIME: Duration = Duration::from_millis(50);
+pub(super) const DELIVERY_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct Engine<'a> {
     pub(super) fork: &'a mut Fork,
@@ -51,7 +52,7 @@ pub(super) struct Engine<'a> {
 }
 
 /// Why a request has no reply.
-enum Unanswered {
+pub(super) enum Unanswered {
     Refused(Failure),
     /// It must not look like a failure of the actor, so it ends the whole work.
     Unread(ReadError),
@@ -129,7 +130,8 @@ impl<'a> Engine<'a> {
     pub(super) fn request(mut self, operation: &[u8], trace: Option<TraceContext>) -> Result<(), ReadError> {
         // A caller waits for its own messages, but hardly for those of others.
         let has_backlog = self.fork.head.has_deliveries();
-        let mut reply = Vec::new();
+        let mut reply = std::mem::take(&mut self.fork.buffers.reply);
+        reply.clear();
         let span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         let executed = match self.execute(operation, trace, &mut reply) {
             Err(Unanswered::Unread(error)) => return Err(error),
@@ -149,6 +151,7 @@ impl<'a> Engine<'a> {
                 self.emit(&Step::Refusal(&reply))
             }
         };
+        self.fork.buffers.reply = reply;
         Ok(())
     }
 
@@ -181,18 +184,14 @@ impl<'a> Engine<'a> {
     ) -> Result<(), Unanswered> {
         let (command, message) =
             split_request(operation).map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
-        // The message for an effect often contains the effect, so it may be twice as large.
-        let bytes_max = self.fork.head.limits.message_bytes_max;
-        let is_exempt = match &command {
-            // A workflow has checked its values against the limit at the time of its request.
+        match &command {
+            Command::FinishEffects => return Ok(encode(&self.finish_effects(message)?, reply)?),
             Command::FinishEffect { type_name, .. } | Command::FinishUntried { type_name, .. } => {
-                message.len() as u64 <= 2 * bytes_max || self.fork.head.workflows.contains_key(type_name)
+                self.check_completion(type_name, message)?;
             }
-            _ => false,
-        };
-        if !is_exempt {
-            at_most("message_bytes_max", message.len() as u64, bytes_max)?;
+            _ => at_most("message_bytes_max", message.len() as u64, self.fork.head.limits.message_bytes_max)?,
         }
+
         match command {
             Command::Call { to, idempotency } => {
                 return self.call(&to, idempotency, (message, trace, Caller::of(operation)), reply);
@@ -208,16 +207,6 @@ impl<'a> Engine<'a> {
             Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
             Command::SetLimits(ref limits) => limits.check()?,
             Command::DiscardDeadLetters(id) => self.rescue_dead_letters(id).map_err(Unanswered::Unread)?,
-            // The message is stored as this binary's, although a newer one may have sent it.
-            Command::FinishEffect { ref type_name, .. } | Command::FinishUntried { ref type_name, .. }
-                if !message.is_empty() =>
-            {
-                let decode = (self.fork.binary.find)(type_name)?.decode_message;
-                let any = ActorId { key: SmolStr::default(), type_name: type_name.clone() };
-                let decoded =
-                    guarded(sites::of_message(Code::Message, &any, message), || decode(message).map(drop));
-                decoded.map_err(|failed| self.refusal(failed, &any))?;
-            }
             _ => {}
         }
         Ok(encode(&self.emit(&Step::Command(command, message)), reply)?)
@@ -256,7 +245,7 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    fn refusal(&mut self, failed: Failed, actor: &ActorId) -> Failure {
+    pub(super) fn refusal(&mut self, failed: Failed, actor: &ActorId) -> Failure {
         self.fork.has_met_culprit |= failed.is_of_culprit();
         failed.warn_of_fault(actor);
         failed.failure
@@ -335,12 +324,14 @@ impl<'a> Engine<'a> {
                 seed: (commit.seed ^ mix(head.handled + 1)).into(),
                 writer: Some(binary.version),
                 has_format_6: head.has_format_6,
+                are_turns_held: actor_type.is_workflow && head.effects.is_held(TURN),
                 position: head.history.head(),
                 timer,
                 outputs: &mut outputs,
             };
-            let indexes = catalog.indexes_of(actor_type.name);
-            (actor_type.handle)(call, &mut record, Delivery { message, versions: *versions, source, indexes })
+            let declared = &catalog.types[actor_type.name];
+            let delivery = Delivery { message, versions: *versions, source, indexes: &declared.indexes };
+            self.slice.timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
             if is_request

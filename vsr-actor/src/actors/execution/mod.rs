@@ -4,6 +4,7 @@
 //! handler may run again after a failover, and only one of its runs counts.
 
 mod capacity;
+mod completions;
 mod deletion;
 mod deliveries;
 mod engine;
@@ -68,6 +69,7 @@ struct Buffers {
     outputs: Outputs,
     record: Vec<u8>,
     patch: Vec<u8>,
+    reply: Vec<u8>,
     result: Vec<u8>,
     loader: Loader,
 }

@@ -15,11 +15,9 @@ use crate::{
     },
     encoding::{on_disk::Reading, results::Slice},
 };
+use foldhash::HashMap;
 use smol_str::SmolStr;
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 use vsr_disk::ReadError;
 
 /// A search of the stored timers ends this many nanoseconds ahead, or at the next timer in memory. It would otherwise

@@ -98,7 +98,7 @@ impl<'a> Engine<'a> {
         }
         let (count, mut reply) = (self.state.head.command(&command, &bytes, None), Vec::new());
         super::encode(&count, &mut reply)?;
-        Ok(CommandResult::replied(reply, mix(count) as u32))
+        Ok(CommandResult::replied(&reply, mix(count) as u32))
     }
 
     /// Removes the first timer if it is due, and returns its actor and message.
@@ -131,7 +131,7 @@ impl<'a> Engine<'a> {
             match keys.get(&key) {
                 // Another binary may have stored the reply, so its content is not compared again.
                 Some(stored) if stored.hash == hash => {
-                    return Ok(CommandResult::replied(stored.reply.to_vec(), 1));
+                    return Ok(CommandResult::replied(&stored.reply, 1));
                 }
                 Some(_) => return Err(Failure::KeyReused),
                 None if keys.bytes >= self.state.head.limits.idempotency_bytes_max => {
@@ -149,7 +149,7 @@ impl<'a> Engine<'a> {
             let stored = Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
             Arc::make_mut(&mut self.state.idempotency_keys).insert(key, stored);
         }
-        Ok(CommandResult::replied(reply.bytes, mix(reply.summary.hash) as u32))
+        Ok(CommandResult::replied(&reply.bytes, mix(reply.summary.hash) as u32))
     }
 
     fn expire_keys(&mut self, count: u64) {
@@ -235,6 +235,7 @@ impl<'a> Engine<'a> {
             seed,
             writer: None,
             has_format_6: false,
+            are_turns_held: false,
             position: state.head.history.head(),
             timer: None,
             outputs,

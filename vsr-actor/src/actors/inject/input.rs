@@ -161,7 +161,7 @@ pub fn gave_up(reason: &str) -> GaveUp {
 }
 
 pub fn result_of<T, const VERSION: u32>(reply: ActorReply<T, VERSION>) -> Result<Vec<u8>, Failure> {
-    reply.0.result
+    reply.0.result.map(|reply| reply.into_vec())
 }
 
 /// The state of one replica, whatever its actor types are.

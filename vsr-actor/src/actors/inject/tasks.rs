@@ -34,6 +34,7 @@ impl Runner {
 
     /// `setback` holds the number of failed attempts, and the delay before the next job.
     pub fn end_job(&mut self, job: &Job, setback: Option<(u32, Duration)>, now: Duration) {
+        self.0.free_place(&job.0, setback.is_some(), now);
         self.0.end_job(&job.0, setback.map(|(attempts, delay)| Setback { attempts, delay }), now);
     }
 }

@@ -24,7 +24,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     marker::PhantomData,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
 /// The indexes and queries of an actor type, as [`Actor::reads`] returns them.
@@ -37,6 +37,8 @@ pub(in crate::actors) struct Declared {
     pub(in crate::actors) indexes: Vec<DeclaredIndex>,
     pub(super) queries: BTreeMap<&'static str, RunQuery>,
     pub(in crate::actors) updates: BTreeMap<&'static str, DeclaredUpdate>,
+    /// The nanoseconds that its messages have taken at this replica, since the metrics last took them.
+    pub(in crate::actors) handler_time: AtomicU64,
 }
 
 pub(in crate::actors) struct DeclaredIndex {
@@ -240,9 +242,7 @@ impl Catalog {
             append(&self.definitions.types, &mut bytes);
             self.definitions.fingerprint = vsr_core::checksum(&bytes);
         }
-        if !(declared.indexes.is_empty() && declared.queries.is_empty()) {
-            self.types.insert(actor_type.name, declared);
-        }
+        self.types.insert(actor_type.name, declared);
     }
 
     /// Changes when this binary's version becomes active, which begins its migration.
@@ -280,6 +280,10 @@ impl Catalog {
 
     pub(in crate::actors) fn queries(&self) -> BTreeMap<String, Vec<String>> {
         let names = |declared: &Declared| declared.queries.keys().map(|name| name.to_string()).collect();
-        self.types.iter().map(|(name, declared)| (name.to_string(), names(declared))).collect()
+        let types = self
+            .types
+            .iter()
+            .filter(|(_, declared)| !declared.indexes.is_empty() || !declared.queries.is_empty());
+        types.map(|(name, declared)| (name.to_string(), names(declared))).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Applies committed results to the state.
 
-use super::{Before, Change, Frame, Header, Id, Parts, Step};
+use super::{Before, Change, Frame, Header, Id, Parts, Step, wire};
 use crate::{
     Commit, OpNumber, TraceContext,
     actors::{
@@ -8,15 +8,14 @@ use crate::{
         limits::nanoseconds,
         operation::CommandResult,
         state::{
-            Envelope, Head, State, events::Event, idempotency::Stored, keys, record::ActorRecord,
-            store::Timers,
+            Envelope, Head, State, events::Event, fields::Fields, idempotency::Stored, keys,
+            record::ActorRecord, store::Timers,
         },
         value::decode,
     },
     encoding::results::{Applied, PREFETCH_RESULTS},
     util::random::mix,
 };
-use serde::Deserialize;
 use std::sync::Arc;
 
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
@@ -34,16 +33,29 @@ impl Cursor {
         let previous = head.history.head();
         head.begin(commit);
         head.result_version = Some(commit.version);
-        let actor = ActorId { key: "".into(), type_name: "".into() };
+        let actor = ActorId { key: Default::default(), type_name: Default::default() };
         Self { actor, writer, trace: None, previous }
     }
 
+    fn turn_to(&mut self, Id(type_name, key): Id<'_>) {
+        self.actor.key = key.into();
+        if self.actor.type_name != type_name {
+            self.actor.type_name = type_name.into();
+        }
+    }
+
     /// Applies what a step changes in the head. Returns the count of a command.
+    #[inline]
     pub(in crate::actors) fn step(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
+        // These are two of the three steps of a call.
+        if matches!(step, Step::Write { .. } | Step::Reply(_)) { 0 } else { self.change_head(head, step) }
+    }
+
+    fn change_head(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
         let (writer, trace) = (self.writer, self.trace);
         match *step {
             Step::Handled(actor) | Step::Failed(actor) => {
-                self.actor = actor.into();
+                self.turn_to(actor);
                 head.handled += 1;
                 head.failed += u64::from(matches!(step, Step::Failed(_)));
             }
@@ -81,7 +93,7 @@ impl Cursor {
             }
             Step::DefineIndexes(ref definitions) => head.indexes.define(definitions),
             Step::Index(entry, is_added) => head.indexes.count(entry, is_added),
-            Step::Visited(actor) => self.actor = actor.into(),
+            Step::Visited(actor) => self.turn_to(actor),
             Step::IndexPass(type_name, last, visited) => head.indexes.advance(type_name, last, visited),
             Step::Write { .. }
             | Step::Key(..)
@@ -99,11 +111,7 @@ impl State {
     pub(in crate::actors) fn prefetch(&self, results: &mut dyn Iterator<Item = &[u8]>) {
         let mut ids = [None; PREFETCH_RESULTS];
         for (id, result) in ids.iter_mut().zip(results) {
-            if let Some(mut bytes) = result.strip_prefix(&[Frame::Whole as u8])
-                && let Ok((Header { .. }, Step::Handled(Id(type_name, key)))) = take(&mut bytes)
-            {
-                *id = Some((type_name, key));
-            }
+            *id = result.strip_prefix(&[Frame::Whole as u8]).and_then(wire::first_actor);
         }
         self.store.prefetch(ids.into_iter().flatten());
     }
@@ -140,17 +148,23 @@ impl State {
         self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole)
     }
 
-    fn apply_whole(&mut self, commit: &Commit, mut bytes: &[u8]) -> Result<Applied<CommandResult>, String> {
+    fn apply_whole(&mut self, commit: &Commit, bytes: &[u8]) -> Result<Applied<CommandResult>, String> {
         let checksum = vsr_core::checksum(bytes);
-        let Header { distance, writer } = take(&mut bytes)?;
+        let mut fields = Fields(bytes);
+        let Header { distance, writer } =
+            wire::header(&mut fields).ok_or("a result cannot be decoded: it has no header")?;
         if commit.op.0.wrapping_sub(distance) != self.head.history.head().op {
             return Ok(Applied::Ignored(CommandResult::failed(Failure::overloaded(
                 "the end of a run of results",
             ))));
         }
-        let (mut cursor, mut key) = (Cursor::begin(&mut self.head, commit, writer), None);
+
+        let usual_type = std::mem::take(&mut self.usual_type);
+        let mut cursor = Cursor::begin(&mut self.head, commit, writer);
+        cursor.actor.type_name = usual_type.clone();
+        let mut key = None;
         let answer = loop {
-            let step = take(&mut bytes)?;
+            let step = wire::step(&mut fields, &usual_type)?;
             cursor.step(&mut self.head, &step);
             match step {
                 Step::Write { before, change } => {
@@ -186,7 +200,7 @@ impl State {
                             Stored::new(scoped, fingerprint, reply, reply.len() as u64, commit.timestamp);
                         Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
                     }
-                    break CommandResult::replied(reply.to_vec(), 0);
+                    break CommandResult::replied(reply, 0);
                 }
                 Step::Refusal(failure) => {
                     break CommandResult::failed(decode(failure).map_err(|it| it.to_string())?);
@@ -194,6 +208,8 @@ impl State {
                 _ => {}
             }
         };
+        self.usual_type = cursor.actor.type_name;
+
         // The counts reveal a difference between replicas that format 1 has left behind.
         let counts =
             self.head.queue.len() ^ self.head.effects.pending.len() << 20 ^ self.store.totals.timers << 40;
@@ -231,17 +247,14 @@ impl State {
                 None
             }
         };
-        let (store, is_waiting) = (Arc::make_mut(&mut self.store), self.head.waiting.get(actor).is_some());
+        if before == after {
+            return Ok(());
+        }
+
+        let is_waiting = self.head.waiting.get(actor).is_some();
+        let store = Arc::make_mut(&mut self.store);
         store.count(actor, before.is_some(), after.is_some());
         store.index(actor, before.unwrap_or_default(), after.unwrap_or_default(), is_waiting);
         Ok(())
     }
-}
-
-/// Decodes the value at the start of `bytes`, and moves past it.
-fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, String> {
-    let decoded = bincode::serde::borrow_decode_from_slice(bytes, bincode::config::standard());
-    let (value, length) = decoded.map_err(|error| format!("a result cannot be decoded: {error}"))?;
-    *bytes = &bytes[length..];
-    Ok(value)
 }

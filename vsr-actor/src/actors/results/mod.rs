@@ -5,6 +5,7 @@
 
 mod apply;
 pub(super) mod patch;
+pub(super) mod wire;
 
 pub(super) use apply::Cursor;
 

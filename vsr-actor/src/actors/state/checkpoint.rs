@@ -23,7 +23,16 @@ impl State {
     fn head_only(&self) -> Self {
         let (store, events) = (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
         let (head, parts) = (self.head.clone(), self.parts.clone());
-        Self { head, parts, store, events, idempotency_keys: Arc::default(), below: None, ..*self }
+        Self {
+            head,
+            parts,
+            store,
+            events,
+            idempotency_keys: Arc::default(),
+            below: None,
+            usual_type: self.usual_type.clone(),
+            ..*self
+        }
     }
 
     fn encode(&self) -> io::Result<Vec<u8>> {

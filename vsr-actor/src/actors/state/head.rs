@@ -197,7 +197,7 @@ impl Head {
             Command::Erase if self.has_format_6 => {
                 return self.erasures.begin(self.time, self.history.head());
             }
-            Command::Erase | Command::Follow(_) => {}
+            Command::Erase | Command::Follow(_) | Command::FinishEffects => {}
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;

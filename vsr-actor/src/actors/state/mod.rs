@@ -4,6 +4,7 @@ mod checkpoint;
 pub(super) mod effects;
 mod erasures;
 pub(super) mod events;
+pub(super) mod fields;
 pub(super) mod head;
 mod history;
 pub(super) mod idempotency;
@@ -90,6 +91,8 @@ pub(super) struct State {
     /// Whether a result was ever applied.
     pub(super) has_results: bool,
     pub(super) parts: Option<Parts>,
+    /// The type of the actor that the last result has ended with. It only saves work, and is not stored.
+    pub(super) usual_type: smol_str::SmolStr,
 }
 
 impl State {

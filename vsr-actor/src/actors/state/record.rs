@@ -1,5 +1,6 @@
 //! The stored form of one actor.
 
+use super::fields::Fields;
 use crate::actors::{outputs::Output, value::append};
 use serde::{Deserialize, Serialize, Serializer};
 use smol_str::SmolStr;
@@ -46,7 +47,23 @@ pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) ->
 }
 
 impl<'a> ActorRecord<'a> {
+    #[inline]
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
+        Self::parse_plain(Fields(bytes)).map_or_else(|| Self::parse_any(bytes), Ok)
+    }
+
+    /// Reads a record of format 2 without timers or carried fields, which most are.
+    #[inline]
+    fn parse_plain(mut fields: Fields<'a>) -> Option<Self> {
+        let version = fields.small_number()?;
+        fields.byte().filter(|timers| *timers == 0)?;
+        let state = fields.bytes()?;
+        let written_by = Some(fields.small_number()?);
+        let (entries @ [] | [0, 0, entries @ ..]) = fields.0 else { return None };
+        Some(Self { version, timers: Vec::new(), state, written_by, carried_from: None, entries })
+    }
+
+    fn parse_any(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
         let config = bincode::config::standard();
         let (mut record, mut length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
         if length < bytes.len() {

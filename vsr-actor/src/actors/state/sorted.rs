@@ -1,7 +1,7 @@
 //! An ordered map that is cheap to clone.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser::SerializeSeq};
-use std::{collections::VecDeque, fmt, marker::PhantomData, sync::Arc};
+use std::{cmp::Ordering, collections::VecDeque, fmt, marker::PhantomData, sync::Arc};
 
 const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 
@@ -17,11 +17,13 @@ pub(in crate::actors) struct SortedMap<K, V> {
     /// themselves would miss the CPU's cache twice per step.
     bounds: VecDeque<K>,
     len: usize,
+    /// An empty chunk, because a queue that keeps up would allocate one for each entry.
+    spare: Option<Arc<VecDeque<(K, V)>>>,
 }
 
 impl<K, V> Default for SortedMap<K, V> {
     fn default() -> Self {
-        Self { chunks: VecDeque::new(), bounds: VecDeque::new(), len: 0 }
+        Self { chunks: VecDeque::new(), bounds: VecDeque::new(), len: 0, spare: None }
     }
 }
 
@@ -40,6 +42,13 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// Returns the chunk for `key`, and the index at which the key is or belongs.
     fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
+        // A queue is mostly asked for its first entry, or for one that it has just lost.
+        match self.first().map(|(first, _)| key.cmp(first)) {
+            Some(Ordering::Equal) => return (0, Ok(0)),
+            Some(Ordering::Less) | None => return (0, Err(0)),
+            Some(Ordering::Greater) => {}
+        }
+
         let is_before = |bound: &K| bound <= key;
         // Behind a backlog, the newest entries are the busy ones, and a full search would miss the CPU's cache.
         let tail = self.chunks.len().saturating_sub(TAIL_CHUNKS);
@@ -71,7 +80,9 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
                 Some(chunk) => Arc::make_mut(chunk).push_back((key, value)),
                 None => {
                     self.bounds.push_back(key.clone());
-                    self.chunks.push_back(Arc::new([(key, value)].into()));
+                    let mut chunk = self.spare.take().unwrap_or_else(|| Arc::new(VecDeque::with_capacity(1)));
+                    Arc::make_mut(&mut chunk).push_back((key, value));
+                    self.chunks.push_back(chunk);
                 }
             };
         }
@@ -125,7 +136,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         let removed = chunk.remove(at)?;
         self.len -= 1;
         if chunk.is_empty() {
-            self.chunks.remove(index);
+            self.spare = self.chunks.remove(index);
             self.bounds.remove(index);
         } else if index > 0 && chunk.len() * 4 < chunk.capacity() {
             chunk.shrink_to_fit();

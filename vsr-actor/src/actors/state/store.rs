@@ -2,6 +2,7 @@
 //! has changed since those.
 
 use super::{
+    fields::Fields,
     indexes::entries_in,
     keys::{self, EntryKey},
     patched::Patched,
@@ -101,6 +102,16 @@ pub(in crate::actors) struct Timers {
 }
 
 impl Timers {
+    #[inline]
+    pub(in crate::actors) fn read(fields: &mut Fields<'_>) -> Option<Self> {
+        let first_due = match fields.byte()? {
+            0 => None,
+            1 => Some(fields.number()?),
+            _ => return None,
+        };
+        Some(Self { first_due, count: fields.number()? })
+    }
+
     pub(in crate::actors) fn of(record: &ActorRecord<'_>) -> Self {
         Self { first_due: record.first_due(), count: record.timers.len() as u64 }
     }
@@ -128,9 +139,9 @@ impl Store {
     }
 
     /// Loads the records of these types and keys into the cache, with overlapping misses.
-    pub(in crate::actors) fn prefetch<'a>(&self, ids: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
+    pub(in crate::actors) fn prefetch<'a>(&self, ids: impl Iterator<Item = (&'a [u8], &'a str)> + Clone) {
         for (type_name, actors) in &self.types {
-            let keys = ids.clone().filter(|(name, _)| name == type_name).map(|(_, key)| key);
+            let keys = ids.clone().filter(|(name, _)| *name == type_name.as_bytes()).map(|(_, key)| key);
             actors.prefetch(keys, |Slot { record, .. }| {
                 _ = black_box((record.first().copied(), record.last().copied()))
             });

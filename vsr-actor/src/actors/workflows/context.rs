@@ -6,7 +6,7 @@ use super::{
     messages::{Command, Parent, TURN, Waiter, encoded},
     pending::{Convert, decoded},
     replay::{LoadedWorkflow, Signature, StepCode, Ticket, UndoCode},
-    state::StoredState,
+    state::{StateType, StoredState},
 };
 use crate::{
     actors::{
@@ -286,8 +286,7 @@ impl<W: WorkflowState> WorkflowContext<W> {
     /// If `access` uses the context, or if the state cannot be decoded or encoded.
     pub fn state<T>(&self, access: impl FnOnce(&mut W::State) -> T) -> T {
         let binary = self.workflow.origin.deployed;
-        let can_load = |stored: &StoredState, binary| stored.load::<W>(binary).is_ok();
-        self.workflow().change_state(can_load, |stored| {
+        self.workflow().change_state(StateType::of::<W>(), |stored| {
             let mut state = usable(stored.load::<W>(binary));
             let output = access(&mut state);
             (usable(StoredState::of::<W>(&state, binary)), output)

@@ -93,6 +93,11 @@ pub(super) struct Attempts {
     pub(super) error: Option<String>,
 }
 
+impl Attempts {
+    /// The first attempt has succeeded.
+    pub(super) const FIRST: Self = Self { count: 1, error: None };
+}
+
 impl Kind {
     pub(super) fn name(self) -> &'static str {
         match self {

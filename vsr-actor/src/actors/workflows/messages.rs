@@ -119,7 +119,21 @@ pub(super) enum Control {
     },
     /// Becomes a dead letter with this reason.
     Undelivered(String),
+    /// Like `Done` after one successful attempt, with what the code does next.
+    DoneAhead(Waiter, Encoded, Lookahead, Box<Decision>),
 }
+
+/// What a step's job has assumed when it took the next turn: the length of the journal before the step's result, the time
+/// of that result in milliseconds, and the limits.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Lookahead(pub(super) u64, pub(super) u64, pub(super) TurnLimits);
+
+/// The `batch`, the `places` and the `bytes_max` of a [`Turn`].
+pub(super) type TurnLimits = [u64; 3];
+
+/// Lets a step's job take the next turn. It has an offset, and the journal from there on.
+#[derive(PartialEq, Serialize, Deserialize)]
+pub(super) struct NextTurn(pub(super) u64, pub(super) Encoded, pub(super) TurnLimits);
 
 /// Stands for the number of an operation if the turn itself is blocked.
 pub(super) const TURN_ID: u32 = u32::MAX;
@@ -250,6 +264,8 @@ pub(super) struct Step {
     pub(super) is_repeat: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_undo: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) next: Option<NextTurn>,
 }
 
 /// Stands for any workflow in a message without an input or a signal, because only the names of variants are stored.
@@ -264,13 +280,21 @@ impl Workflow for Untyped {
 
 /// Encodes one of this module's own values.
 pub(super) fn encoded(value: &impl Serialize) -> Encoded {
-    let mut bytes = Vec::with_capacity(128);
+    Encoded(bytes_of(value).into())
+}
+
+fn bytes_of(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(384);
     encode(value, &mut bytes).expect("these types can always be encoded");
-    Encoded(bytes.into())
+    bytes
 }
 
 impl Control {
     pub(super) fn into_message(self) -> Encoded {
-        encoded(&WorkflowMessage::<Untyped>::Internal(Internal(self)))
+        Encoded(self.into_bytes().into())
+    }
+
+    pub(super) fn into_bytes(self) -> Vec<u8> {
+        bytes_of(&WorkflowMessage::<Untyped>::Internal(Internal(self)))
     }
 }

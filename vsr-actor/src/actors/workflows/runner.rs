@@ -2,16 +2,16 @@
 
 use super::{
     WorkflowError,
-    journal::{Attempts, Outcome},
+    journal::{Attempts, MILLISECOND, Outcome},
     maintenance::parking_message,
-    messages::{Control, Decision, Obstacle, Step, TURN, Turn},
+    messages::{Control, Decision, Lookahead, NextTurn, Obstacle, Step, TURN, Turn, Waiter},
     replay::{Code, Replay},
     stored::Stored,
 };
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, ActorId, Attempt, EffectStatus, GaveUp, PendingEffect, Retry,
+        ActorError, ActorId, Attempt, EffectStatus, Encoded, GaveUp, PendingEffect, Retry,
         connection::wrong_answer,
         effects::{
             function::{self, Function, Unfinished},
@@ -27,9 +27,10 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
+use foldhash::HashMap;
 use std::{
-    collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::Ordering::Relaxed},
 };
 
 /// The memory for the futures of one runner. Each counts as `FUTURE_BYTES`, and a multiple of its journal.
@@ -39,6 +40,9 @@ const JOURNAL_FACTOR: usize = 4;
 
 /// The characters that a journal keeps of the error of an attempt that was repeated.
 const ERROR_CHARS: usize = 150;
+
+/// A larger result gets a message of its own, because a decision can fill one.
+const AHEAD_BYTES_MAX: usize = 2048;
 
 const NO_SECOND_RUN: &str = "it may run only once, and may have had its attempt. Ask its receiver, and then cancel \
     the workflow to give the step up, or delete the workflow";
@@ -119,15 +123,11 @@ impl WorkflowFunction {
     ) -> Result<Option<Control>, Unfinished> {
         let replay = shared.replays.get(&self.code, actor, turn.run, turn.from as usize + turn.entries.len());
         let mut replay = replay.lock().await;
-        let fed = match replay.length().checked_sub(turn.from as usize) {
-            Some(seen) => run_code(actor, || replay.feed(turn.entries.get(seen..).unwrap_or_default())),
-            None => {
-                let Some(fed) = catch_up(shared, actor, turn.run, &mut replay).await? else {
-                    return Ok(None);
-                };
-                fed
-            }
+        let Some(fed) = follow(shared, actor, turn.run, &mut replay, (turn.from, &turn.entries)).await?
+        else {
+            return Ok(None);
         };
+
         let decision = fed.and_then(|()| run_code(actor, || Ok(replay.decision(&turn))));
         if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.lock().remove(turn.run);
@@ -150,15 +150,26 @@ impl WorkflowFunction {
             return Ok(Some(Control::Blocked(operation, Obstacle::NoEffect(NO_SECOND_RUN.into()))));
         }
 
-        let replay = shared.replays.get(&self.code, &effect.actor, operation.run, 0);
-        let mut replay = replay.lock().await;
-        if replay.step(operation.id, name).is_none()
-            && let Some(Err(reason)) = catch_up(shared, &effect.actor, operation.run, &mut replay).await?
-        {
+        let length =
+            step.next.as_ref().map_or(0, |NextTurn(from, entries, _)| *from as usize + entries.len());
+        let cached = shared.replays.get(&self.code, &effect.actor, operation.run, length);
+        let mut replay = cached.lock().await;
+        let fed = match &step.next {
+            // These entries may be outdated, so they only continue a future that is in memory.
+            Some(NextTurn(from, entries, _)) if replay.length() > 0 => {
+                follow(shared, &effect.actor, operation.run, &mut replay, (*from, entries)).await?
+            }
+            _ if replay.step(operation.id, name).is_some() => Some(Ok(())),
+            _ => catch_up(shared, &effect.actor, operation.run, &mut replay).await?,
+        };
+        if let Some(Err(reason)) = fed {
             return Ok(Some(self.stuck_at(&step, job, &reason)));
         }
         let Some(code) = replay.step(operation.id, name) else { return Ok(None) };
         drop(replay);
+        // A slow step must not keep the future from being evicted.
+        let if_still_cached = Arc::downgrade(&cached);
+        drop(cached);
 
         let error =
             effect.progress.last_error.as_ref().map(|error| error.chars().take(ERROR_CHARS).collect());
@@ -167,7 +178,16 @@ impl WorkflowFunction {
             let rejection = Retry::rejection_in(&*error).filter(|_| step.is_format_2);
             rejection.map(Err).ok_or(Unfinished::Failed(error))
         })?;
-        Ok(Some(marked(step.done(outcome, attempts), runs_once)))
+
+        let done = step.done(outcome, attempts);
+        if let Control::Done(_, Ok(value), _) = &done
+            && job.is_ordinary()
+            && !shared.are_turns_held.load(Relaxed)
+            && let Some(ahead) = take_next_turn(shared, job, &step, value, &if_still_cached)
+        {
+            return Ok(Some(ahead));
+        }
+        Ok(Some(marked(done, runs_once)))
     }
 
     fn stuck_at(&self, step: &Step, job: &Job, reason: &str) -> Control {
@@ -175,6 +195,57 @@ impl WorkflowFunction {
         let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
         stuck(step.operation, shortened(reason).into())
     }
+}
+
+/// Shows the code a step's result before that is committed, which saves the commit of a turn. After any obstacle, it leaves
+/// the work to an ordinary turn.
+fn take_next_turn(
+    shared: &Shared,
+    job: &Job,
+    step: &Step,
+    value: &Encoded,
+    replay: &Weak<tokio::sync::Mutex<Replay>>,
+) -> Option<Control> {
+    let &NextTurn(from, ref entries, limits) =
+        step.next.as_ref().filter(|_| value.len() <= AHEAD_BYTES_MAX)?;
+    let length = from + entries.len() as u64;
+    let replay = replay.upgrade()?;
+    let mut replay = replay
+        .try_lock()
+        .ok()
+        .filter(|replay| replay.length() as u64 == length && !replay.has_guessed_wrong)?;
+
+    // The step has succeeded, even if the code now hangs.
+    _ = job.step_result.set(value.clone());
+
+    let Waiter { run, id } = step.operation;
+    let time = shared.clock.now() / MILLISECOND;
+    let [batch, places, bytes_max] = limits;
+    let turn = Turn {
+        run,
+        turn: 0,
+        from,
+        entries: entries.clone(),
+        batch,
+        places,
+        bytes_max,
+        is_format_2: true,
+        lacks_room: false,
+    };
+    let decision = run_code(&job.effect.actor, || {
+        replay.guess(id, value.clone(), time)?;
+        Ok(replay.decision(&turn))
+    });
+    // The estimate lags, and `cx.now()` must not come before the end of the step.
+    if replay.has_read_time() {
+        return None;
+    }
+    if decision.as_ref().map_or(true, Decision::ends) {
+        shared.replays.lock().remove(run);
+    }
+
+    let ahead = Lookahead(length, time, limits);
+    Some(Control::DoneAhead(step.operation, value.clone(), ahead, Box::new(decision.ok()?)))
 }
 
 /// Runs a workflow's own code. A fault makes that workflow stuck.
@@ -189,6 +260,20 @@ fn marked(control: Control, runs_once: bool) -> Control {
             Control::DoneOnce(operation, outcome, attempts)
         }
         control => control,
+    }
+}
+
+/// Feeds the entries that an effect carries, or else the stored journal. Returns `None` if the workflow has ended.
+async fn follow(
+    shared: &Shared,
+    actor: &ActorId,
+    run: u64,
+    replay: &mut Replay,
+    (from, entries): (u64, &[u8]),
+) -> Result<Option<Result<(), String>>, Unfinished> {
+    match run_code(actor, || replay.follow(from as usize, entries)) {
+        Ok(false) => catch_up(shared, actor, run, replay).await,
+        fed => Ok(Some(fed.map(drop))),
     }
 }
 
@@ -209,9 +294,7 @@ async fn catch_up(
         .await
         .map_err(|error| Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error))))?;
     let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
-    Ok(stored.map(|stored| {
-        run_code(actor, || replay.feed(stored.journal.get(replay.length()..).unwrap_or_default()))
-    }))
+    Ok(stored.map(|stored| run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
 }
 
 impl Turn {
@@ -252,7 +335,7 @@ pub(super) fn given_up(effect: &PendingEffect, GaveUp { reason }: GaveUp) -> Res
 }
 
 fn bytes_of(control: Control) -> Bytes {
-    Bytes::from_owner(control.into_message().0)
+    control.into_bytes().into()
 }
 
 #[async_trait]
@@ -280,6 +363,18 @@ impl Function for WorkflowFunction {
         given_up(effect, gave_up)
             .map(|control| Some(bytes_of(marked(control, runs_once))))
             .map_err(|error| error.to_string())
+    }
+
+    fn is_of_library(&self) -> bool {
+        true
+    }
+
+    fn succeeded(&self, shared: &Shared, job: &Job) -> Option<Bytes> {
+        let value = job.step_result.get()?.clone();
+        let step: Step = job.effect.effect.decode().ok()?;
+        // A lost thread keeps the future locked.
+        shared.replays.lock().remove(step.operation.run);
+        Some(bytes_of(step.done(Ok(value), Attempts::FIRST)))
     }
 
     fn withdrawn(&self, effect: &PendingEffect) -> Option<Bytes> {

@@ -4,6 +4,7 @@ use super::{Workflow, journal::no_value, state_change::StateChange};
 use crate::actors::{
     Encoded, Failure,
     execution::repeats::compare,
+    summary::content_hash,
     types::Compare,
     value::{decode_whole, decode_written, encoded_checked},
 };
@@ -137,6 +138,24 @@ type Apply = fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<StateCha
 pub(in crate::actors) struct DeclaredUpdate {
     pub(super) apply: Apply,
     pub(super) compare: Compare,
+    pub(super) state_type: StateType,
+}
+
+/// What a replay needs to know about a [`WorkflowState::State`]. Both functions take the version of this binary.
+#[derive(Clone, Copy)]
+pub(super) struct StateType {
+    pub(super) initial: fn(u32) -> Option<StoredState>,
+    /// Returns a hash that equal states have, or `None` if this one cannot be read.
+    pub(super) content: fn(&StoredState, u32) -> Option<u64>,
+}
+
+impl StateType {
+    pub(super) fn of<W: WorkflowState>() -> Self {
+        Self {
+            initial: |binary| StoredState::of::<W>(&W::State::default(), binary).ok(),
+            content: |stored, binary| content_hash(&stored.load::<W>(binary).ok()?),
+        }
+    }
 }
 
 impl DeclaredUpdate {
@@ -162,7 +181,7 @@ impl DeclaredUpdate {
                 Err(refused) => (Err(encoded_checked(&refused)?), None),
             })
         };
-        Self { apply, compare: compare::<U> }
+        Self { apply, compare: compare::<U>, state_type: StateType::of::<W>() }
     }
 }
 

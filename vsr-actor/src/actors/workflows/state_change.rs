@@ -4,24 +4,60 @@
 //! fields that it has changed.
 
 use super::state::StoredState;
-use crate::{actors::Encoded, codec::map_entries};
+use crate::{
+    actors::{Encoded, value::decode},
+    codec::map_entries,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use vsr_core::checksum;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct StateChange {
     pub(super) after: StoredState,
-    /// The checksums of the names of the fields that were changed, added or removed.
-    fields: BTreeSet<u64>,
+    /// The encoded names of the fields that were changed, added or removed, with their earlier values.
+    replaced: Vec<(Encoded, Option<Encoded>)>,
 }
 
 impl StateChange {
     pub(super) fn between(before: &StoredState, after: StoredState) -> Self {
         let [old, new] =
-            [before, &after].map(|state| BTreeSet::from_iter(map_entries(&state.value).unwrap_or_default()));
-        let fields = old.symmetric_difference(&new).map(|(name, _)| checksum(name)).collect();
-        Self { after, fields }
+            [before, &after].map(|state| BTreeMap::from_iter(map_entries(&state.value).unwrap_or_default()));
+        let changed: BTreeSet<_> =
+            old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect();
+
+        let copy = |bytes: &&[u8]| Encoded((*bytes).into());
+        let replaced = changed.into_iter().map(|name| (copy(name), old.get(name).map(copy))).collect();
+        Self { after, replaced }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let replaced = self
+            .replaced
+            .iter()
+            .map(|(name, value)| name.len() + value.as_ref().map_or(0, |value| value.len()));
+        self.after.value.len() + replaced.sum::<usize>()
+    }
+
+    /// Returns a field that it has changed, and whose value in `current` is not the one that it has replaced. `content`
+    /// hashes a state as today's type reads it.
+    pub(super) fn conflict_with(
+        &self,
+        current: &StoredState,
+        content: impl Fn(&StoredState) -> Option<u64>,
+    ) -> Option<String> {
+        let earlier: BTreeMap<_, _> =
+            self.replaced.iter().map(|(name, value)| (&name[..], value.as_deref())).collect();
+        let mut fields = map_entries(&current.value)?;
+        let mut different = Vec::new();
+        for (name, value) in &mut fields {
+            if let Some(earlier) = earlier.get(name).copied().flatten().filter(|earlier| earlier != value) {
+                *value = earlier;
+                different.push(*name);
+            }
+        }
+
+        let name = different.first()?;
+        (content(&self.with_fields(&fields))? != content(current)?).then(|| decode(name).unwrap_or_default())
     }
 
     /// Returns the state after the change, with the other fields as `current` has them, as far as that `is_valid`.
@@ -34,8 +70,9 @@ impl StateChange {
         else {
             return self.after;
         };
-        let is_unchanged = |name: &[u8]| !self.fields.contains(&checksum(name));
-        let mut kept: BTreeMap<_, _> = current.into_iter().filter(|(name, _)| is_unchanged(name)).collect();
+        let changed: BTreeSet<_> = self.replaced.iter().map(|(name, _)| &name[..]).collect();
+        let mut kept: BTreeMap<_, _> =
+            current.into_iter().filter(|(name, _)| !changed.contains(name)).collect();
 
         let common: Vec<_> =
             recorded.iter().map(|&(name, value)| (name, kept.remove(name).unwrap_or(value))).collect();

@@ -199,7 +199,7 @@ impl Serialize for Stored {
         #[serde(transparent)]
         struct Raw<'a>(#[serde(serialize_with = "as_bytes")] &'a [u8]);
 
-        let mut progress = Vec::with_capacity(128);
+        let mut progress = Vec::with_capacity(256);
         append(&self.progress, &mut progress);
         let format: u8 = if self.safeguards == Safeguards::default() { 1 } else { 2 };
         if format == 2 {
@@ -226,6 +226,10 @@ impl<'de> Deserialize<'de> for Stored {
             bincode::serde::decode_from_slice(&progress, config).map(|(both, _)| both)
         };
         let (progress, safeguards) = decoded.map_err(D::Error::custom)?;
-        Ok(Self { progress, safeguards, journal: journal.to_vec() })
+
+        // Most messages append a few entries.
+        let mut with_room = Vec::with_capacity(journal.len() + 96);
+        with_room.extend_from_slice(&journal);
+        Ok(Self { progress, safeguards, journal: with_room })
     }
 }

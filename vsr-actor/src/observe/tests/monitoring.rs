@@ -1,6 +1,6 @@
 //! Checks that the dashboard and the alert rules query existing metrics, according to their types.
 
-use crate::observe::{ACTOR_METRICS, METRICS, Metric, MetricKind, TRANSPORT_METRICS};
+use crate::observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS, METRICS, Metric, MetricKind, TRANSPORT_METRICS};
 use std::{fs, path::Path};
 
 /// The dashboard, and the alarms.
@@ -9,8 +9,17 @@ fn texts() -> [String; 2] {
     ["grafana.json", "alerts.yml"].map(|file| fs::read_to_string(directory.join(file)).expect(file))
 }
 
-fn metric(name: &str) -> Option<&'static Metric> {
-    METRICS.iter().chain(TRANSPORT_METRICS).chain(ACTOR_METRICS).find(|metric| metric.name == name)
+fn metrics() -> impl Iterator<Item = &'static Metric> {
+    METRICS.iter().chain(TRANSPORT_METRICS).chain(ACTOR_METRICS).chain(ACTOR_PROCESS_METRICS)
+}
+
+/// The gateway has no table of metrics. The tests of the order service read its two from a running server.
+fn kind_of(name: &str) -> Option<MetricKind> {
+    match name {
+        "vsr_gateway_requests_total" => Some(MetricKind::Counter),
+        "vsr_gateway_tokens_stale" => Some(MetricKind::Gauge),
+        _ => metrics().find(|metric| metric.name == name).map(|metric| metric.kind),
+    }
 }
 
 /// What is wrong with each metric in a text that has queries.
@@ -25,11 +34,9 @@ fn faults(text: &str) -> Vec<String> {
             continue;
         }
         let grows = ["rate(", "increase("].iter().any(|function| text[..at].ends_with(function));
-        let is_so = match (name.strip_suffix("_bucket"), metric(name)) {
-            (Some(histogram), _) => {
-                grows && metric(histogram).is_some_and(|it| it.kind == MetricKind::Histogram)
-            }
-            (None, Some(metric)) => grows == (metric.kind == MetricKind::Counter),
+        let is_so = match (name.strip_suffix("_bucket"), kind_of(name)) {
+            (Some(histogram), _) => grows && kind_of(histogram) == Some(MetricKind::Histogram),
+            (None, Some(kind)) => grows == (kind == MetricKind::Counter),
             (None, None) => false,
         };
         if !is_so {
@@ -56,12 +63,7 @@ fn dashboard_and_alarms_ask_for_what_there_is() {
 /// A label in a query or a text must be one that the metrics have, or one that Prometheus gives every target.
 #[test]
 fn labels_are_those_of_the_tables() {
-    let known: Vec<_> = METRICS
-        .iter()
-        .chain(TRANSPORT_METRICS)
-        .chain(ACTOR_METRICS)
-        .filter_map(|metric| metric.label)
-        .collect();
+    let known: Vec<_> = metrics().filter_map(|metric| metric.label).chain(["route", "status"]).collect();
     let is_known = |label: &str| {
         ["job", "instance", "group", "replica", "cluster", "le"].contains(&label) || known.contains(&label)
     };

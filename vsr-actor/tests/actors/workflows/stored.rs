@@ -86,8 +86,8 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
     assert_eq!(
         [output, world.keys("ship").concat()],
         [
-            "hello again 964bff23fcef8285-90669026df46040c 7 64d35bf5ead96efa-90669026df46040c",
-            "aa40a324e497c1a6-0"
+            "hello again fc20969590beb74d-90669026df46040c 778 d43ae5b8fd6c98fc-90669026df46040c",
+            "1aa91d69f32237a0-0"
         ]
     );
     replica.shutdown().await.unwrap();

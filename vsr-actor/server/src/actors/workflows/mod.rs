@@ -145,7 +145,7 @@ struct Content {
     /// The value, such as true, '"Approve"' or '{"street": "Elm"}'.
     #[arg(value_name = "JSON", allow_negative_numbers = true)]
     value: String,
-    /// Makes it safe to repeat the command: it takes effect once for this key.
+    /// Makes it safe to repeat the command: it takes effect once for this key. The keys of HTTP callers are apart from it.
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
 }

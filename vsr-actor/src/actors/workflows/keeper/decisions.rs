@@ -11,7 +11,7 @@ use crate::actors::{
     workflows::{
         WorkflowError,
         journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key},
-        messages::{Command, Control, Decision, Step, encoded},
+        messages::{Command, Control, Decision, NextTurn, Step, encoded},
         stored::{Drain, Open},
     },
 };
@@ -63,6 +63,7 @@ impl Keeper<'_, '_> {
 
         let awaits_replies = !(decision.ends() && self.is_format_2());
         let mut details = mem::take(&mut decision.details).into_iter().peekable();
+        let last_start = decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
         for (label, command) in mem::take(&mut decision.starts) {
             let details = details.next_if(|(id, _)| *id == label.id).map(|(_, details)| details);
             let input_bytes =
@@ -85,7 +86,9 @@ impl Keeper<'_, '_> {
 
             self.note_issued(&label, details, input_bytes);
             let id = label.id;
-            if let Some(outcome) = self.issue(label, command, &decision, awaits_replies) {
+            if let Some(outcome) =
+                self.issue(label, command, &decision, awaits_replies, last_start == Some(id))
+            {
                 self.feed(&Entry::Done(id, outcome, Attempts::default()));
             }
         }
@@ -149,6 +152,7 @@ impl Keeper<'_, '_> {
         command: Command,
         decision: &Decision,
         awaits_replies: bool,
+        is_last: bool,
     ) -> Option<Outcome> {
         let id = label.id;
         match command {
@@ -158,7 +162,8 @@ impl Keeper<'_, '_> {
                 self.progress
                     .open
                     .push((id, Open::Step { name: label.name, number, effect: None, is_stopped: false }));
-                self.request_step(id);
+                let next = if is_last { self.offer_next_turn(id) } else { None };
+                self.request_step_with(id, next);
             }
             Command::Sleep(delay) => {
                 if delay == 0 && label.kind == Kind::Signal && self.is_format_2() {
@@ -211,6 +216,10 @@ impl Keeper<'_, '_> {
 
     /// Requests the effect of an operation, if that is a step and has none.
     pub(super) fn request_step(&mut self, id: u32) {
+        self.request_step_with(id, None);
+    }
+
+    fn request_step_with(&mut self, id: u32, next: Option<NextTurn>) {
         let operation = self.waiter(id);
         let is_format_2 = self.is_format_2();
         let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);
@@ -231,6 +240,7 @@ impl Keeper<'_, '_> {
             is_format_2,
             is_repeat: self.safeguards.repeats.contains(&id),
             is_undo: self.safeguards.is_undoing,
+            next,
         });
         *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
     }

@@ -159,7 +159,7 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
     for (index, (time, mut entry)) in entries.into_iter().enumerate() {
         match &mut entry {
             Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
-            Entry::Update(_, change) => change.after.value = no_value(),
+            Entry::Update(_, change) => *change = Default::default(),
             Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
             Entry::Details(details) => _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES),
             _ => {}

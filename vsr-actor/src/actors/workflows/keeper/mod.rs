@@ -4,6 +4,7 @@ mod blocked;
 mod children;
 mod decisions;
 mod ending;
+mod lookahead;
 mod outcomes;
 mod room;
 mod schedule;
@@ -200,6 +201,9 @@ impl<'a, 'b> Keeper<'a, 'b> {
             }
             Control::Done(Waiter { run, id }, outcome, attempts) if run == own => {
                 self.finish(id, outcome, attempts)
+            }
+            Control::DoneAhead(Waiter { run, id }, value, ahead, decision) if run == own => {
+                self.finish_ahead(id, value, ahead, *decision)
             }
             Control::DoneOnce(Waiter { run, id }, outcome, attempts) if run == own => {
                 self.note_repeatable(id, false);

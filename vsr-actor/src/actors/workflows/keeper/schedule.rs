@@ -13,11 +13,11 @@ use crate::actors::{
 use std::mem;
 
 /// The most operations that one turn starts or stops.
-const BATCH_MAX: u64 = 128;
+pub(super) const BATCH_MAX: u64 = 128;
 
 /// A turn carries the whole journal up to the first size, and the new entries up to the second.
 const WHOLE_BYTES: usize = 512;
-const NEW_BYTES: usize = 4096;
+pub(super) const NEW_BYTES: usize = 4096;
 
 impl Keeper<'_, '_> {
     pub(super) fn wake(&mut self) {

@@ -43,7 +43,7 @@ impl Keeper<'_, '_> {
         let state = change.after.clone();
 
         at_most("message_bytes_max", state.value.len() as u64, self.call.limits.message_bytes_max)?;
-        self.take_room_for_signal(name.len() + state.value.len())?;
+        self.take_room_for_signal(name.len() + change.bytes())?;
         self.feed(&Entry::Update(name, change));
         self.safeguards.state = Some(state);
         Ok(true)
@@ -65,7 +65,7 @@ impl Keeper<'_, '_> {
         }
 
         // The code must have seen all that came before, and that includes a deadline whose timer is late.
-        let is_in_turn = progress.is_in_turn || progress.needs_turn;
+        let is_in_turn = progress.is_in_turn || progress.needs_turn || self.call.are_turns_held;
         if is_in_turn || self.is_state_stale() || self.has_overdue_timer() {
             return Err(Failure::WorkflowBusy { needs_turn: !is_in_turn });
         }

@@ -1,13 +1,14 @@
 //! The state as the code sees it, and the waits that depend on it.
 
-use super::operations::LoadedWorkflow;
-use crate::actors::workflows::{messages::encoded, state::StoredState, state_change::StateChange};
+use super::{history::Moment, operations::LoadedWorkflow};
+use crate::actors::workflows::{
+    messages::encoded,
+    state::{StateType, StoredState},
+    state_change::StateChange,
+};
 use std::{mem, thread::ThreadId};
 
 pub(super) type Condition = Box<dyn Fn(&StoredState) -> bool + Send>;
-
-/// Whether the binary with this version can read a state.
-pub(super) type CanLoad = fn(&StoredState, u32) -> bool;
 
 /// Makes each use of the context panic, until it is dropped.
 struct Barred<'a> {
@@ -28,7 +29,7 @@ impl LoadedWorkflow {
 
     pub(in crate::actors::workflows) fn change_state<T>(
         &self,
-        can_load: CanLoad,
+        state_type: StateType,
         change: impl FnOnce(&StoredState) -> (StoredState, T),
     ) -> T {
         let before = self.lock_for_code().state.clone().unwrap_or_default();
@@ -37,9 +38,11 @@ impl LoadedWorkflow {
         drop(barred);
 
         let mut operations = self.lock();
-        operations.can_load_state = Some(can_load);
-        if after.value != before.value {
-            operations.state_written_at = Some(operations.moment);
+        operations.state_type = Some(state_type);
+        operations.state_reads += u64::from(size_of::<T>() > 0);
+        let moment = operations.moment;
+        if operations.trial_until.is_some_and(|until| moment >= until) && after.value != before.value {
+            operations.before_writes.push((moment, before));
         }
         operations.state = Some(after);
         operations.has_new_state = true;
@@ -58,16 +61,40 @@ impl LoadedWorkflow {
         }
         drop(operations);
 
+        if let Some((current, StateType { content, .. })) = self.typed_state()
+            && let Some(field) = change.conflict_with(&current, |state| content(state, self.origin.deployed))
+        {
+            return Err(format!(
+                "an accepted update has changed `{field}`, which the code now leaves with another value before it: guard \
+                 the change with `cx.version()`"
+            ));
+        }
         self.apply(change);
         Ok(())
     }
 
+    fn typed_state(&self) -> Option<(StoredState, StateType)> {
+        let state_type = self.lock().state_type.or(self.origin.code.state_type)?;
+        let written = self.lock().state.clone().filter(|state| !state.value.is_empty());
+        Some((written.or_else(|| (state_type.initial)(self.origin.deployed))?, state_type))
+    }
+
+    /// Returns what a trial has written from this moment on, and forgets that.
+    pub(super) fn take_writes(&self, since: Moment) -> Option<StateChange> {
+        let writes = mem::take(&mut self.lock().before_writes);
+        let (_, before) = writes.into_iter().find(|(moment, _)| *moment >= since)?;
+        let (after, state_type) = self.typed_state()?;
+        let before =
+            if before.value.is_empty() { (state_type.initial)(self.origin.deployed)? } else { before };
+
+        let [old, new] = [&before, &after].map(|state| (state_type.content)(state, self.origin.deployed));
+        (old != new).then(|| StateChange::between(&before, after))
+    }
+
     pub(super) fn apply(&self, change: StateChange) {
-        let current = self.lock().state.take();
-        let can_load = self.lock().can_load_state;
-        let changed = match current.zip(can_load) {
-            Some((current, can_load)) => {
-                change.applied_to(&current, |state| can_load(state, self.origin.deployed))
+        let changed = match self.typed_state() {
+            Some((current, StateType { content, .. })) => {
+                change.applied_to(&current, |state| content(state, self.origin.deployed).is_some())
             }
             None => change.after,
         };

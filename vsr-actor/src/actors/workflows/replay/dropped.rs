@@ -28,6 +28,8 @@ pub(super) struct Findings {
     pub(super) actions: Vec<MissedAction>,
     /// A dropped operation behind which the code commits.
     pub(super) missed_commit: Option<Signature>,
+    /// One behind which the code registers no action, but changes its state.
+    pub(super) missed_write: Option<Signature>,
 }
 
 /// Dropped operations with their numbers.
@@ -208,12 +210,16 @@ impl Search<'_> {
             .last()
             .and_then(|action| next_operation(&operations.history, action))
             .map(|(_, next)| next.signature.clone());
-        let written = operations.state.clone().filter(|_| operations.state_written_at >= Some(since));
         drop(operations);
+
+        let writes = copy.take_writes(since);
+        if writes.is_some() && actions.is_empty() {
+            self.findings.missed_write.get_or_insert(record.signature.clone());
+        }
 
         // A tied action belongs to an operation that only the trial has.
         for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
-            action.states = written.clone().map(|state| [state.clone(), state]);
+            action.missed_writes.clone_from(&writes);
             action.first_operation = first_operation(copy, &mut action);
             self.add(action, (id, record), since, next.clone());
         }
@@ -275,5 +281,6 @@ fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Optio
         (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
     });
     copy.lock().state = state;
+    copy.lock().before_writes.clear();
     copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())
 }

@@ -23,13 +23,17 @@ pub(super) use {
 
 use super::{
     Workflow, WorkflowContext, WorkflowError,
-    journal::{Details, Entry, Kind, Outcome, entries},
+    journal::{Attempts, Details, Entry, Kind, Outcome, entries},
     pending::decoded,
     reason::Replaying,
+    state::StateType,
     stored::Stored,
 };
 use crate::{
-    actors::{ActorId, Encoded, value::encoded_checked},
+    actors::{
+        ActorId, Encoded,
+        value::{append, encoded_checked},
+    },
     guard,
     util::panics::caught,
 };
@@ -66,7 +70,11 @@ const IDLE_POLLS_MAX: usize = 20_000_000;
 
 /// The function of one type of workflow.
 #[derive(Clone)]
-pub(in crate::actors) struct Code(Arc<dyn Fn(Encoded, Arc<LoadedWorkflow>) -> Boxed<Returned> + Send + Sync>);
+pub(in crate::actors) struct Code {
+    start: Arc<dyn Fn(Encoded, Arc<LoadedWorkflow>) -> Boxed<Returned> + Send + Sync>,
+    /// `None` unless the type declares an update.
+    state_type: Option<StateType>,
+}
 
 impl Code {
     pub(in crate::actors) fn new<W: Workflow, F>(
@@ -75,10 +83,13 @@ impl Code {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        Self(Arc::new(move |input, workflow| {
-            let running = code(decoded(input, &workflow), WorkflowContext::new(workflow));
-            Box::pin(async move { Ok(encoded_checked(&running.await?)) })
-        }))
+        Self {
+            state_type: W::reads().0.updates.values().next().map(|update| update.state_type),
+            start: Arc::new(move |input, workflow| {
+                let running = code(decoded(input, &workflow), WorkflowContext::new(workflow));
+                Box::pin(async move { Ok(encoded_checked(&running.await?)) })
+            }),
+        }
     }
 }
 
@@ -124,6 +135,10 @@ pub(super) struct Replay {
     trial_until: Option<Moment>,
     /// See [`Operations::planted`].
     planted: Option<(u32, Outcome)>,
+    /// The offset of the last entry, if that was fed before the stored journal had it.
+    guessed_from: Option<usize>,
+    /// A wrong guess costs a whole replay, and is likely to recur.
+    pub(super) has_guessed_wrong: bool,
 }
 
 impl Replay {
@@ -154,6 +169,8 @@ impl Replay {
             signals: Vec::new(),
             trial_until,
             planted: None,
+            guessed_from: None,
+            has_guessed_wrong: false,
         }
     }
 
@@ -176,10 +193,50 @@ impl Replay {
             None => Ok(()),
         });
         if fed.is_err() {
-            self.origin.journal().clear();
-            *self = Self::at_start(self.origin.clone(), None);
+            self.start_over();
         }
         fed
+    }
+
+    fn start_over(&mut self) {
+        self.origin.journal().clear();
+        *self = Self::at_start(self.origin.clone(), None);
+    }
+
+    /// Shows the code the result of a step, as the journal will probably have it. `time` is in milliseconds.
+    pub(super) fn guess(&mut self, step: u32, value: Encoded, time: u64) -> Result<(), String> {
+        let mut entry = Vec::with_capacity(value.len() + 24);
+        append(
+            &(time.saturating_sub(self.started_at), Entry::Done(step, Ok(value), Attempts::FIRST)),
+            &mut entry,
+        );
+        self.guessed_from = Some(self.length());
+        self.feed(&entry)
+    }
+
+    /// Whether the code has read the time of the last entry.
+    pub(super) fn has_read_time(&self) -> bool {
+        let operations = self.started.as_ref().map(|(workflow, _)| workflow.lock());
+        operations.is_some_and(|operations| operations.time_read_at == Some(operations.arrival))
+    }
+
+    /// Catches up with the stored journal, of which `entries` start at the offset `from`. Returns `false` if it needs
+    /// earlier entries for that.
+    pub(super) fn follow(&mut self, from: usize, entries: &[u8]) -> Result<bool, String> {
+        if let Some(guessed_from) = self.guessed_from {
+            let Some(stored) = guessed_from.checked_sub(from).map(|at| entries.get(at..).unwrap_or_default())
+            else {
+                return Ok(false);
+            };
+            self.guessed_from = None;
+            if !stored.starts_with(&self.origin.journal()[guessed_from..]) {
+                self.start_over();
+                self.has_guessed_wrong = true;
+            }
+        }
+
+        let Some(seen) = self.length().checked_sub(from) else { return Ok(false) };
+        self.feed(entries.get(seen..).unwrap_or_default()).map(|()| true)
     }
 
     fn play_all(&mut self) -> Result<Arc<LoadedWorkflow>, String> {
@@ -272,6 +329,7 @@ impl Replay {
         let Entry::Start { input, version, time } = entry else { return Err(NO_START.into()) };
 
         let mut operations = Operations::new(self.seed.is_none(), time);
+        operations.trial_until = self.trial_until;
         operations.planted = self.planted.take();
         let workflow = Arc::new(LoadedWorkflow {
             origin: self.origin.clone(),
@@ -427,9 +485,9 @@ impl Replay {
         Err(NEVER_RESTS.into())
     }
 
-    /// Returns the closure of a step in flight.
+    /// Returns the closure of a step in flight. A wrong guess may have led to another one, so there is none behind a guess.
     pub(super) fn step(&self, id: u32, name: &str) -> Option<StepCode> {
-        let operations = self.started.as_ref()?.0.lock();
+        let operations = self.started.as_ref().filter(|_| self.guessed_from.is_none())?.0.lock();
         operations.open.get(&id).filter(|operation| operation.label.name == name)?.code.clone()
     }
 
@@ -441,7 +499,7 @@ impl Replay {
 
 /// Runs the application's function, and then ends the workflow. It never returns.
 async fn run(workflow: Arc<LoadedWorkflow>, input: Encoded, is_trial: bool) {
-    let returned = (workflow.origin.code.0.0)(input, workflow.clone()).await;
+    let returned = (workflow.origin.code.start)(input, workflow.clone()).await;
     workflow.lock().returned =
         Some(returned.clone().map(|output| output.unwrap_or_else(|_| super::journal::no_value())));
     if !is_trial {

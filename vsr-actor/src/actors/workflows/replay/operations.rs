@@ -2,7 +2,7 @@
 
 use super::{
     Origin,
-    conditions::{CanLoad, Condition},
+    conditions::Condition,
     history::{History, Moment, Record, Signature, StandIn},
     outcomes::{Arrival, Outcomes},
     resume::EarlierRun,
@@ -15,7 +15,7 @@ use crate::{
             WorkflowError,
             journal::{Details, Kind, Label, Outcome},
             messages::Command,
-            state::StoredState,
+            state::{StateType, StoredState},
         },
     },
     util::random::mix,
@@ -73,6 +73,8 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) poller: Option<ThreadId>,
     /// The time of the last entry, in milliseconds since the Unix epoch.
     pub(super) now: u64,
+    /// The last entry whose time the code has read.
+    pub(super) time_read_at: Option<Arrival>,
     random_numbers: u64,
     pub(super) arrival: Arrival,
     pub(super) moment: Moment,
@@ -98,8 +100,12 @@ pub(in crate::actors::workflows) struct Operations {
 
     pub(super) state: Option<StoredState>,
     /// Set once the code has used its state.
-    pub(super) can_load_state: Option<CanLoad>,
-    pub(super) state_written_at: Option<Moment>,
+    pub(super) state_type: Option<StateType>,
+    /// How often the code has taken a value out of its state.
+    pub(super) state_reads: u64,
+    /// The moment at which a trial leaves the journal, and the state before each of its writes from then on.
+    pub(super) trial_until: Option<Moment>,
+    pub(super) before_writes: Vec<(Moment, StoredState)>,
     /// Whether the conditions must be checked again.
     pub(super) has_new_state: bool,
     /// The timers that end early once the state meets a condition.
@@ -179,6 +185,7 @@ impl Operations {
 
     /// A retried undo action reads its earlier times again, so that it repeats its messages exactly.
     pub(in crate::actors::workflows) fn time(&mut self) -> u64 {
+        self.time_read_at = Some(self.arrival);
         self.undoing.as_mut().map_or(self.now, |(_, run)| run.time(self.now))
     }
 

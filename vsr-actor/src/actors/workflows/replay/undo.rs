@@ -51,9 +51,11 @@ pub(in crate::actors::workflows) struct UndoAction {
     pub(super) precedes: u32,
     /// Its first step or message, once it has run.
     pub(super) first_operation: Option<Signature>,
-    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run, unless
-    /// only a trial has made the writes before it.
-    pub(super) states: Option<[StoredState; 2]>,
+    /// What its branch would have written to the state, had that not been dropped.
+    pub(super) missed_writes: Option<StateChange>,
+    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run.
+    states: Option<[StoredState; 2]>,
+    has_read_state: bool,
     earlier_run: EarlierRun,
     failure: Option<WorkflowError>,
 }
@@ -69,7 +71,9 @@ impl Operations {
             follows: code.tied_to.or(self.last_taken),
             precedes: self.next_id,
             first_operation: None,
+            missed_writes: None,
             states: None,
+            has_read_state: false,
             earlier_run: EarlierRun::default(),
             failure: None,
             code,
@@ -170,8 +174,19 @@ impl Undoing<'_> {
         if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
             self.ask_operator(format!("nothing is undone yet, because {doubt}. Retry the workflow to undo it anyway, or delete it to keep its work")).await;
         }
-        let dropped = doubtful.first().map(|missed| missed.operation.clone());
+        let dropped =
+            doubtful.first().map(|missed| missed.operation.clone()).or(findings.missed_write.clone());
         self.run_until_done(&mut actions, dropped).await;
+
+        let relies_on_state =
+            actions.iter().any(|action| action.has_read_state && action.code.tied_to.is_none());
+        if let Some(operation) = findings.missed_write.filter(|_| relies_on_state) {
+            self.ask_operator(format!(
+                "the code has dropped {operation}, so the state that the undo actions have read does not know of it. \
+                 Undo it by hand if it has left something to undo, and then retry the workflow"
+            ))
+            .await;
+        }
 
         let left = without_substitute(self.workflow, doubtful, &actions);
         let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
@@ -225,9 +240,7 @@ impl Undoing<'_> {
         if self.workflow.seed.is_some() {
             self.workflow.lock().mark_children(actions, self.workflow.origin.run);
         }
-        for action in actions.iter_mut().rev() {
-            self.run(action).await;
-        }
+        self.run_remaining(actions).await;
 
         while let Some(failure) = work_left(actions, dropped.as_ref()) {
             let risky = actions
@@ -239,10 +252,18 @@ impl Undoing<'_> {
                 None => _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure))).await,
             }
 
-            for action in actions.iter_mut().rev() {
-                if action.failure.is_some() {
-                    self.run(action).await;
-                }
+            self.run_remaining(actions).await;
+        }
+    }
+
+    async fn run_remaining(&self, actions: &mut [UndoAction]) {
+        for action in actions.iter_mut().rev() {
+            if action.states.is_none() || action.failure.is_some() {
+                self.run(action).await;
+            }
+            // The next action could repay what the state says that this one still owes.
+            if action.failure.is_some() && action.has_read_state && self.workflow.seed.is_some() {
+                return;
             }
         }
     }
@@ -275,6 +296,9 @@ impl Undoing<'_> {
         action: &mut UndoAction,
         value: Option<Encoded>,
     ) -> Result<Option<bool>, WorkflowError> {
+        if let Some(writes) = action.missed_writes.take() {
+            self.workflow.apply(writes);
+        }
         let shared = self.workflow.lock().state.clone();
         // Without a state there is nothing to go back to, and callers must not get one.
         let earlier = action.states.take().filter(|[first, _]| shared.is_some() || !first.value.is_empty());
@@ -282,7 +306,9 @@ impl Undoing<'_> {
             self.workflow.lock().state = Some(first.clone());
         }
 
+        let reads = self.workflow.lock().state_reads;
         let result = (action.code.run)(self.workflow.clone(), value).await;
+        action.has_read_state = self.workflow.lock().state_reads > reads;
 
         let left = self.workflow.lock().state.clone().unwrap_or_default();
         let first = match earlier {
@@ -329,9 +355,10 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
     let brief = |failure: &&WorkflowError| -> String {
         failure.to_string().chars().take(SHARED_CHARS / failures.len().min(10)).collect()
     };
-    let text = match failures[..] {
+    let waiting = actions.iter().filter(|action| action.states.is_none()).count();
+    let mut text = match failures[..] {
         [] => return None,
-        [only] if dropped.is_none() => only.to_string(),
+        [only] if dropped.is_none() && waiting == 0 => only.to_string(),
         [only] => brief(&only),
         _ => format!(
             "{} in all: {}",
@@ -339,6 +366,10 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
             failures.iter().map(brief).collect::<Vec<_>>().join("; ")
         ),
     };
+    if waiting > 0 {
+        text +=
+            &format!(". The remaining actions ({waiting}) have not run, because that one reads the state");
+    }
     Some(match dropped {
         Some(operation) => format!("{text}. The code has also dropped {operation}, which may need an undo"),
         None => text,

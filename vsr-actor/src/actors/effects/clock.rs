@@ -1,0 +1,27 @@
+//! A runner's estimate of the replicated time.
+
+use crate::actors::limits::nanoseconds;
+use std::sync::{Mutex, PoisonError};
+use tokio::time::Instant;
+
+/// The time of the last operation that the runner has seen, and when it first saw that.
+pub(in crate::actors) struct ReplicatedClock(Mutex<(u64, Instant)>);
+
+impl ReplicatedClock {
+    pub(super) fn new() -> Self {
+        Self(Mutex::new((0, Instant::now())))
+    }
+
+    pub(super) fn observe(&self, time: u64) {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if time > last.0 {
+            *last = (time, Instant::now());
+        }
+    }
+
+    /// Returns nanoseconds since the Unix epoch. They lag by about the duration of a commit.
+    pub(in crate::actors) fn now(&self) -> u64 {
+        let (time, seen_at) = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        time.saturating_add(nanoseconds(seen_at.elapsed()))
+    }
+}

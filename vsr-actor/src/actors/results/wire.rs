@@ -1,0 +1,120 @@
+//! Reads the steps of a result. serde defines their format, but three replicas read every step, so the frequent ones are read
+//! directly.
+
+use super::{Before, Change, Header, Id, Step};
+use crate::actors::{
+    Position,
+    operation::Command,
+    state::{fields::Fields, store::Timers},
+};
+use serde::Deserialize;
+
+/// Decodes the value at the start of `bytes`, and moves past it.
+#[inline(never)]
+pub(in crate::actors) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, String> {
+    let decoded = bincode::serde::borrow_decode_from_slice(bytes, bincode::config::standard());
+    let (value, length) = decoded.map_err(|error| format!("a result cannot be decoded: {error}"))?;
+    *bytes = &bytes[length..];
+    Ok(value)
+}
+
+#[inline]
+pub(super) fn header(fields: &mut Fields<'_>) -> Option<Header> {
+    Some(Header { distance: fields.number()?, writer: fields.small_number()? })
+}
+
+/// Returns the type and the key of the actor with which a result begins.
+#[inline]
+pub(super) fn first_actor(result: &[u8]) -> Option<(&[u8], &str)> {
+    let mut fields = Fields(result);
+    header(&mut fields)?;
+    (fields.byte()? == 0).then_some(())?;
+    Some((fields.bytes()?, fields.text()?))
+}
+
+/// `usual_type` is a name that need not be checked again.
+#[inline]
+pub(super) fn step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Result<Step<'a>, String> {
+    let start = fields.0;
+    match frequent_step(fields, usual_type) {
+        Some(step) => Ok(step),
+        None => {
+            fields.0 = start;
+            take(&mut fields.0)
+        }
+    }
+}
+
+/// The numbers are those of the variants.
+#[inline]
+fn frequent_step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Option<Step<'a>> {
+    Some(match fields.byte()? {
+        0 => Step::Handled(Id(fields.text_like(usual_type)?, fields.text()?)),
+        2 => Step::Write { before: before(fields)?, change: change(fields)? },
+        3 => Step::Send(Id(fields.text_like(usual_type)?, fields.text()?), fields.bytes()?),
+        4 => Step::Effect(fields.text()?, fields.bytes()?),
+        7 => Step::Dequeue,
+        11 if fields.byte()? == 2 => {
+            let id = Position { op: fields.number()?, index: fields.small_number()?, era: fields.number()? };
+            let type_name = fields.text_like(usual_type)?.into();
+            Step::Command(Command::FinishEffect { id, type_name }, fields.bytes()?)
+        }
+        12 => Step::Reply(fields.bytes()?),
+        _ => return None,
+    })
+}
+
+#[inline]
+fn before(fields: &mut Fields<'_>) -> Option<Before> {
+    match fields.byte()? {
+        0 => Some(Before::Absent),
+        1 => Timers::read(fields).map(Before::Result),
+        _ => None,
+    }
+}
+
+#[inline]
+fn change<'a>(fields: &mut Fields<'a>) -> Option<Change<'a>> {
+    match fields.byte()? {
+        0 => fields.bytes().map(Change::Put),
+        1 => fields.bytes().map(Change::Patch),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actors::value::append;
+
+    fn encoded(step: &Step<'_>) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        append(step, &mut bytes);
+        bytes
+    }
+
+    #[test]
+    fn frequent_steps_are_read_as_serde_has_written_them() {
+        let long = [7; 300];
+        let id = Position { op: 70_000, index: 251, era: u64::MAX };
+        let timers: Timers = take(&mut &[1, 251, 0, 1, 3][..]).unwrap();
+        let steps = [
+            Step::Handled(Id("account", "jürgen")),
+            Step::Write { before: Before::Absent, change: Change::Put(&long) },
+            Step::Write { before: Before::Result(timers), change: Change::Patch(&[1, 2]) },
+            Step::Write { before: Before::Result(Timers::default()), change: Change::Put(&[]) },
+            Step::Send(Id("other", ""), &long),
+            Step::Effect("mail", &[3]),
+            Step::Dequeue,
+            Step::Command(Command::FinishEffect { id, type_name: "account".into() }, &[4]),
+            Step::Reply(&[5]),
+        ];
+
+        for bytes in steps.iter().map(encoded) {
+            let mut fields = Fields(&bytes);
+            assert_eq!(encoded(&frequent_step(&mut fields, "account").unwrap()), bytes);
+            assert!(fields.0.is_empty());
+            assert!(step(&mut Fields(&bytes[..bytes.len() - 1]), "account").is_err());
+        }
+    }
+}
