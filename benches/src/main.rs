@@ -9,6 +9,7 @@ mod client_path;
 mod disk;
 mod durable;
 mod failover;
+mod findings;
 mod floor;
 mod gateway_limits;
 mod group;
@@ -134,7 +135,7 @@ enum Command {
     CatchUp(catch_up::Options),
     /// The machine itself: CPU and disk latencies, and stalls under load.
     Machine(machine::Options),
-    /// Runs the benchmarks whose results and plots are in docs/performance, and writes those.
+    /// Runs the benchmarks of docs/performance.md, and writes its tables, results and plots.
     All(all::Options),
     /// Draws the results of earlier runs as SVG.
     Plot(plot::Options),
@@ -181,7 +182,7 @@ fn main() -> ExitCode {
         Command::ManyGroupsNode(options) => many_groups::node(&options).map_err(|error| error.to_string()),
         Command::CatchUp(options) => on_runtime(catch_up::run(options)),
         Command::Machine(options) => machine::run(&options),
-        Command::All(options) => all::run(&options),
+        Command::All(options) => all::run(&options).map_err(|error| error.to_string()),
         Command::Plot(options) => plot::run(&options),
     };
     match result {

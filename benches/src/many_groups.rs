@@ -3,7 +3,7 @@
 //! This process only coordinates. A node prints a line when all its groups have applied a request, and exits
 //! when its stdin is closed. Threads and file descriptors are read from `/proc`, so this needs Linux.
 
-use crate::processes::free_ports;
+use crate::{findings::finding, processes::free_ports};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::HashMap,
@@ -121,15 +121,20 @@ fn idle(groups: u64, directory: &Path) -> Fallible<()> {
         let mut nodes = Nodes::start(directory, &ports, create)?;
         let threads = nodes.await_ready()?;
         let seconds = began.elapsed().as_secs_f64();
-        println!("{groups} groups {what} in {seconds:.1} s, with at most {threads} threads per node");
+        finding(
+            &format!("{groups} groups {what}"),
+            &format!("{seconds:.1} s, with at most {threads} threads per node"),
+        );
+
         thread::sleep(SETTLE);
         let first = nodes.0[0].id();
-        println!(
-            "  idle: {} threads per node; {:.1} file descriptors and {} KiB of disk per replica",
+        let cost = format!(
+            "{} threads per node; {:.1} file descriptors and {} KiB of disk per replica",
             count(first, "task"),
             count(first, "fd") as f64 / groups as f64,
-            allocated(&directory.join("node-0"))? / groups / 1024,
+            allocated(&directory.join("node-0"))? / groups / 1024
         );
+        finding("idle after that", &cost);
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ pub struct Machine {
     pub cores: usize,
     pub kernel: String,
     pub rustc: String,
-    /// The Git revision, followed by "+" if there were uncommitted changes.
+    /// The Git revision, followed by "+" if there were uncommitted changes outside the manual.
     pub revision: String,
 }
 
@@ -56,8 +56,9 @@ impl Machine {
         let cpus = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
         let model = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").ok();
-        let dirty =
-            said("git", &["status", "--porcelain", "--untracked-files=no"]).is_some_and(|it| !it.is_empty());
+        // The benchmarks themselves write to the manual.
+        let dirty = said("git", &["status", "--porcelain", "--untracked-files=no", ":/", ":/!docs"])
+            .is_some_and(|it| !it.is_empty());
         let revision =
             said("git", &["rev-parse", "--short", "HEAD"]).map(|it| if dirty { it + "+" } else { it });
         let unknown = || "unknown".to_owned();

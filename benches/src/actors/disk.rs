@@ -6,6 +6,7 @@ use super::{
     replicas::Replicas,
 };
 use crate::{
+    findings::{finding, grouped, rounded, summary},
     group::{said, seconds},
     options::Disk,
 };
@@ -27,17 +28,13 @@ use vsr_actor::{
 use vsr_benches::{
     callers::{self, Caller, WARM_UP},
     deployment::{Fallible, IN_MEMORY, log_of},
-    results::{Machine, median},
+    results::Machine,
 };
 
 const CALLERS: usize = 256;
 const CREATORS: u64 = 1024;
 const HOT_SET: u64 = 100_000;
-const ROUNDS: usize = 3;
 const ROUND: Duration = Duration::from_secs(5);
-
-/// A round that includes several checkpoints, and the compaction that they cause.
-const LONG_ROUND: Duration = Duration::from_secs(60);
 
 /// The most calls between two checkpoints.
 const CHECKPOINT_CALLS: u64 = 650_000;
@@ -50,6 +47,12 @@ pub(crate) struct Options {
     /// Number of actors of 130 bytes. A restart is also measured at a tenth.
     #[arg(long, default_value_t = 50_000_000)]
     actors: u64,
+    /// Number of rounds with the hot set.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Duration of each. The default includes several checkpoints, and the compaction that they cause.
+    #[arg(long, default_value_t = 60.0)]
+    seconds: f64,
     #[command(flatten)]
     disk: Disk,
 }
@@ -200,13 +203,6 @@ impl Shop {
         Ok((took + begun.elapsed()).as_secs_f64())
     }
 
-    fn print_memory(&mut self) -> Fallible<()> {
-        let samples = self.replicas.samples()?;
-        let (now, peak) = (samples.map(|it| it.resident_mib.round()), samples.map(|it| it.peak_mib.round()));
-        println!("  MiB by replica: {now:?}, at the peak {peak:?}; {} view changes", samples[0].view_changes);
-        Ok(())
-    }
-
     /// Checks that every replica has handled each call once.
     pub(super) async fn check(&mut self) -> Fallible<()> {
         self.replicas
@@ -216,7 +212,7 @@ impl Shop {
 }
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
-    measure(many_actors(options.disk.fresh()?.path(), options.actors.max(10 * HOT_SET)))
+    measure(many_actors(options.disk.fresh()?.path(), options))
 }
 
 /// It needs a process of its own, because the allocator keeps the memory of an earlier primary.
@@ -233,46 +229,47 @@ pub(super) fn measure(benchmark: impl Future<Output = Fallible<()>>) -> Fallible
     Runtime::new()?.block_on(benchmark)
 }
 
-async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
+async fn many_actors(directory: &Path, options: &Options) -> Fallible<()> {
+    let count = options.actors.max(10 * HOT_SET);
     let mut shop = Shop::start(directory).await?;
     for orders in [0..count / 10, count / 10..count] {
         let (begun, created) = (Instant::now(), orders.end - orders.start);
         shop.create(orders.clone()).await?;
         let rate = created as f64 / begun.elapsed().as_secs_f64();
-        println!(
-            "{} actors, created at {rate:.0} a second; target at most 1024 MiB and no view change",
-            orders.end
-        );
-        shop.print_memory()?;
+        let actors = format!("{} actors", grouped(orders.end));
+        finding(&actors, &format!("created at {}/s; {}", rounded(rate), shop.replicas.health()?));
+        println!("  target at most 1024 MiB and no failover");
+
         if orders.end == count {
             // Before the restart, after which a replica scans all its records for minutes.
-            hot_set(&mut shop, directory).await?;
+            hot_set(&mut shop, directory, options).await?;
         }
-        println!(
-            "  serving {:.2} s after kill -9, target at most 5, and twice that for a tenth",
-            shop.restart(|| Ok(())).await?
-        );
+
+        let restart = shop.restart(|| Ok(())).await?;
+        finding(&format!("serving {actors} after `kill -9`"), &format!("{restart:.2} s"));
+        println!("  target at most 5 s, and twice that for a tenth");
     }
     shop.check().await?;
 
-    println!("all actors evenly: {:.0} calls a second", shop.rate(count, false, 2 * ROUND).await?);
+    finding("calls to all actors evenly, a second", &rounded(shop.rate(count, false, 2 * ROUND).await?));
     shop.check().await?;
 
     let (mut callers, calls, begun) = (shop.keep_calling(), shop.shopper.calls.load(Relaxed), Instant::now());
     let file = directory.join("backup");
     let megabytes = shop.replicas.primary().backup(&file, |_| ()).await?.bytes / 1_000_000;
-    println!("a backup of {megabytes} MB took {:.1?}", begun.elapsed());
+    finding("a backup", &format!("{megabytes} MB in {:.1} s", begun.elapsed().as_secs_f64()));
     std::fs::remove_file(file)?;
     let repair = shop.restart(|| Ok(log_of(directory, ReplicaId(2)).lose_log()?)).await?;
     let rate = (shop.shopper.calls.load(Relaxed) - calls) as f64 / begun.elapsed().as_secs_f64();
-    println!(
-        "a replica that lost its data served after {repair:.1} s; both under {rate:.0} calls a second, target no view change"
-    );
+    finding("a replica that lost its data serves again", &format!("after {repair:.1} s"));
+    finding("calls during both, a second", &rounded(rate));
+
     callers.try_join_next().transpose()?.map_or(Ok(()), Err)?;
-    shop.print_memory()
+    finding("at the end", &shop.replicas.health()?);
+    Ok(())
 }
 
-async fn hot_set(shop: &mut Shop, directory: &Path) -> Fallible<()> {
+async fn hot_set(shop: &mut Shop, directory: &Path, options: &Options) -> Fallible<()> {
     let mut in_memory = Shop::start(&directory.join(IN_MEMORY)).await?;
     in_memory.create(0..HOT_SET).await?;
     // A backup replica loads an actor only at a checkpoint, so all caches are warm after two of those.
@@ -282,16 +279,16 @@ async fn hot_set(shop: &mut Shop, directory: &Path) -> Fallible<()> {
     }
     shop.replicas.settle().await?;
     let (mut rates, mut ratios) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        let rate = shop.rate(HOT_SET, false, LONG_ROUND).await?;
+    for _ in 0..options.rounds {
+        let rate = shop.rate(HOT_SET, false, seconds(options.seconds)?).await?;
         shop.replicas.settle().await?;
         ratios.push(rate / in_memory.rate(HOT_SET, false, 2 * ROUND).await?);
         rates.push(rate);
     }
-    println!(
-        "  a hot set of {HOT_SET}: {:.0} calls a second, {ratios:.2?} of actors in memory, target 0.7",
-        median(rates)
-    );
+
+    finding(&format!("calls to a hot set of {}, a second", grouped(HOT_SET)), &summary(&rates));
+    finding("the same ÷ calls to actors in memory", &summary(&ratios));
+    println!("  target 0.7");
     Ok(())
 }
 
@@ -303,11 +300,16 @@ async fn keys(directory: &Path, time: Duration) -> Fallible<()> {
         "calls with a new idempotency key each; target none refused, level memory, and 0.25 of those without"
     );
     for _ in 0..PARTS {
-        let (with, without) =
-            (shop.rate(HOT_SET, true, time / PARTS).await?, shop.rate(HOT_SET, false, ROUND).await?);
+        let (with, without) = (
+            shop.rate(HOT_SET, true, time / PARTS).await?,
+            shop.rate(HOT_SET, false, ROUND.min(time / PARTS / 2)).await?,
+        );
         let keys = shop.shopper.system.stats().await?.idempotency_keys;
-        println!("{with:.0} a second, {:.2} of the {without:.0} without; {keys} keys", with / without);
-        shop.print_memory()?;
+        let health = shop.replicas.health()?;
+        finding(
+            &format!("up to {} keys", grouped(keys)),
+            &format!("{} calls/s, {:.2} of those without keys; {health}", rounded(with), with / without),
+        );
     }
     shop.check().await
 }

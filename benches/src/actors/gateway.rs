@@ -7,7 +7,10 @@ use super::{
     replicas::Replicas,
     restate::Http,
 };
-use crate::options::Disk;
+use crate::{
+    findings::{finding, summary},
+    options::Disk,
+};
 use axum::serve::ListenerExt;
 use serde_json::json;
 use std::{path::Path, time::Duration};
@@ -16,7 +19,7 @@ use vsr_actor::actors::ActorSystem;
 use vsr_benches::{
     callers::{self, Caller, WARM_UP},
     deployment::Fallible,
-    results::{Machine, median},
+    results::Machine,
 };
 use vsr_gateway::Gateway;
 
@@ -80,9 +83,11 @@ pub(crate) fn run(Options { rounds, restate, disk }: &Options) -> Fallible<()> {
         }
     }
     let ratios = Vec::from_iter(ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs));
-    println!("{CALLERS} connections: {:.0} calls a second", median(ours));
+    finding(&format!("calls over {CALLERS} connections, a second"), &summary(&ours));
     if has_restate {
-        println!("Restate: {:.0} a second; ratios {ratios:.1?}, target 10", median(theirs));
+        finding("Restate, a second", &summary(&theirs));
+        finding("times the rate of Restate", &summary(&ratios));
+        println!("  target 10");
     }
     Ok(())
 }

@@ -5,7 +5,11 @@ use super::{
     measurement::wait,
     replicas::Replicas,
 };
-use crate::{group::said, options::Disk};
+use crate::{
+    findings::{finding, grouped, summary},
+    group::{said, seconds},
+    options::Disk,
+};
 use serde::{Deserialize, Serialize};
 use std::{path::Path, time::Duration};
 use tokio::{runtime::Runtime, task::JoinSet};
@@ -16,13 +20,12 @@ use vsr_actor::actors::{
 use vsr_benches::{
     callers::{self, Caller, WARM_UP},
     deployment::Fallible,
-    results::{Machine, median},
+    results::Machine,
 };
 
 const FEW: u64 = 100_000;
 const PAGE: u64 = 50;
 const CALLERS: usize = 256;
-const ROUND: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -32,6 +35,9 @@ pub(crate) struct Options {
     /// Number of actors in the large group, or 0 to skip the pages.
     #[arg(long, default_value_t = 10_000_000)]
     actors: u64,
+    /// Duration of each measurement.
+    #[arg(long, default_value_t = 3.0)]
+    seconds: f64,
     #[command(flatten)]
     disk: Disk,
 }
@@ -148,9 +154,9 @@ async fn group<const IS_INDEXED: bool>(directory: &Path, count: u64) -> Fallible
     Ok(replicas)
 }
 
-async fn rate(replicas: &Replicas<Tickets>, load: Load, callers: usize) -> Fallible<f64> {
+async fn rate(replicas: &Replicas<Tickets>, load: Load, callers: usize, time: Duration) -> Fallible<f64> {
     let clerks = vec![Clerk(ActorSystem::new(replicas.client()), load); callers];
-    let (figures, _) = callers::run_during(clerks, WARM_UP, wait(ROUND), None).await?;
+    let (figures, _) = callers::run_during(clerks, WARM_UP, wait(time), None).await?;
     Ok(figures.operations as f64 / figures.seconds)
 }
 
@@ -164,25 +170,28 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 }
 
 async fn calls(options: &Options) -> Fallible<()> {
+    let time = seconds(options.seconds)?;
     let directories = [options.disk.fresh()?, options.disk.fresh()?];
     let (regular, indexed) =
         (group::<false>(directories[0].path(), FEW).await?, group::<true>(directories[1].path(), FEW).await?);
     for moves in 0..=2 {
         let (mut rates, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let with = rate(&indexed, Load::Moves(moves), CALLERS).await?;
-            ratios.push(with / rate(&regular, Load::Regular, CALLERS).await?);
+            let with = rate(&indexed, Load::Moves(moves), CALLERS, time).await?;
+            ratios.push(with / rate(&regular, Load::Regular, CALLERS, time).await?);
             rates.push(with);
         }
-        println!(
-            "two indexes, of which each call changes {moves}: {:.0} calls a second, {ratios:.2?} of none, target 0.5",
-            median(rates)
+        finding(
+            &format!("calls that change {moves} of two indexes"),
+            &format!("{} a second: {} of those without indexes", summary(&rates), summary(&ratios)),
         );
+        println!("  target 0.5");
     }
     Ok(())
 }
 
 async fn pages(options: &Options, count: u64) -> Fallible<()> {
+    let time = seconds(options.seconds)?;
     let directories = [options.disk.fresh()?, options.disk.fresh()?];
     let (large, small) = (
         group::<true>(directories[0].path(), count).await?,
@@ -195,18 +204,19 @@ async fn pages(options: &Options, count: u64) -> Fallible<()> {
         ("answers of a hot set", Load::Answers(few), Load::Answers(few)),
     ] {
         // Fills the caches, as far as this load can.
-        rate(&large, in_large, 2).await?;
-        rate(&small, in_small, 2).await?;
+        rate(&large, in_large, 2, time).await?;
+        rate(&small, in_small, 2, time).await?;
         let (mut micros, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let pages = rate(&large, in_large, 1).await?;
-            ratios.push(rate(&small, in_small, 1).await? / pages);
+            let pages = rate(&large, in_large, 1, time).await?;
+            ratios.push(rate(&small, in_small, 1, time).await? / pages);
             micros.push(1e6 / pages);
         }
-        println!(
-            "a page of {PAGE} {name} among {count}: {:.0} µs, {ratios:.2?} times that among {FEW}, target 2",
-            median(micros)
+        finding(
+            &format!("a page of {PAGE} {name} among {}", grouped(count)),
+            &format!("{} µs: {} times that among {}", summary(&micros), summary(&ratios), grouped(FEW)),
         );
+        println!("  target 2");
     }
     Ok(())
 }

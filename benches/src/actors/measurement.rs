@@ -1,6 +1,9 @@
 //! What one measurement is asked to do, and how it reports.
 
-use crate::group::Figures;
+use crate::{
+    findings::{finding, rounded},
+    group::Figures,
+};
 use clap::ValueEnum;
 use std::{path::PathBuf, time::Duration};
 use vsr_benches::{
@@ -14,6 +17,8 @@ pub(super) enum Subject {
     Calls,
     Transfers,
     Large,
+    TenItems,
+    HundredItems,
     Scale,
     Timers,
     Events,
@@ -77,12 +82,14 @@ pub(super) async fn rate_during(
 
     let (figures, _) = callers::run_during(vec![caller.clone(); CALLERS], WARM_UP, until, None).await?;
     let rate = figures.operations as f64 / figures.seconds;
-    println!(
-        "{phase}: {rate:.0} calls a second for {:.1} s, p99 {:.1} ms, at worst {:.0} ms",
+    let result = format!(
+        "{} calls/s for {:.1} s, p99 {:.1} ms, at worst {:.0} ms",
+        rounded(rate),
         figures.seconds,
         figures.p99_us / 1e3,
         figures.max_us / 1e3
     );
+    finding(phase, &result);
     Ok(rate)
 }
 

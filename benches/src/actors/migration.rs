@@ -6,7 +6,11 @@ use super::{
     measurement::{rate_during, wait},
     replicas::Replicas,
 };
-use crate::{group::said, options::Disk};
+use crate::{
+    findings::{finding, rounded},
+    group::{said, seconds},
+    options::Disk,
+};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, path::Path, time::Duration};
 use tokio::{runtime::Runtime, time::sleep};
@@ -15,7 +19,6 @@ use vsr_benches::{callers::Caller, deployment::Fallible, results::Machine};
 
 /// The calls go to this many of the actors.
 const BUSY: u64 = 100_000;
-const BASELINE: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
@@ -23,6 +26,9 @@ pub(crate) struct Options {
     /// Number of actors.
     #[arg(long, default_value_t = 5_000_000, value_parser = clap::value_parser!(u64).range(BUSY..))]
     actors: u64,
+    /// How long the rate is measured before the migration, and after it.
+    #[arg(long, default_value_t = 15.0)]
+    seconds: f64,
     #[command(flatten)]
     disk: Disk,
 }
@@ -68,16 +74,17 @@ impl Caller for Depositor {
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
     println!("{}\n3 processes, TCP, FileLog, default settings; {} actors", Machine::this(), options.actors);
+    let baseline = seconds(options.seconds)?;
     let directory = options.disk.fresh()?;
     // Not spawned: questions to the backups block, and must not hold up a worker thread.
     Runtime::new()?.block_on(async {
-        let before = first_release(directory.path(), options.actors).await?;
-        second_release(directory.path(), options.actors, before).await
+        let before = first_release(directory.path(), options.actors, baseline).await?;
+        second_release(directory.path(), options.actors, baseline, before).await
     })
 }
 
 /// Creates the actors, and returns the rate of calls.
-async fn first_release(directory: &Path, count: u64) -> Fallible<f64> {
+async fn first_release(directory: &Path, count: u64, baseline: Duration) -> Fallible<f64> {
     let mut replicas = Replicas::<Wallets<0>>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
 
@@ -87,12 +94,12 @@ async fn first_release(directory: &Path, count: u64) -> Fallible<f64> {
     .await?;
     replicas.settle().await?;
 
-    let rate = rate_during("before", &Depositor(system), wait(BASELINE)).await?;
+    let rate = rate_during("before", &Depositor(system), wait(baseline)).await?;
     replicas.primary().shutdown().await?;
     Ok(rate)
 }
 
-async fn second_release(directory: &Path, count: u64, before: f64) -> Fallible<()> {
+async fn second_release(directory: &Path, count: u64, baseline: Duration, before: f64) -> Fallible<()> {
     let mut replicas = Replicas::<Wallets<1>>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
     let local = replicas.primary();
@@ -114,10 +121,9 @@ async fn second_release(directory: &Path, count: u64, before: f64) -> Fallible<(
 
     replicas.check(Totals::after_deposits(count, 0)).await?;
     replicas.settle().await?;
-    let after = rate_during("after", &Depositor(system), wait(BASELINE)).await?;
-    println!(
-        "{:.2} of the mean rate before and after, target 0.5; {failovers} failovers",
-        during / before.midpoint(after)
-    );
+    let after = rate_during("after", &Depositor(system), wait(baseline)).await?;
+    finding("during ÷ the mean of before and after", &rounded(during / before.midpoint(after)));
+    finding("failovers", &failovers.to_string());
+    println!("  target 0.5, and no failover");
     Ok(())
 }

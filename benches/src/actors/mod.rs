@@ -6,6 +6,7 @@ mod accounts;
 pub(crate) mod ageing;
 mod bank;
 mod bulk;
+mod carts;
 pub(crate) mod disk;
 mod documents;
 mod effects;
@@ -31,7 +32,8 @@ pub(crate) use replicas::{Backup, backup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Mode {
-    /// A plain state machine, calls to actors, transfers between actors, and calls to actors of 10 KB.
+    /// A plain state machine, calls to actors, transfers between actors, and calls to actors with a text of
+    /// 10 KB, with 10 items and with 100.
     Calls,
     /// Memory, snapshots and throughput with millions of actors that have a timer each.
     Scale,
@@ -69,7 +71,7 @@ pub(crate) struct Options {
     /// Number of accounts in `calls`, `watchers` and `restate`.
     #[arg(long, default_value_t = 100_000)]
     accounts: u64,
-    /// Number of actors of 10 KB in `calls`.
+    /// Number of actors with a text or with items in `calls`.
     #[arg(long, default_value_t = 5_000)]
     large_actors: u64,
     /// Numbers of accounts in `scale`. The first is the baseline.
@@ -145,8 +147,16 @@ impl Options {
             (case("actor calls", Subject::Calls), case("actor transfers", Subject::Transfers));
         match mode {
             Mode::Calls => {
-                let large = Case { accounts: self.large_actors, ..case("actors of 10 KB", Subject::Large) };
-                (self.rounds, vec![case("plain state machine", Subject::Plain), calls, transfers, large])
+                let large = |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
+                let cases = vec![
+                    case("plain state machine", Subject::Plain),
+                    calls,
+                    transfers,
+                    large("actors with a text of 10 KB", Subject::Large),
+                    large("actors with 10 items", Subject::TenItems),
+                    large("actors with 100 items", Subject::HundredItems),
+                ];
+                (self.rounds, cases)
             }
             Mode::Scale => {
                 let sized =
@@ -188,9 +198,10 @@ impl Options {
     }
 
     /// Returns the same case for the other build, if there is one. Release 34a88bf refuses all effects in
-    /// an outage.
+    /// an outage, and the benchmarks of 7e24123 have no actors with items.
     fn counterpart(&self, case: &Case) -> Option<Case> {
-        let program = self.against.clone().filter(|_| case.subject != Subject::Outage)?;
+        let is_new = matches!(case.subject, Subject::Outage | Subject::TenItems | Subject::HundredItems);
+        let program = self.against.clone().filter(|_| !is_new)?;
         let program = Some(program);
         Some(Case { name: format!("{}, other build", case.name), program, ..case.clone() })
     }

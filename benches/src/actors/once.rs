@@ -3,6 +3,7 @@
 use super::{
     accounts::{Plain, PlainCustomer, Totals, WithTotals},
     bank::{Action, Bank, Customer, Watchers},
+    carts::{Carts, Visitor},
     documents::{Documents, Reader},
     effects::{Mailer, Payer, Shops},
     measurement::{Options, Subject, named, wait},
@@ -37,6 +38,8 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             Subject::Calls => calls(options).await,
             Subject::Transfers => transfers(options).await,
             Subject::Large => large(options).await,
+            Subject::TenItems => structured(options, 10).await,
+            Subject::HundredItems => structured(options, 100).await,
             Subject::Scale => scale(options).await,
             Subject::Timers => timers(options).await,
             Subject::Events => events(options).await,
@@ -99,6 +102,18 @@ async fn large(options: &Options) -> Fallible<Figures> {
     let readers = vec![reader; options.clients];
     let (figures, calls) = load(&mut replicas, readers, WARM_UP, async |_| wait(time).await).await?;
     finish(replicas, figures, Totals::after_deposits(documents, documents + calls)).await
+}
+
+async fn structured(options: &Options, items: u64) -> Fallible<Figures> {
+    let carts = options.accounts;
+    let time = seconds(options.seconds)?;
+    let mut replicas = Replicas::<Carts>::start(&options.directory).await?;
+    let buyer = Visitor { system: ActorSystem::new(replicas.client()), carts, new_items: items };
+    call_each(&buyer, carts).await?;
+
+    let visitors = vec![Visitor { new_items: 0, ..buyer }; options.clients];
+    let (figures, calls) = load(&mut replicas, visitors, WARM_UP, async |_| wait(time).await).await?;
+    finish(replicas, figures, Totals::after_deposits(carts * items, carts + calls)).await
 }
 
 /// Measures until every replica has begun and completed a snapshot, so that the throughput includes its cost.

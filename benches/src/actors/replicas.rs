@@ -3,6 +3,7 @@
 use super::{
     accounts::{Plain, Totals, WithTotals},
     bank::Bank,
+    carts::Carts,
     disk::Orders,
     documents::Documents,
     effects::Shops,
@@ -24,7 +25,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Carts::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -76,6 +77,13 @@ impl<M: WithTotals> Replicas<M> {
         Ok(self.samples()?.iter().map(|it| it.cpu_seconds).sum())
     }
 
+    /// Describes the peak memory of each replica, and the failovers so far.
+    pub(super) fn health(&mut self) -> Fallible<String> {
+        let samples = self.samples()?;
+        let [first, second, third] = samples.map(|sample| sample.peak_mib.round());
+        Ok(format!("peaks of {first}, {second} and {third} MiB; {} failovers", samples[0].view_changes))
+    }
+
     /// Waits until compaction has ended, so that it does not slow down the next measurement.
     pub(super) async fn settle(&mut self) -> Fallible<()> {
         loop {
@@ -118,6 +126,7 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
     match options.machine.as_str() {
         Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
         Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
+        Carts::NAME => serve_backup(&options.replica, answer::<Carts>),
         Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
         Chains::NAME => serve_backup(&options.replica, answer::<Chains>),
         Tickets::NAME => serve_backup(&options.replica, answer::<Tickets>),

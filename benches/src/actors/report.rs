@@ -1,6 +1,7 @@
 //! Prints the table of each mode, with its targets.
 
 use super::{Case, Mode, interleaved};
+use crate::findings::{finding, summary};
 use vsr_benches::{
     report::{Table, cell},
     results::{Measured, median, spread},
@@ -25,7 +26,10 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
     let highest = |case: &Case, figure| spread(&rounds(case, figure)).1;
     let ratio = |case: &Case, baseline: &Case, note: &str| {
         let ratios = table.ratios(&case.name, &baseline.name, "", RATE);
-        println!("{} / {}: {}{note}", case.name, baseline.name, with_range(ratios, 2));
+        finding(&format!("{} ÷ {}", case.name, baseline.name), &summary(&ratios));
+        if !note.is_empty() {
+            println!("  {note}");
+        }
     };
 
     println!(
@@ -51,10 +55,12 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
         );
     }
     match (mode, cases) {
-        (Mode::Calls, [plain, calls, transfers, large]) => {
-            ratio(calls, plain, ", target at least 0.5");
-            ratio(transfers, plain, ", target at least 0.3");
-            ratio(large, calls, "");
+        (Mode::Calls, [plain, calls, transfers, larger @ ..]) => {
+            ratio(calls, plain, "target at least 0.5");
+            ratio(transfers, plain, "target at least 0.3");
+            for case in larger {
+                ratio(case, calls, "");
+            }
         }
         (Mode::Scale, [baseline, larger @ ..]) => {
             println!("resident MiB of the largest replica, target at most 400 for one million actors:");
@@ -87,7 +93,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
                 println!("  {}: at least {snapshots} per replica in {seconds} s", case.name);
             }
             for case in larger {
-                ratio(case, baseline, ", target at least 0.5 for five million / one million");
+                ratio(case, baseline, "target at least 0.5 for five million / one million");
             }
         }
         (Mode::Timers, [timers]) => println!(
@@ -97,7 +103,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
         ),
         (Mode::Watchers, _) => {
             for [unwatched, watched] in cases.as_chunks().0 {
-                ratio(watched, unwatched, ", target at least 0.8");
+                ratio(watched, unwatched, "target at least 0.8");
                 println!(
                     "  events received without a gap: {}; confirmed {} ms after the last reply",
                     with_range(rounds(watched, "events"), 0),
@@ -105,7 +111,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
                 );
             }
         }
-        (Mode::Effects, [effects, _, outage]) => ratio(outage, effects, ", target at least 0.8"),
+        (Mode::Effects, [effects, _, outage]) => ratio(outage, effects, "target at least 0.8"),
         (Mode::Restate, [their_calls, calls, their_transfers, transfers]) => {
             ratio(calls, their_calls, "");
             ratio(transfers, their_transfers, "");

@@ -5,6 +5,7 @@ use super::{
     measurement::{rate_during, wait},
 };
 use crate::{
+    findings::{finding, rounded},
     group::{said, seconds},
     options::Disk,
 };
@@ -49,11 +50,10 @@ async fn compare(directory: &Path, count: u64, baseline: Duration) -> Fallible<(
     let failovers = shop.replicas.0.primary.view_changes() - earlier_failovers;
 
     let after = rate_during("after", &shopper, wait(baseline)).await?;
-    println!("{count} actors, {} MB of records", system.stats().await?.stored_bytes / 1_000_000);
-    println!(
-        "{:.2} of the mean rate before and after, target 0.5; {failovers} failovers, target 0",
-        during / before.midpoint(after)
-    );
+    finding("records", &format!("{} MB", system.stats().await?.stored_bytes / 1_000_000));
+    finding("during ÷ the mean of before and after", &rounded(during / before.midpoint(after)));
+    finding("failovers", &failovers.to_string());
+    println!("  target 0.5, and no failover");
     shop.check().await
 }
 

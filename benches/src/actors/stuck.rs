@@ -5,7 +5,11 @@ use super::{
     replicas::Replicas,
     workflows::{Chain, Chains, chain},
 };
-use crate::{group::seconds, options::Disk};
+use crate::{
+    findings::{finding, grouped, summary},
+    group::seconds,
+    options::Disk,
+};
 use std::{
     path::Path,
     time::{Duration, Instant},
@@ -141,16 +145,22 @@ async fn compare(options: &Options) -> Fallible<()> {
     let small = Group::start(directories[1].path(), FEW).await?;
 
     let (in_small, in_large) = round(&small, &large, Duration::ZERO).await?;
-    println!("first search: {in_small:.0} µs among {FEW}, {in_large:.0} µs among {many}");
+    finding("the first search", &format!("{in_large:.0} µs, against {in_small:.0} µs among {FEW}"));
 
+    let mut micros = Vec::new();
     let mut ratios = Vec::new();
     for number in 1..=options.rounds {
         let (in_small, in_large) = round(&small, &large, duration).await?;
         println!("round {number}: {in_small:.0} µs among {FEW}, {in_large:.0} µs among {many}");
+        micros.push(in_large);
         ratios.push(in_large / in_small);
     }
 
-    println!("a search among {many} takes {:.2} times as long as among {FEW}, target 2", median(ratios));
+    finding(
+        &format!("a search among {} workflows", grouped(many)),
+        &format!("{} µs: {} times that among {FEW}", summary(&micros), summary(&ratios)),
+    );
+    println!("  target 2");
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use super::{
     accounts::key,
     bulk::{call_each, noise},
 };
-use crate::{child, group::peak_resident_mib, options::Disk};
+use crate::{child, findings::finding, group::peak_resident_mib, options::Disk};
 use serde::{Deserialize, Serialize};
 use std::{
     path::{Path, PathBuf},
@@ -57,12 +57,11 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
     Runtime::new()?.block_on(write_backup(options, &backup))?;
 
     let figures = child::figures(&["verify-once".into(), backup.display().to_string()])?;
-    println!(
-        "verified a backup of {:.0} MB in {:.1} s, with {:.1} MiB at the peak; target under 200",
-        figures["bytes"] / 1e6,
-        figures["seconds"],
-        figures["peak_mib"]
+    finding(
+        &format!("verifying a backup of {:.0} MB", figures["bytes"] / 1e6),
+        &format!("{:.1} s, with {:.1} MiB at the peak", figures["seconds"], figures["peak_mib"]),
     );
+    println!("  target under 200 MiB");
     Ok(())
 }
 

@@ -5,7 +5,11 @@ use super::{
     measurement::{Restate, Subject, wait},
     replicas::Replicas,
 };
-use crate::{group::said, options::Disk};
+use crate::{
+    findings::{finding, grouped, rounded, summary},
+    group::said,
+    options::Disk,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     path::Path,
@@ -23,7 +27,7 @@ use vsr_actor::actors::{
 use vsr_benches::{
     callers::{self, Caller, WARM_UP},
     deployment::Fallible,
-    results::{Machine, median},
+    results::Machine,
 };
 
 /// The steps of a workflow in the comparison.
@@ -31,9 +35,11 @@ pub(super) const STEPS: u64 = 3;
 const CALLERS: usize = 256;
 const ROUND: Duration = Duration::from_secs(5);
 
-/// The workflows that run at once, and all their steps, for each length of a journal.
-const CHAINS: u64 = 64;
-const CHAIN_STEPS: u64 = 64_000;
+/// The steps of the longest journal.
+const LONGEST: u64 = 1000;
+
+/// The number of workflows that a single caller runs, one after another.
+const SEQUENTIAL: u64 = 100;
 
 const RESTATE_DIFFERS: &str = "\
 Restate has 3 nodes, replication 2, 4 partitions and otherwise default settings. It is a separate server, built for far
@@ -48,6 +54,9 @@ pub(crate) struct Options {
     /// Number of sleeping workflows, or 0 to skip them.
     #[arg(long, default_value_t = 1_000_000)]
     sleepers: u64,
+    /// Number of steps for each length of a journal. One workflow runs at a time for each thousand.
+    #[arg(long, default_value_t = 64_000, value_parser = clap::value_parser!(u64).range(LONGEST..))]
+    steps: u64,
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
@@ -169,10 +178,15 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 async fn rates(options: &Options) -> Fallible<()> {
     let has_restate =
         options.restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
+    let mut latencies = Vec::new();
+
     for _ in 0..options.rounds {
         let directory = options.disk.fresh()?;
         let group = Group::start(directory.path(), STEPS).await?;
+        latencies.push(group.run_each(1, SEQUENTIAL).await? * 1e3 / SEQUENTIAL as f64);
+
         let (figures, _) =
             callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None).await?;
         ours.push(figures.operations as f64 / figures.seconds);
@@ -187,34 +201,37 @@ async fn rates(options: &Options) -> Fallible<()> {
             )?);
         }
     }
-    println!("workflows of {STEPS} steps, {CALLERS} callers: {:.0} a second", median(ours.clone()));
+
+    finding(&format!("a workflow of {STEPS} steps for one caller, mean ms"), &summary(&latencies));
+    finding(&format!("workflows of {STEPS} steps for {CALLERS} callers, a second"), &summary(&ours));
     if has_restate {
         let ratios: Vec<_> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
-        println!(
-            "Restate: {:.0} a second; ratios {ratios:.1?}, target 10\n{RESTATE_DIFFERS}",
-            median(theirs)
-        );
+        finding("Restate, a second", &summary(&theirs));
+        finding("times the rate of Restate", &summary(&ratios));
+        println!("  target 10\n{RESTATE_DIFFERS}");
     }
     Ok(())
 }
 
 async fn lengths(options: &Options) -> Fallible<()> {
-    let mut costs = [10, 100, 1000].map(|steps| (steps, Vec::new(), Vec::new()));
+    let chains = options.steps / LONGEST;
+    let all_steps = (chains * LONGEST) as f64;
+
+    let mut costs = [10, 100, LONGEST].map(|steps| (steps, Vec::new(), Vec::new()));
     for _ in 0..options.rounds {
         for (steps, rates, micros) in &mut costs {
             let directory = options.disk.fresh()?;
             let mut group = Group::start(directory.path(), *steps).await?;
             let before = group.replicas.cpu_seconds()?;
-            rates.push(CHAIN_STEPS as f64 / group.run_each(CHAINS, CHAIN_STEPS / CHAINS / *steps).await?);
-            micros.push((group.replicas.cpu_seconds()? - before) * 1e6 / CHAIN_STEPS as f64);
+            rates.push(all_steps / group.run_each(chains, LONGEST / *steps).await?);
+            micros.push((group.replicas.cpu_seconds()? - before) * 1e6 / all_steps);
             group.finish().await?;
         }
     }
     for (steps, rates, micros) in costs {
-        println!(
-            "{CHAINS} workflows of {steps} steps at once: {:.0} steps a second, {:.0} µs of CPU each",
-            median(rates),
-            median(micros)
+        finding(
+            &format!("{chains} workflows of {steps} steps at once"),
+            &format!("{} steps/s, with {} µs of CPU each", summary(&rates), summary(&micros)),
         );
     }
     Ok(())
@@ -227,12 +244,10 @@ async fn sleepers(directory: &Path, count: u64) -> Fallible<()> {
     while group.starter.system.stats().await?.timers < count {
         wait(Duration::from_millis(100)).await?;
     }
-    let samples = group.replicas.samples()?;
-    println!(
-        "{count} sleeping workflows, started at {:.0} a second: MiB by replica at the peak {:?}; {} view changes",
-        count as f64 / seconds,
-        samples.map(|it| it.peak_mib.round()),
-        samples[0].view_changes
+
+    finding(
+        &format!("{} sleeping workflows", grouped(count)),
+        &format!("started at {}/s; {}", rounded(count as f64 / seconds), group.replicas.health()?),
     );
     group.finish().await
 }

@@ -5,7 +5,7 @@ mod phases;
 mod servers;
 pub(crate) mod service;
 
-use crate::options::Disk;
+use crate::{findings::finding, options::Disk};
 use connection::{Connection, Request};
 use phases::Phase;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -74,8 +74,10 @@ async fn measure(options: &Options) -> Fallible<()> {
     }
 
     let growth = servers.growth_mib(&first_peaks)?;
-    println!("failovers: {} (target 0)", servers.primary().await?.view - first_view);
-    println!("growth of peak memory: {growth} MiB (target under {GROWTH_TARGET_MIB})");
+    let failovers = servers.primary().await?.view - first_view;
+    finding(&format!("failovers with {} connections", options.connections), &failovers.to_string());
+    finding("growth of peak memory", &format!("{growth} MiB"));
+    println!("  target no failover, and under {GROWTH_TARGET_MIB} MiB");
     Ok(())
 }
 

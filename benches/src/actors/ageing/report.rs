@@ -1,5 +1,7 @@
 //! Prints the figures of the days, and their growth.
 
+use crate::findings::finding;
+
 /// The day with which the last is compared.
 const EARLY_DAY: usize = 30;
 
@@ -52,14 +54,18 @@ pub(super) fn print_week(days: &[Period]) {
 }
 
 pub(super) fn print_summary(days: &[Period]) {
-    println!("files minus three times the live records: at worst {:+.0} MiB", Period::of(days).excess_mib);
+    let excess = Period::of(days).excess_mib;
+    finding("files minus three times the live records", &format!("at worst {excess:+.0} MiB"));
     if days.len() <= EARLY_DAY {
         return;
     }
 
     let [early, late] = [EARLY_DAY, days.len()].map(|end| Period::of(&days[end - COMPARED_DAYS..end]));
     let print = |name: &str, early: f64, late: f64| {
-        println!("  {name}: {early:.0} to {late:.0}, {:+.1} %", 100.0 * (late / early - 1.0));
+        finding(
+            &format!("{name}, from day {EARLY_DAY} to day {}", days.len()),
+            &format!("{early:.0} to {late:.0}, {:+.1} %", 100.0 * (late / early - 1.0)),
+        );
     };
 
     println!(

@@ -1,0 +1,233 @@
+//! The benchmarks of the page. Their sizes are below the defaults, so that the page is cheap to keep current.
+
+use super::tables::{
+    Figure,
+    Layout::{self, Figures, Loads},
+};
+
+pub(super) struct Bench {
+    /// The name of its block in the page, of its files, and for `--only`.
+    pub(super) name: &'static str,
+    command: &'static str,
+    size: &'static str,
+    quick_size: &'static str,
+    /// The tables of its JSON, if it writes any. The findings that it prints follow them.
+    pub(super) tables: &'static [Layout],
+}
+
+impl Bench {
+    pub(super) fn arguments(&self, is_quick: bool) -> Vec<String> {
+        let size = if is_quick { self.quick_size } else { self.size };
+        self.command.split(' ').chain(size.split(' ')).map(str::to_owned).collect()
+    }
+}
+
+const LIBRARY: &str = "vsr";
+const VSR_KV: &str = "vsr-kv ×3";
+
+const RATE: Figure = Figure::new("operations/s", "operations_per_second");
+const MEGABYTES: Figure = Figure::new("MB/s", "operations_per_second").times(16_384.0 / 1e6);
+const P50: Figure = Figure::new("p50, ms", "p50_us").times(1e-3);
+const P99: Figure = Figure::new("p99, ms", "p99_us").times(1e-3);
+const FAILOVERS: Figure = Figure::new("failovers", "view_changes");
+const CALLS: Layout = Figures(&[RATE, P50, P99, Figure::new("CPU, µs", "cpu_us"), FAILOVERS]);
+
+pub(super) const BENCHES: &[Bench] = &[
+    Bench {
+        name: "actors",
+        command: "actors --modes calls",
+        size: "--rounds 3 --seconds 2",
+        quick_size: "--rounds 1 --seconds 0.2 --accounts 1000 --large-actors 100",
+        tables: &[CALLS],
+    },
+    Bench {
+        name: "effects",
+        command: "actors --modes effects",
+        size: "--rounds 2",
+        quick_size: "--rounds 1 --seconds 0.2",
+        tables: &[CALLS],
+    },
+    Bench {
+        name: "workflows",
+        command: "workflows",
+        size: "--rounds 2 --steps 16000 --sleepers 100000",
+        quick_size: "--rounds 1 --steps 1000 --sleepers 1000",
+        tables: &[],
+    },
+    Bench {
+        name: "restate",
+        command: "actors --modes restate",
+        size: "--restate-rounds 2",
+        quick_size: "--restate-rounds 1 --seconds 0.2 --accounts 1000",
+        tables: &[Figures(&[RATE, P50, P99])],
+    },
+    Bench { name: "gateway", command: "gateway", size: "--rounds 2", quick_size: "--rounds 1", tables: &[] },
+    Bench {
+        name: "timers",
+        command: "actors --modes timers",
+        size: "--timer-rounds 1",
+        quick_size: "--timer-rounds 1 --timers 1000",
+        tables: &[Figures(&[
+            Figure::new("seconds until all have fired", "all_fired_seconds"),
+            Figure::new("calls served meanwhile", "operations"),
+            FAILOVERS,
+        ])],
+    },
+    Bench {
+        name: "watchers",
+        command: "actors --modes watchers",
+        size: "--rounds 2 --seconds 1",
+        quick_size: "--rounds 1 --seconds 0.2 --accounts 1000 --watchers 100",
+        tables: &[CALLS],
+    },
+    Bench {
+        name: "scale",
+        command: "actors --modes scale",
+        size: "--scale 500000 --scale-seconds 5",
+        quick_size: "--scale 10000 --scale-seconds 1",
+        tables: &[Figures(&[RATE, P99, Figure::new("peak MiB of a replica", "peak_mib"), FAILOVERS])],
+    },
+    Bench {
+        name: "actors-on-disk",
+        command: "actors-on-disk",
+        size: "--actors 2000000 --rounds 1 --seconds 15",
+        quick_size: "--actors 1000000 --rounds 1 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
+        name: "idempotency-keys",
+        command: "idempotency-keys",
+        size: "--seconds 25",
+        quick_size: "--seconds 1",
+        tables: &[],
+    },
+    Bench {
+        name: "indexes",
+        command: "indexes",
+        size: "--actors 500000 --rounds 2 --seconds 1",
+        quick_size: "--actors 100000 --rounds 1 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
+        name: "stuck",
+        command: "stuck-workflow",
+        size: "--workflows 50000 --rounds 3 --seconds 1",
+        quick_size: "--workflows 1000 --rounds 1 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
+        name: "migration",
+        command: "migration",
+        size: "--actors 200000 --seconds 3",
+        quick_size: "--actors 100000 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
+        name: "rewrite",
+        command: "rewrite",
+        size: "--actors 400000 --seconds 3",
+        quick_size: "--actors 1000 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
+        name: "ageing",
+        command: "ageing",
+        size: "--days 58 --orders 400",
+        quick_size: "--days 2 --orders 12",
+        tables: &[],
+    },
+    Bench {
+        name: "verify",
+        command: "verify",
+        size: "--actors 100000",
+        quick_size: "--actors 1000",
+        tables: &[],
+    },
+    Bench {
+        name: "gateway-limits",
+        command: "gateway-limits",
+        size: "--seconds 2 --phases texts,values,text-states,unread-texts",
+        quick_size: "--seconds 1 --phases texts --connections 8",
+        tables: &[],
+    },
+    Bench {
+        name: "deployed",
+        command: "deployed",
+        size: "--rounds 3 --seconds 0.7",
+        quick_size: "--rounds 1 --seconds 0.2",
+        tables: &[
+            Loads { figure: RATE, parameter: "clients", ours: LIBRARY },
+            Loads { figure: P50, parameter: "clients", ours: LIBRARY },
+            Loads { figure: P99, parameter: "clients", ours: LIBRARY },
+        ],
+    },
+    Bench {
+        name: "sizes",
+        command: "sizes --clients 256 --value-bytes 16384 --only bytes,vec,disk",
+        size: "--rounds 2 --seconds 1",
+        quick_size: "--rounds 1 --seconds 0.2",
+        tables: &[Figures(&[MEGABYTES, P99])],
+    },
+    Bench {
+        name: "large-states",
+        command: "sizes --clients 256 --value-bytes 64 --only bytes,cloned",
+        size: "--keys 500000 --rounds 1",
+        quick_size: "--keys 10000 --rounds 1 --seconds 0.2",
+        tables: &[Figures(&[RATE, P99, Figure::new("longest call, ms", "max_ms")])],
+    },
+    Bench {
+        name: "many-groups",
+        command: "many-groups",
+        size: "--rounds 2 --seconds 1",
+        quick_size: "--groups 20 --busy 1,4 --rounds 1 --seconds 0.2",
+        tables: &[Loads { figure: RATE, parameter: "groups", ours: LIBRARY }],
+    },
+    Bench {
+        name: "durable",
+        command: "durable --only vsr-kv,etcd,redis,floor-zeros",
+        size: "--rounds 2 --seconds 1",
+        quick_size: "--rounds 1 --seconds 1",
+        tables: &[Loads { figure: RATE, parameter: "clients", ours: VSR_KV }],
+    },
+    Bench {
+        name: "reads",
+        command: "reads --clients 1,256",
+        size: "--rounds 2 --seconds 1",
+        quick_size: "--rounds 1 --seconds 1",
+        tables: &[Loads { figure: RATE, parameter: "clients", ours: VSR_KV }],
+    },
+    Bench {
+        name: "resp",
+        command: "resp --connections 50,1000",
+        size: "--rounds 1 --requests 20000",
+        quick_size: "--rounds 1 --requests 5000",
+        tables: &[Loads { figure: RATE, parameter: "connections", ours: VSR_KV }],
+    },
+    Bench {
+        name: "failover",
+        command: "failover --presets default",
+        size: "--times 4",
+        quick_size: "--times 2",
+        tables: &[Figures(&[Figure::new("ms until the next write", "gap_ms")])],
+    },
+    Bench {
+        name: "memory",
+        command: "memory",
+        size: "--rounds 2 --seconds 0.5",
+        quick_size: "--rounds 1 --seconds 0.2",
+        tables: &[Loads { figure: RATE, parameter: "clients", ours: LIBRARY }],
+    },
+    Bench {
+        name: "catch-up",
+        command: "catch-up",
+        size: "--rounds 1 --mib 256",
+        quick_size: "--rounds 1 --mib 64",
+        tables: &[Figures(&[
+            Figure::new("seconds", "catch_up_seconds"),
+            Figure::new("snapshot written, MB/s", "taking_mb_per_second"),
+            Figure::new("sent, MB/s", "sending_mb_per_second"),
+            Figure::new("writes/s meanwhile", "writes_per_second"),
+            Figure::new("p99, times the usual", "p99_ratio"),
+        ])],
+    },
+];
