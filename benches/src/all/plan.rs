@@ -118,8 +118,8 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "migration",
         command: "migration",
-        size: "--actors 200000 --seconds 3",
-        quick_size: "--actors 100000 --seconds 0.2",
+        size: "--actors 600000 --seconds 3",
+        quick_size: "--actors 300000 --seconds 0.2",
         tables: &[],
     },
     Bench {
