@@ -194,13 +194,19 @@ pub(super) fn split_request(bytes: &[u8]) -> Result<(Command, &[u8]), PayloadErr
 /// Reads the most frequent request without serde: a call that has no idempotency key.
 #[inline]
 fn split_plain_call(bytes: &[u8]) -> Option<(Command, &[u8])> {
+    let (type_name, key, rest) = split_receiver(bytes)?;
+    let message = rest.strip_prefix(&[0])?;
+
+    let to = ActorId { key: key.into(), type_name: str::from_utf8(type_name).ok()?.into() };
+    Some((Command::Call { to, idempotency: None }, message))
+}
+
+/// Returns the type and the key in a call from a binary with the active version, and the bytes behind them.
+#[inline]
+pub(super) fn split_receiver(bytes: &[u8]) -> Option<(&[u8], &str, &[u8])> {
     let mut fields = Fields(bytes.strip_prefix(&[FORMAT, TWO_BYTES, 0, 0])?);
     let key = fields.text()?;
-    let type_name = fields.text()?;
-    let message = fields.0.strip_prefix(&[0])?;
-
-    let to = ActorId { key: key.into(), type_name: type_name.into() };
-    Some((Command::Call { to, idempotency: None }, message))
+    Some((fields.bytes()?, key, fields.0))
 }
 
 fn strip_format<T>(bytes: &[u8]) -> Result<&[u8], PayloadError> {

@@ -73,6 +73,10 @@ impl Lane {
         }
     }
 
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.order.is_empty() && self.running > 0
+    }
+
     fn free_places(&self) -> usize {
         self.config.concurrency.max(1).saturating_sub(self.running + self.resting.len())
     }

@@ -6,13 +6,14 @@ mod config;
 pub(super) mod function;
 pub(super) mod job;
 mod lane;
+mod listeners;
 mod runner;
 pub(super) mod scheduler;
 mod shape;
 mod threads;
 
 pub use config::{EffectConfig, Retry};
-pub(super) use runner::Listeners;
+pub(super) use listeners::Listeners;
 
 use super::{
     Actor, ActorId, ActorTypes, Actors, Effect,

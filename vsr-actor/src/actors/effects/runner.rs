@@ -5,6 +5,7 @@ use super::{
     clock::ReplicatedClock,
     completions::{Completions, commit_batch},
     job::{Ending, Message, Reached, Shared, Worker, commit},
+    listeners::Seen,
     scheduler::{Pending, Scheduler},
 };
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
         ActorTypes, Actors, Position,
         connection::{Commits, RETRY_DELAY},
         operation::Command,
-        state::effects::{EffectTable, Kind},
+        state::effects::Kind,
         workflows::TURN,
     },
     guard::Guard,
@@ -22,12 +23,16 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError, atomic::Ordering::Relaxed},
+    convert::Infallible,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 use tokio::{
     select,
-    sync::{oneshot, watch},
+    sync::{
+        oneshot::{self, error::TryRecvError},
+        watch,
+    },
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
 };
@@ -45,25 +50,21 @@ const REPORT_TIME: Duration = Duration::from_secs(1);
 /// How long a stop waits for the attempts that began during it. No workflow moves meanwhile.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
-/// The runners that wait for news in one replica's table.
-#[derive(Default)]
-pub(in crate::actors) struct Listeners(Mutex<Vec<Listener>>);
+/// While the next reading is on its way, the last one serves for this long.
+const READING_AGE_MAX: Duration = Duration::from_millis(10);
 
-type Listener = ((u64, Option<Position>), oneshot::Sender<()>);
+/// What a runner has read from a replica.
+struct Reading {
+    pending: Pending,
+    guard: Arc<Guard>,
+    read_at: Instant,
+    /// Closed once an operator or an actor has held, cancelled or otherwise changed an effect.
+    commands: oneshot::Receiver<()>,
+}
 
-impl Listeners {
-    fn listen(&self, table: &EffectTable) -> oneshot::Receiver<()> {
-        let (sender, news) = oneshot::channel();
-        let mut listeners = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        listeners.retain(|(_, sender)| !sender.is_closed());
-        listeners.push((table.news(), sender));
-        news
-    }
-
-    /// Wakes the runners by dropping their senders, if the table has news.
-    #[inline]
-    pub(in crate::actors) fn wake(&mut self, table: &EffectTable) {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).retain(|(seen, _)| *seen == table.news());
+impl Reading {
+    fn still_holds(&mut self) -> bool {
+        self.commands.try_recv() == Err(TryRecvError::Empty) && self.read_at.elapsed() < READING_AGE_MAX
     }
 }
 
@@ -87,6 +88,8 @@ pub(super) struct Jobs {
     origin: Instant,
     tasks: JoinSet<Report>,
     completions: Completions,
+    /// The jobs whose end the scheduler does not know yet.
+    ended: Vec<(Worker, Ending)>,
     /// See [`Pending::batch_version`].
     batch_version: Option<u32>,
     /// Dropping a sender aborts that effect's attempt.
@@ -128,6 +131,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
                 origin: Instant::now(),
                 tasks,
                 completions: Completions::default(),
+                ended: Vec::new(),
                 batch_version: None,
                 aborts,
                 logged,
@@ -149,12 +153,27 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
         let mut commits = Commits::new(jobs.shared.connection.clone());
         let read = |actors: &Actors<T, VERSION>| {
             let guard = actors.guard.clone().expect("a client reads the actors of a replica");
-            (Pending::of(&actors.state), guard, actors.listeners.listen(&actors.state.head.effects))
+            let table = &actors.state.head.effects;
+            let commands = actors.listeners.listen(Seen::Revision(table.revision));
+            let reading =
+                Reading { pending: Pending::of(&actors.state), guard, read_at: Instant::now(), commands };
+            (reading, actors.listeners.listen(Seen::News(table.news())))
         };
+
+        let mut last = None;
         loop {
-            match client.read_after(client.token(), read).await {
-                Ok((pending, guard, news)) => {
-                    jobs.start(pending, &guard, VERSION);
+            jobs.end_jobs();
+            let answer = select! {
+                biased;
+                answer = client.read_after(client.token(), read) => answer,
+                never = jobs.keep_busy(last.take(), VERSION) => match never {},
+            };
+
+            match answer {
+                Ok((reading, news)) => {
+                    jobs.start(&reading, VERSION);
+                    // While it is kept, the replica must copy the parts of the table that it changes.
+                    last = jobs.scheduler.has_backlog().then_some(reading);
                     jobs.wait(news, &mut commits).await;
                 }
                 Err(RequestError::Stopped { .. }) => return,
@@ -165,8 +184,20 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 }
 
 impl Jobs {
-    /// Consumes the reading, so that the replica need not copy the parts of the table that it changes next.
-    fn start(&mut self, pending: Pending, guard: &Arc<Guard>, version: u32) {
+    /// Fills the places that become free. A busy replica answers a read only between two batches of calls, and those would
+    /// otherwise request more effects than the runner can start.
+    async fn keep_busy(&mut self, mut last: Option<Reading>, version: u32) -> Infallible {
+        while let Some(report) = self.tasks.join_next().await {
+            self.take_reports(Some(report));
+            last.take_if(|reading| !reading.still_holds());
+            if let Some(reading) = &last {
+                self.start(reading, version);
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn start(&mut self, Reading { pending, guard, .. }: &Reading, version: u32) {
         let is_stopping = *self.is_stopping.borrow();
         self.scheduler.stopping = is_stopping.then(|| self.effects.workflows.keys().copied().collect());
 
@@ -174,7 +205,7 @@ impl Jobs {
         self.shared.clock.observe(pending.time);
         self.shared.are_turns_held.store(pending.table.is_held(TURN), Relaxed);
 
-        let plan = self.scheduler.plan(&pending, self.origin.elapsed());
+        let plan = self.scheduler.plan(pending, self.origin.elapsed());
         plan.aborts.iter().for_each(|id| _ = self.aborts.remove(id));
         for job in plan.jobs {
             let (sender, abort) = oneshot::channel();
@@ -210,7 +241,7 @@ impl Jobs {
             biased;
             Some(ended) = self.tasks.join_next() => Some(ended),
             _ = news => None,
-            () = async {}, if due <= now => None,
+            () = async {}, if due <= now || !self.ended.is_empty() => None,
             () = sleep_until(due) => None,
             () = fallback => None,
         };
@@ -223,12 +254,10 @@ impl Jobs {
         while let Some(report) = first.take().or_else(|| self.tasks.try_join_next()) {
             match report {
                 Ok(Report::Job(worker, Reached::Success(message))) => self.complete(worker, message, now),
-                Ok(Report::Job(worker, Reached::End(ending))) => self.end(&worker, ending, now),
+                Ok(Report::Job(worker, Reached::End(ending))) => self.note_ended([(worker, ending)]),
                 Ok(Report::Batch(ended)) => {
                     self.completions.end_batch();
-                    for (worker, ending) in ended {
-                        self.end(&worker, ending, now);
-                    }
+                    self.note_ended(ended);
                 }
                 // A job contains the application's panics, so its task fails only when the runtime shuts down.
                 Err(_) => {}
@@ -237,6 +266,21 @@ impl Jobs {
 
         while let Some(batch) = self.completions.next_batch() {
             self.tasks.spawn(async { Report::Batch(commit_batch(batch).await) });
+        }
+    }
+
+    fn note_ended(&mut self, ended: impl IntoIterator<Item = (Worker, Ending)>) {
+        for (mut worker, ending) in ended {
+            worker._delays_stop = None;
+            self.ended.push((worker, ending));
+        }
+    }
+
+    /// Call this before a read, because an earlier reading would show these effects as due again.
+    fn end_jobs(&mut self) {
+        let now = self.origin.elapsed();
+        for (worker, ending) in std::mem::take(&mut self.ended) {
+            self.end(&worker, ending, now);
         }
     }
 
@@ -302,8 +346,10 @@ impl Jobs {
 
     /// Waits for the jobs in flight, and starts none. Cancel safe.
     pub(super) async fn finish(&mut self) {
+        self.end_jobs();
         while let Some(ended) = self.tasks.join_next().await {
             self.take_reports(Some(ended));
+            self.end_jobs();
         }
     }
 

@@ -356,6 +356,11 @@ impl Scheduler {
         }
     }
 
+    /// Whether effects wait for a place.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.lanes.values().any(Lane::has_backlog)
+    }
+
     /// Returns when the next plan is due, unless a job ends or the table changes earlier.
     pub(in crate::actors) fn next_due(&self) -> Option<Duration> {
         let backlog = self.cursor.1.then_some(Duration::ZERO);

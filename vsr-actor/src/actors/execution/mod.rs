@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     Commit, TraceContext,
-    encoding::results::{Executor, Lent, Slice},
+    encoding::results::{Executor, Lent, PREFETCH_RESULTS, Slice},
 };
 use engine::Engine;
 use loader::Loader;
@@ -152,7 +152,13 @@ impl Executor for Fork {
         self.rebase(&committed);
         self.has_older_member = work.has_older_member();
         self.buffers.loader.load_ahead(work, &committed, slice);
-        while let Some(item) = work.next_request() {
+
+        for executed in 0_usize.. {
+            if executed.is_multiple_of(PREFETCH_RESULTS) {
+                committed.prefetch(work.waiting_operations());
+            }
+            let Some(item) = work.next_request() else { break };
+
             let commit = Commit::of_work(work, &item);
             let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), slice)?;
             results::split(result, work.result_bytes_max(), |bytes, is_last| {

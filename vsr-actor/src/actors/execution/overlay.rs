@@ -3,6 +3,7 @@
 use crate::{
     actors::{
         ActorId, Encoded,
+        operation::split_receiver,
         state::{
             State,
             idempotency::{IdempotencyKeys, Stored},
@@ -13,7 +14,10 @@ use crate::{
             waiting::Waiting,
         },
     },
-    encoding::{on_disk::Reading, results::Slice},
+    encoding::{
+        on_disk::Reading,
+        results::{PREFETCH_RESULTS, Slice},
+    },
 };
 use foldhash::HashMap;
 use smol_str::SmolStr;
@@ -56,6 +60,15 @@ impl Committed {
 
     pub(super) fn record(&self, actor: &ActorId) -> Reading<Option<Encoded>> {
         layers::record(&self.store, self.below.as_ref(), actor)
+    }
+
+    /// Loads the receivers of the next calls into the CPU's cache, with overlapping misses.
+    pub(super) fn prefetch<'a>(&self, operations: impl Iterator<Item = &'a [u8]>) {
+        let mut receivers = [None; PREFETCH_RESULTS];
+        for (receiver, operation) in receivers.iter_mut().zip(operations) {
+            *receiver = split_receiver(operation).map(|(type_name, key, _)| (type_name, key));
+        }
+        self.store.prefetch(receivers.into_iter().flatten());
     }
 
     pub(super) fn has_actors(&self, type_name: &str) -> bool {

@@ -19,6 +19,9 @@ use tokio::{
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A group that commits at most this many operations between two reads gains little from reading them in batches.
+const QUIET_OPERATIONS: u64 = 6;
+
 type Subscription = (Filter, mpsc::Sender<Notice>);
 
 pub(in crate::actors) struct Feed {
@@ -61,6 +64,7 @@ pub(in crate::actors) async fn read_events(
 async fn run(connection: Arc<dyn GroupClient>, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
     let (mut fanout, mut commits) = (Fanout::default(), Commits::new(connection.clone()));
     let (mut has_more, mut progress_at) = (false, Instant::now());
+    let mut last_op = 0;
     loop {
         if fanout.is_empty() {
             (fanout, has_more) = (Fanout::default(), false);
@@ -80,8 +84,15 @@ async fn run(connection: Arc<dyn GroupClient>, mut subscriptions: mpsc::Unbounde
         }
         // The read is linearizable, so a replica that is cut off cannot make the group look quiet.
         let started = Instant::now();
+        let mut is_quiet = false;
         has_more = match read_events(&*connection, fanout.next_read()).await {
-            Ok(batch) => fanout.on_batch(batch),
+            Ok(batch) => {
+                if let Some(Batch { head, .. }) = &batch {
+                    is_quiet = head.op.abs_diff(last_op) <= QUIET_OPERATIONS;
+                    last_op = head.op;
+                }
+                fanout.on_batch(batch)
+            }
             Err(_) => {
                 // The watchers get the error from their own reads.
                 fanout = Fanout::default();
@@ -93,7 +104,7 @@ async fn run(connection: Arc<dyn GroupClient>, mut subscriptions: mpsc::Unbounde
             fanout.report_progress();
             progress_at = started + PROGRESS_INTERVAL;
         }
-        if !has_more {
+        if !has_more && !is_quiet {
             sleep_until(started + READ_INTERVAL).await;
         }
     }

@@ -99,7 +99,7 @@ impl<'de> Decoder<'de> {
         let (marker, rest) = self.rest.split_first()?;
         let length = Some(marker.wrapping_sub(SHORT_TEXT)).filter(|length| *length < 32)?;
         let (found, rest) = rest.split_at_checked(length.into())?;
-        let index = names.iter().position(|name| name.as_bytes() == found)?;
+        let index = names.iter().position(|name| is_same(name.as_bytes(), found))?;
         self.rest = rest;
         Some(index)
     }
@@ -133,7 +133,7 @@ impl<'de> Decoder<'de> {
         }))
     }
 
-    #[inline]
+    #[inline(never)]
     fn scalar<V: Visitor<'de>>(&mut self, marker: u8, visitor: V) -> Result<V::Value> {
         match marker {
             ..=0x7f => visitor.visit_u8(marker),
@@ -185,12 +185,33 @@ impl<'de> Decoder<'de> {
     }
 }
 
+/// Most names have 4 to 16 bytes. Comparing both of their ends is cheaper than a call to `memcmp`.
+#[inline]
+fn is_same(left: &[u8], right: &[u8]) -> bool {
+    #[inline]
+    fn ends<const N: usize>(bytes: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {
+        (bytes.first_chunk(), bytes.last_chunk())
+    }
+
+    left.len() == right.len()
+        && match left.len() {
+            4..8 => ends::<4>(left) == ends(right),
+            8..=16 => ends::<8>(left) == ends(right),
+            _ => left == right,
+        }
+}
+
 macro_rules! scalars {
     ($($method:ident)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
             let marker = self.marker()?;
-            self.scalar(marker, visitor)
+            // Only this much is inlined into every field.
+            match marker {
+                ..=0x7f => visitor.visit_u8(marker),
+                0xc2 | 0xc3 => visitor.visit_bool(marker == 0xc3),
+                _ => self.scalar(marker, visitor),
+            }
         }
     )*};
 }

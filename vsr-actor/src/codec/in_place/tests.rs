@@ -23,6 +23,7 @@ enum Shape {
     Named {
         #[serde(alias = "b")]
         a: i16,
+        middle_name: u8,
         #[serde(default)]
         a_name_that_has_more_than_31_bytes: bool,
     },
@@ -75,7 +76,11 @@ fn every_kind_of_value_is_read_as_rmp_serde_reads_it() {
         Shape::One(None),
         Shape::Two(Unit, 1.5),
     ]);
-    assert_same_with_any_byte(Shape::Named { a: -3, a_name_that_has_more_than_31_bytes: true });
+    assert_same_with_any_byte(Shape::Named {
+        a: -3,
+        middle_name: 1,
+        a_name_that_has_more_than_31_bytes: true,
+    });
     assert_same_with_any_byte(BTreeMap::from([("key".to_owned(), vec![0, 0, 0, 1_u8, 2])]));
     assert_same_with_any_byte((vec![0_u8; 17], BTreeMap::from_iter((0..17_u8).zip(0..17_u8))));
     assert_same_with_any_byte(rmp_serde::from_slice::<Extension>(&[0xc7, 3, 5, 1, 2, 3]).unwrap());
