@@ -1,15 +1,16 @@
 //! Brings the end of each order into SQLite, exactly once.
 
 use crate::domain::{Order, Receipt, Types};
-use rusqlite::Connection;
+use rusqlite::{Connection, ErrorCode};
 use std::{
     error::Error,
     path::PathBuf,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use vsr_actor::{
-    ClientSecurity, RemoteClient,
+    ClientSecurity, RemoteClient, RequestError,
     actors::{
+        ActorError,
         feed::FeedItem,
         prelude::*,
         workflows::{Run, WorkflowError},
@@ -28,27 +29,47 @@ pub(crate) struct Feed {
     servers: Vec<String>,
 }
 
+const LOCKED_PAUSE: Duration = Duration::from_millis(100);
+
+/// `stale` has the orders that the last copy lacks: they have expired, were deleted, or were lost in a restore.
 const TABLES: &str = "
     PRAGMA journal_mode = WAL;
     CREATE TABLE IF NOT EXISTS cursor AS SELECT '' AS at;
     CREATE TABLE IF NOT EXISTS endings (key TEXT, cents INTEGER, error TEXT, ended_at REAL);
     CREATE INDEX IF NOT EXISTS endings_by_key ON endings (key);
+    CREATE TABLE IF NOT EXISTS stale (key TEXT PRIMARY KEY);
 ";
 
 pub(crate) async fn run(Feed { database, servers }: Feed) -> Result<(), Box<dyn Error>> {
-    let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none()).await?;
-    let shop = ActorSystem::remote(client);
-
+    let mut shop = connect(&servers).await?;
     let mut db = Connection::open(database)?;
-    db.execute_batch(TABLES)?;
 
     loop {
-        follow(&shop, &mut db).await?;
+        let Err(error) = follow(&shop, &mut db).await else { continue };
+        let is_locked = error.downcast_ref().and_then(rusqlite::Error::sqlite_error_code)
+            == Some(ErrorCode::DatabaseBusy);
+
+        // A restored group refuses the clients of its predecessor.
+        if let Some(ActorError::Request(RequestError::Refused { .. })) = error.downcast_ref() {
+            shop = connect(&servers).await?;
+        } else if is_locked {
+            eprintln!("the database is locked, and the feeder keeps trying");
+            tokio::time::sleep(LOCKED_PAUSE).await;
+        } else {
+            return Err(error);
+        }
     }
+}
+
+async fn connect(servers: &[String]) -> Result<ActorSystem, Box<dyn Error>> {
+    let client = RemoteClient::<Actors<Types>>::connect(servers.to_vec(), ClientSecurity::none()).await?;
+    Ok(ActorSystem::remote(client))
 }
 
 /// Applies batches from the stored cursor on. Returns once another feeder has been faster.
 async fn follow(shop: &ActorSystem, db: &mut Connection) -> Result<(), Box<dyn Error>> {
+    db.execute_batch(TABLES)?;
+
     let cursor: String = db.query_row("SELECT at FROM cursor", (), |row| row.get(0))?;
     let mut feed = shop.feed::<Run<Order>>(cursor.parse()?);
 
@@ -73,11 +94,26 @@ async fn follow(shop: &ActorSystem, db: &mut Connection) -> Result<(), Box<dyn E
 /// A `Reset` deletes nothing, because the copy that follows it lacks the orders that have expired or were deleted.
 fn apply(db: &Connection, item: FeedItem<Run<Order>, Ending>) -> rusqlite::Result<()> {
     match item {
-        FeedItem::Event { key, event, time, .. } => insert(db, &key, event, time),
-        // Without a status, only the key of an order is left.
-        FeedItem::Actor { key, state, .. } if state.status().is_some() => replace(db, &key, state.result()),
+        FeedItem::Reset => db.execute_batch("INSERT OR IGNORE INTO stale SELECT key FROM endings"),
+        FeedItem::Event { key, event, time, .. } => {
+            // The customer has repeated an order that a restore lost.
+            if unmark_stale(db, &key)? {
+                db.execute("DELETE FROM endings WHERE key = ?", [&key])?;
+            }
+            insert(db, &key, event, time)
+        }
+        FeedItem::Actor { key, state, .. } => {
+            unmark_stale(db, &key)?;
+            // Without a status, only the key of an order is left.
+            if state.status().is_some() { replace(db, &key, state.result()) } else { Ok(()) }
+        }
         _ => Ok(()),
     }
+}
+
+/// Returns whether the order was stale.
+fn unmark_stale(db: &Connection, key: &str) -> rusqlite::Result<bool> {
+    Ok(db.execute("DELETE FROM stale WHERE key = ?", [key])? > 0)
 }
 
 /// Keeps the rows of an order if they have its ending, because a copy does not know the time of that.

@@ -48,11 +48,13 @@ use access::Authorize;
 use axum::{
     Router,
     body::Bytes,
+    extract::Request,
     http::{HeaderName, StatusCode, header::CONTENT_TYPE},
+    response::{IntoResponse, Response},
     routing::{MethodFilter, get, on},
 };
 use budget::Budget;
-use route::{Route, Shared};
+use route::{Route, Shared, close_if_unread};
 use std::{fmt, sync::Arc};
 use vsr_actor::actors::ActorSystem;
 
@@ -172,18 +174,7 @@ impl Gateway {
             let method = if route.is_post { MethodFilter::POST } else { MethodFilter::GET };
             router = router.route(&path, on(method, move |request| route.serve(shared, request)));
         }
-        let wrong_method = "this route takes another method: see the header Allow";
-        router
-            .method_not_allowed_fallback(Problem::new(
-                StatusCode::METHOD_NOT_ALLOWED,
-                "wrong-method",
-                wrong_method,
-            ))
-            .fallback(Problem::new(
-                StatusCode::NOT_FOUND,
-                "no-route",
-                "there is no such route: see openapi.json",
-            ))
+        router.method_not_allowed_fallback(wrong_method).fallback(no_route)
     }
 
     fn with(mut self, route: Route) -> Self {
@@ -198,4 +189,16 @@ impl fmt::Debug for Gateway {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.routes().map(|(name, _)| name)).finish()
     }
+}
+
+async fn wrong_method(request: Request) -> Response {
+    let message = "this route takes another method: see the header Allow";
+    let problem = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", message);
+    close_if_unread(problem.into_response(), request.version(), request.body())
+}
+
+async fn no_route(request: Request) -> Response {
+    let message = "there is no such route: see openapi.json";
+    let problem = Problem::new(StatusCode::NOT_FOUND, "no-route", message);
+    close_if_unread(problem.into_response(), request.version(), request.body())
 }

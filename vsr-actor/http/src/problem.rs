@@ -1,5 +1,6 @@
 //! Errors as HTTP responses.
 
+use crate::{NULL_NUMBERS, finite::is_finite};
 use axum::{
     Json,
     http::{
@@ -34,7 +35,22 @@ pub struct Problem {
     /// The application's own reason. Only the routes that have one describe it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
-    pub(crate) reason: Option<serde_json::Value>,
+    pub(crate) reason: Option<Box<ShownReason>>,
+}
+
+/// An application's reason as JSON, in which NaN and the infinities have become `null`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
+pub(crate) struct ShownReason {
+    value: serde_json::Value,
+    #[serde(skip)]
+    has_null_numbers: bool,
+}
+
+impl ShownReason {
+    pub(crate) fn of(reason: &impl Serialize) -> serde_json::Result<Box<Self>> {
+        Ok(Box::new(Self { value: serde_json::to_value(reason)?, has_null_numbers: !is_finite(reason) }))
+    }
 }
 
 impl Problem {
@@ -158,8 +174,11 @@ impl IntoResponse for Problem {
             StatusCode::SERVICE_UNAVAILABLE => Some((RETRY_AFTER, "1")),
             _ => None,
         };
-        (self.status, header.map(|(name, value)| [(name, HeaderValue::from_static(value))]), Json(self))
-            .into_response()
+        let header = header.map(|(name, value)| [(name, HeaderValue::from_static(value))]);
+
+        let has_null_numbers = self.reason.as_ref().is_some_and(|reason| reason.has_null_numbers);
+        let warning = has_null_numbers.then_some([(NULL_NUMBERS, "true")]);
+        (self.status, header, warning, Json(self)).into_response()
     }
 }
 

@@ -122,7 +122,8 @@ pub(crate) fn check_media_type(headers: &HeaderMap) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", message))
 }
 
-pub(crate) async fn read_body(mut body: Body, shared: &Shared) -> Result<Bytes, Problem> {
+/// Leaves `body` empty if it was read to its end.
+pub(crate) async fn read_body(body: &mut Body, shared: &Shared) -> Result<Bytes, Problem> {
     let bytes_max = shared.body_bytes_max;
     let too_large = || {
         let message = format!("the body has more than {bytes_max} bytes: send less at once");
@@ -138,7 +139,7 @@ pub(crate) async fn read_body(mut body: Body, shared: &Shared) -> Result<Bytes, 
     let usual_max = bytes_max.min(crate::BODY_BYTES_MAX);
     let mut room = SMALL_BYTES;
     let mut share = None;
-    while let Some(part) = next_part(&mut body, deadline).await? {
+    while let Some(part) = next_part(body, deadline).await? {
         let length = bytes.len() + part.len();
         if length > bytes_max {
             return Err(too_large());
@@ -155,6 +156,8 @@ pub(crate) async fn read_body(mut body: Body, shared: &Shared) -> Result<Bytes, 
         // Each part is copied, because a tiny one can keep a whole buffer of the connection in memory.
         bytes.extend_from_slice(&part);
     }
+
+    *body = Body::empty();
     Ok(share.into_iter().fold(bytes.into(), counted))
 }
 

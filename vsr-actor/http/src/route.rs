@@ -14,8 +14,9 @@ use axum::{
     body::{Body, Bytes, HttpBody, to_bytes},
     extract::Request,
     http::{
-        HeaderMap, HeaderValue, StatusCode,
-        header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+        HeaderMap, HeaderValue, StatusCode, Version,
+        header::{AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+        request::Parts,
     },
     response::{IntoResponse, Response},
 };
@@ -104,6 +105,11 @@ impl Route {
         Self { reads: Some(Budget::new(READS_MAX)), ..self }
     }
 
+    /// Like [`read`](Self::read), but any number may run at a time, because those that wait would hold up the others.
+    pub(crate) fn long_poll(self) -> Self {
+        Self { reads: Some(Budget::new(usize::MAX)), ..self }
+    }
+
     /// A type without data, such as `()`, needs no body.
     pub(crate) fn takes<B: JsonSchema>(self) -> Self {
         if B::json_schema(&mut SchemaGenerator::default()).get("type").is_some_and(|it| it == "null") {
@@ -125,15 +131,18 @@ impl Route {
     pub(crate) async fn serve(self: Arc<Self>, shared: Arc<Shared>, request: Request) -> Response {
         let ignored = Arc::default();
         let stopped = shutdown::imminent(request.extensions().get().cloned());
+        let version = request.version();
+        let (parts, mut body) = request.into_parts();
+
         let answer = tokio::select! {
             biased;
-            answer = AssertUnwindSafe(self.try_serve(&shared, request, &ignored)).catch_unwind() => {
+            answer = AssertUnwindSafe(self.try_serve(&shared, parts, &mut body, &ignored)).catch_unwind() => {
                 answer.unwrap_or_else(|_| Err(Problem::panicked()))
             }
             () = stopped => Err(self.cut_off()),
         };
 
-        let mut response = answer.into_response();
+        let mut response = close_if_unread(answer.into_response(), version, &body);
         if let Some(paths) = ignored.get().filter(|paths| !paths.is_empty()) {
             response.headers_mut().insert(IGNORED_FIELDS, header_of(paths));
         }
@@ -155,10 +164,10 @@ impl Route {
     async fn try_serve(
         self: &Arc<Self>,
         shared: &Arc<Shared>,
-        request: Request,
+        mut parts: Parts,
+        body: &mut Body,
         ignored: &Arc<OnceLock<Vec<String>>>,
     ) -> Answer {
-        let (mut parts, body) = request.into_parts();
         let values = Values::parse(parts.uri.query().unwrap_or_default(), self.parameters)?;
         if let Some(Ok(token)) =
             values.get(ACCESS_TOKEN).map(|it| HeaderValue::try_from(format!("Bearer {it}")))
@@ -194,7 +203,7 @@ impl Route {
     /// Lets a large answer take its share of the budget until the client has read it.
     async fn answer_read(&self, call: Call, turns: &Budget, answers: &Budget) -> Answer {
         let turn = turns.take(1).await?;
-        let response = (self.answer)(call.clone()).await?;
+        let response = (self.answer)(call.clone()).await.into_response();
         drop(turn);
 
         let length = response.body().size_hint().lower() as usize;
@@ -208,10 +217,15 @@ impl Route {
         // Answers that waited in memory would defeat the budget, and a read is safe to repeat.
         drop(response);
         let share = answers.take(length).await?;
-        Ok(with_share((self.answer)(call).await?, share).await)
+        Ok(with_share((self.answer)(call).await.into_response(), share).await)
     }
 
-    async fn read_body(&self, headers: &HeaderMap, body: Body, shared: &Shared) -> Result<Bytes, Problem> {
+    async fn read_body(
+        &self,
+        headers: &HeaderMap,
+        body: &mut Body,
+        shared: &Shared,
+    ) -> Result<Bytes, Problem> {
         if self.body.is_some() {
             check_media_type(headers)?;
             return read_body(body, shared).await;
@@ -224,6 +238,14 @@ impl Route {
             check_media_type(headers).map(|()| bytes)
         }
     }
+}
+
+/// An HTTP/1 server drops a connection with an unread body, so the client must not send its next request there.
+pub(crate) fn close_if_unread(mut response: Response, version: Version, body: &Body) -> Response {
+    if version < Version::HTTP_2 && body.size_hint().exact() != Some(0) {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 async fn with_share(response: Response, share: Share) -> Response {

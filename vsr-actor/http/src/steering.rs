@@ -3,6 +3,7 @@
 use crate::{
     Caller, Gateway, Problem,
     calls::{KEY_REUSED, once_sent, sending},
+    problem::ShownReason,
     request::{Call, KEY},
     route::{Route, SchemaOf, ok},
     workflows::{Accepted, MISSING, accepted, keyed},
@@ -10,7 +11,6 @@ use crate::{
 use axum::{http::StatusCode, response::IntoResponse};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::Value;
 use vsr_actor::actors::{
     ActorError, Failure,
     workflows::{FailureReason, Workflow, WorkflowError, WorkflowState, WorkflowUpdate},
@@ -21,7 +21,7 @@ use vsr_actor::actors::{
 pub(crate) struct Reason {
     pub(crate) workflow: &'static str,
     pub(crate) schema: SchemaOf,
-    pub(crate) show: fn(&WorkflowError) -> Option<Value>,
+    pub(crate) show: fn(&WorkflowError) -> Option<Box<ShownReason>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -91,7 +91,7 @@ impl Gateway {
         let answer = |reply: Result<W::Accepted, W::Refused>| match reply {
             Ok(accepted) => ok(&accepted),
             Err(refused) => {
-                let reason = Some(serde_json::to_value(refused).map_err(Problem::no_json)?);
+                let reason = Some(ShownReason::of(&refused).map_err(Problem::no_json)?);
                 let problem =
                     Problem::new(StatusCode::CONFLICT, "refused", "the workflow has refused the update");
                 Ok(Problem { reason, ..problem }.into_response())
@@ -146,7 +146,7 @@ impl Gateway {
         self.reasons.push(Reason {
             workflow: W::NAME,
             schema: SchemaGenerator::subschema_for::<E>,
-            show: |error| serde_json::to_value(error.reason::<E>()?).ok(),
+            show: |error| ShownReason::of(&error.reason::<E>()?).ok(),
         });
         self
     }

@@ -81,6 +81,7 @@ impl Gateway {
                 .returns::<WorkflowStatus>(200, "Its status.")
                 .returns::<Problem>(404, MISSING),
             Route::new([W::NAME, "result"], "Waits for the end of a workflow.", &[KEY, WAIT], result::<W>)
+                .long_poll()
                 .returns::<W::Output>(200, "Its output.")
                 .returns::<WorkflowStatus>(202, "It has not ended yet, so ask again.")
                 .returns::<Problem>(404, MISSING)

@@ -5,6 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_actor::actors::workflows::{WorkflowState, WorkflowUpdate};
 
+const ADDRESS_CHARS_MAX: usize = 500;
+
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Tracking {
@@ -34,7 +36,7 @@ pub enum Stage {
 /// Sends the parcel to another address.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeAddress {
-    #[schemars(length(min = 1, max = 500))]
+    #[schemars(length(min = 1, max = ADDRESS_CHARS_MAX))]
     pub address: String,
 }
 
@@ -43,6 +45,7 @@ pub struct ChangeAddress {
 #[non_exhaustive]
 pub enum AddressRefusal {
     TooLate,
+    InvalidLength,
 }
 
 impl WorkflowUpdate<ChangeAddress> for Order {
@@ -52,6 +55,11 @@ impl WorkflowUpdate<ChangeAddress> for Order {
     type Refused = AddressRefusal;
 
     fn update(tracking: &mut Tracking, change: ChangeAddress) -> Result<Stage, AddressRefusal> {
+        // Only the gateway checks the schema. `workflows update` and Rust clients do not.
+        if !(1..=ADDRESS_CHARS_MAX).contains(&change.address.chars().count()) {
+            return Err(AddressRefusal::InvalidLength);
+        }
+
         match tracking.stage {
             Stage::Reserving | Stage::Paying | Stage::AwaitingApproval => {
                 tracking.address = Some(change.address);

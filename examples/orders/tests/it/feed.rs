@@ -1,4 +1,4 @@
-//! The table of `orders feed` through a restore.
+//! The table of `orders feed` through a restore and a lock.
 
 use crate::{
     of,
@@ -53,7 +53,7 @@ fn the_table_keeps_its_history_through_a_restore() {
     shop.ok("backup --to backup");
 
     // A feeder that is ahead of the backup must start over with a copy.
-    order(&shop, "after-the-backup");
+    let lost = order(&shop, "after-the-backup");
     feeder.kill();
     server.kill();
 
@@ -61,7 +61,48 @@ fn the_table_keeps_its_history_through_a_restore() {
     let _feeder = start_feeder(&shop);
     assert_eq!(order(&shop, "new").len(), 1);
 
+    let repeated = until(|| {
+        let rows = order(&shop, "after-the-backup");
+        if rows == lost { Err("the repeat has no row".into()) } else { Ok(rows) }
+    });
+    assert_eq!(repeated.len(), 1);
+
     for (key, rows) in history {
         assert_eq!(endings(&shop, key).unwrap(), rows, "{key}");
     }
+}
+
+#[test]
+fn a_running_feeder_follows_the_restored_group() {
+    let (shop, mut server) = Shop::small();
+    let _feeder = start_feeder(&shop);
+    order(&shop, "old");
+    shop.ok("backup --to backup");
+    server.kill();
+
+    let _server = restore(&shop);
+    assert_eq!(order(&shop, "new").len(), 1);
+}
+
+#[test]
+fn a_feeder_waits_for_a_locked_database_of_7e24123() {
+    const RELEASED_TABLES: &str = "
+        PRAGMA journal_mode = WAL;
+        CREATE TABLE cursor AS SELECT '' AS at;
+        CREATE TABLE endings (key TEXT, cents INTEGER, error TEXT, ended_at REAL);
+    ";
+
+    let (shop, _server) = Shop::small();
+    let db = Connection::open(shop.directory.join("orders.db")).unwrap();
+    db.execute_batch(RELEASED_TABLES).unwrap();
+    db.execute_batch("BEGIN IMMEDIATE").unwrap();
+
+    let feeder = start_feeder(&shop);
+    until(|| {
+        let output = feeder.output();
+        if output.contains("database is locked") { Ok(()) } else { Err(output) }
+    });
+
+    db.execute_batch("COMMIT").unwrap();
+    assert_eq!(order(&shop, "new").len(), 1);
 }

@@ -120,3 +120,16 @@ fn a_caller_tells_sold_out_from_declined_by_the_reason() {
     }
     assert!(shop.ledger().0.is_empty(), "nothing is charged or refunded");
 }
+
+#[test]
+fn an_operator_cannot_set_an_empty_or_overlong_address() {
+    let (shop, _server) = Shop::small();
+    order_desks(&shop, "17", 1);
+    await_approvals(&shop, &["17"]);
+
+    for (length, reply) in [(0, "invalid-length"), (501, "invalid-length"), (500, "awaiting-approval")] {
+        let change = json!({ "address": "é".repeat(length) });
+        let (_, output) = shop.run(&format!("workflows update order 17 change-address {change}"));
+        assert!(output.contains(reply), "{length}: {output}");
+    }
+}

@@ -40,6 +40,7 @@ impl<'a> Inspection<'a> {
         if has_its_type && !applicable.is_guess {
             bounds::check(&node, &applicable).map_err(|reason| self.refusal(reason))?;
         }
+        has_its_type &= applicable.allows_value(&node);
 
         match node {
             Node::Object(_) if self.is_strict && applicable.has_unclear_tag => {

@@ -91,10 +91,13 @@ impl<'s> Applicable<'s> {
         let has_rival = equals.any(|rival| !rival.schemas.iter().copied().all(allows_everything));
         let is_unclear =
             has_rival && is_tagged && matches!((node, best_fit), (Node::Object(_), Fit::None | Fit::Whole));
+        let lacks_tag = is_tagged
+            && best_fit == Fit::LacksField
+            && best.schemas.first().copied().is_some_and(is_externally_tagged);
 
         self.schemas.extend(best.schemas);
         self.is_guess |= best.is_guess || has_rival;
-        self.has_unclear_tag |= best.has_unclear_tag || is_unclear;
+        self.has_unclear_tag |= best.has_unclear_tag || is_unclear || lacks_tag;
         best_fit
     }
 
@@ -104,6 +107,7 @@ impl<'s> Applicable<'s> {
             let Some(part) = Node::parse(text).filter(|_| !schemas.is_empty()) else { return true };
             let mut applicable = Self { levels, ..Self::default() };
             schemas.iter().all(|schema| applicable.add(schema, &part, root, 0) == Fit::Whole)
+                && applicable.allows_value(&part)
                 && applicable.fits_parts_of(&part, root)
         };
 
@@ -152,6 +156,15 @@ impl<'s> Applicable<'s> {
         self.schemas.iter().all(|schema| allows_type(schema, node))
     }
 
+    /// Whether it is none of the values that serde itself refuses: an unknown variant, or 0 for a `NonZero`.
+    pub(super) fn allows_value(&self, node: &Node<'_>) -> bool {
+        self.schemas.iter().all(|schema| match node {
+            Node::String(text) => allows_name(schema, text),
+            Node::Number("0") => schema["minimum"] != 1 && schema["not"]["const"] != 0,
+            _ => true,
+        })
+    }
+
     /// Whether a value must have this type, unless it is null.
     pub(super) fn allows_only(&self, name: &str) -> bool {
         self.values("type").any(|types| type_names(types).filter(|name| *name != "null").eq([name]))
@@ -164,6 +177,17 @@ fn resolve<'s>(reference: &str, root: &'s Value) -> Option<&'s Value> {
 
 fn allows_everything(schema: &Value) -> bool {
     schema == true || schema.as_object().is_some_and(serde_json::Map::is_empty)
+}
+
+/// Such a variant has one field, which is named after it. Any other tag is a field with a constant value.
+fn is_externally_tagged(variant: &Value) -> bool {
+    let fields = variant["properties"].as_object();
+    fields.is_some_and(|fields| fields.len() == 1 && fields.values().all(|field| field["const"].is_null()))
+}
+
+fn allows_name(schema: &Value, text: &str) -> bool {
+    let mut names = list(&schema["enum"]).iter().chain(schema.get("const")).peekable();
+    names.peek().is_none() || names.any(|name| name == text)
 }
 
 fn allows_type(schema: &Value, node: &Node<'_>) -> bool {
@@ -196,11 +220,8 @@ fn own_fit(schema: &Value, node: &Node<'_>) -> Fit {
     if !allows_type(schema, node) {
         return Fit::None;
     }
-    if let Node::String(text) = node {
-        let mut names = list(&schema["enum"]).iter().chain(schema.get("const")).peekable();
-        if names.peek().is_some() && !names.any(|name| name == text) {
-            return Fit::None;
-        }
+    if matches!(node, Node::String(text) if !allows_name(schema, text)) {
+        return Fit::None;
     }
     let Node::Object(fields) = node else { return Fit::Whole };
 

@@ -66,7 +66,7 @@ pub(super) fn check(
     let mut ignored = trials.ignored.iter().chain(&trials.untried).peekable();
     match ignored.peek().filter(|_| is_strict) {
         Some(field) if field.has_wrong_type => {
-            Err(format!("{}: it has the wrong type: see openapi.json", field.path))
+            Err(format!("{}: it has the wrong type or value: see openapi.json", field.path))
         }
         Some(field) => Err(format!("{}: there is no such field: see openapi.json", field.path)),
         None => Ok(ignored.map(|field| field.path.clone()).collect()),

@@ -2,7 +2,10 @@
 
 use super::{bank::*, *};
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    num::{NonZeroI64, NonZeroU64},
+};
 
 const ECHO: &str = "POST /note/echo?key=a";
 
@@ -321,4 +324,74 @@ async fn a_strict_gateway_refuses_a_tag_whose_fields_it_cannot_check() {
         strict.ask_with(ECHO, ONCE, r#"{"type": "all", "cents": 5}"#).await,
         "one of the variants",
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_variant_that_empties_a_flattened_option_is_named_or_refused() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Payment {
+        method: External,
+    }
+
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Sale {
+        #[serde(flatten)]
+        payment: Option<Payment>,
+    }
+
+    let [lenient, strict] = echoes::<Sale>().await;
+    let body = r#"{"method": "nothing"}"#;
+    assert_arrives(&lenient, body, "{}", Some("method")).await;
+    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "method");
+    assert_arrives(&strict, r#"{"method": "Nothing"}"#, "Nothing", None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zero_that_selects_another_variant_is_named_or_refused() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    #[serde(untagged)]
+    enum Extent {
+        Part { cents: NonZeroU64 },
+        Correction { change: NonZeroI64 },
+        Whole {},
+    }
+
+    let [lenient, strict] = echoes::<Extent>().await;
+    for name in ["cents", "change"] {
+        let body = json!({ name: 0 }).to_string();
+        assert_arrives(&lenient, &body, "{}", Some(name)).await;
+        assert_refused(strict.ask_with(ECHO, ONCE, body).await, name);
+        assert_arrives(&strict, &json!({ name: 1 }).to_string(), name, None).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_strict_refuses_an_alias_of_an_external_tag() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    enum Extent {
+        Whole,
+        #[serde(alias = "part")]
+        Part {
+            cents: Option<u64>,
+        },
+    }
+
+    let [lenient, strict] = echoes::<Extent>().await;
+    let body = r#"{"part": {"amount": 500}}"#;
+    assert_arrives(&lenient, body, "Part", None).await;
+    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "one of the variants");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_optional_flattened_enum_may_be_absent() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Sale {
+        day: u8,
+        #[serde(flatten)]
+        method: Option<External>,
+    }
+
+    for bank in echoes::<Sale>().await {
+        assert_arrives(&bank, r#"{"day": 1}"#, r#"{"day":1}"#, None).await;
+    }
 }

@@ -1,7 +1,7 @@
 //! Large bodies and answers wait for room, and small ones pass them.
 
 use super::{bank::*, *};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::join_all};
 use std::pin::pin;
 use tokio::time::Instant;
 
@@ -74,4 +74,28 @@ async fn what_exceeds_the_whole_budget_passes_alone() {
         assert_eq!(bank.ask(WRITE, body).await.0, 200);
         assert_eq!(bank.ask(READ, "").await.1["state"].to_string(), large());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_result_keeps_its_room() {
+    const RESULT: &str = "GET /payout/result?key=a";
+
+    let bank = Bank::start(gateway().workflow::<Payout>().in_flight_bytes_max(ROOM_FOR_ONE)).await;
+    bank.run(Effects::new().workflow(|_: Payout, _| ready(Ok(Err(large())))));
+    bank.system.workflow("a").start(Payout(1)).await.unwrap();
+
+    let unread = bank.send(RESULT, &[], "").await;
+    assert_problem(bank.ask(RESULT, "").await, 503, "unavailable");
+
+    assert_eq!(parsed(unread).await.0, 200);
+    assert_eq!(bank.ask(RESULT, "").await.0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_polls_do_not_wait_for_each_other() {
+    let bank = Bank::start(gateway().workflow::<Payout>()).await;
+    bank.system.workflow("a").start(Payout(1)).await.unwrap();
+
+    let polls = (0..70).map(|_| bank.ask("GET /payout/result?key=a&wait=11", ""));
+    assert!(join_all(polls).await.iter().all(|(status, _)| *status == 202));
 }

@@ -41,7 +41,7 @@ impl Workflow for Order {
     type Output = ();
 
     fn reads() -> Reads<Run<Self>> {
-        Reads::new().update::<Move>()
+        Reads::new().update::<Move>().update::<f64>()
     }
 }
 
@@ -59,6 +59,17 @@ impl WorkflowUpdate<Move> for Order {
         let previous = std::mem::replace(&mut delivery.address, to);
         assert_ne!(delivery.address, "private");
         if delivery.address == "moon" { Err(Refusal::TooFar) } else { Ok(previous) }
+    }
+}
+
+impl WorkflowUpdate<f64> for Order {
+    const UPDATE: &str = "split";
+    type Accepted = ();
+    /// The share of each part.
+    type Refused = f64;
+
+    fn update(_: &mut Delivery, parts: f64) -> Result<(), f64> {
+        Err(parts.recip())
     }
 }
 
@@ -262,4 +273,15 @@ fn the_document_has_no_reason_unless_one_is_listed() {
     let document = gateway().workflow::<Order>().openapi();
     let fields = document["components"]["schemas"]["Problem"]["properties"].as_object().unwrap();
     assert_eq!(Vec::from_iter(fields.keys()), ["code", "message"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_infinity_in_a_refusal_has_the_header() {
+    let bank = shop(gateway().update::<Order, f64>()).await;
+
+    for (parts, reason) in [("0", Value::Null), ("2", json!(0.5))] {
+        let response = bank.send("POST /order/split?key=o", &[], parts).await;
+        assert_eq!(response.headers().contains_key("null-numbers"), reason.is_null());
+        assert_eq!(parsed(response).await.1["reason"], reason);
+    }
 }

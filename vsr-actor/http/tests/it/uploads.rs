@@ -1,6 +1,7 @@
-//! Bodies that arrive slowly, without an announced length.
+//! Bodies that arrive slowly, without an announced length, or after their refusal.
 
 use super::{bank::*, *};
+use axum::http::Version;
 use futures_util::{StreamExt, future::join_all};
 use tokio::time::sleep;
 
@@ -18,4 +19,22 @@ async fn concurrent_uploads_do_not_each_take_the_room_of_the_largest_body() {
 
     let uploads = (0..20).map(|_| bank.ask("POST /note/measure?key=a", slow_text(20_000)));
     assert_eq!(join_all(uploads).await, vec![(200, json!("20000")); 20]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_unread_body_closes_the_connection_and_only_in_http_1() {
+    let bank = Bank::start(gateway().call::<Note, String>("write", |text| text)).await;
+
+    for line in ["POST /note/write", "POST /note/missing", "PUT /note/write?key=a"] {
+        assert_eq!(bank.send(line, &[], "5").await.headers()["connection"], "close", "{line}");
+        assert!(!bank.send(line, &[], "").await.headers().contains_key("connection"), "{line}");
+    }
+
+    let after_reading = bank.send("POST /note/write?key=a", &[], chunked("5")).await;
+    let request = Request::post("/api/note/write").version(Version::HTTP_2).body(Body::from("5"));
+    let in_http_2 = bank.router.clone().oneshot(request.unwrap()).await.unwrap();
+    for response in [after_reading, in_http_2] {
+        assert_eq!(response.status(), 400);
+        assert!(!response.headers().contains_key("connection"));
+    }
 }
