@@ -114,7 +114,7 @@ fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
 
 #[test]
 fn the_diff_of_the_deploy_leads_to_the_account_that_is_deployed() {
-    let page = read(root().join("docs/guide/6-a-deploy.md"));
+    let page = read(root().join("docs/guide/5-tests-and-a-deploy.md"));
     let diff = page.split("```diff\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has one");
     let mut account = read(root().join("examples/guide/actors/account.rs"));
     for hunk in diff.split("@@\n") {

@@ -1,4 +1,4 @@
-//! Runs the commands of the guide's chapters 4 and 6, and compares their output with the pages.
+//! Runs the commands of the guide's chapters 4 and 5, and compares their output with the pages.
 
 use crate::process::{Binary, Ports, Process, Site};
 use std::{collections::BTreeMap, fs};
@@ -138,5 +138,5 @@ fn the_bank_goes_from_one_process_through_a_lost_disk_to_a_restore() {
 
 #[test]
 fn the_bank_gets_a_new_field_and_message_while_it_serves() {
-    assert_eq!(run(include_str!("../../docs/guide/6-a-deploy.md")), [500, 520, 520]);
+    assert_eq!(run(include_str!("../../docs/guide/5-tests-and-a-deploy.md")), [500, 520, 520]);
 }
