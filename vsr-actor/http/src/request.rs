@@ -3,7 +3,7 @@
 use crate::{
     Access, Caller, Problem, body,
     budget::{SMALL_BYTES, counted},
-    route::{Route, Shared},
+    route::Shared,
 };
 use axum::{
     body::{Body, Bytes, HttpBody},
@@ -177,7 +177,9 @@ async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, 
 pub(crate) struct Call {
     pub(crate) system: ActorSystem,
     pub(crate) shared: Arc<Shared>,
-    pub(crate) route: Arc<Route>,
+    pub(crate) body_schema: Option<Arc<serde_json::Value>>,
+    /// Whether a repeat without an `Idempotency-Key` may be handled again.
+    pub(crate) counts_repeats: bool,
     pub(crate) access: Access,
     pub(crate) caller: String,
     pub(crate) values: Values,
@@ -195,8 +197,7 @@ impl Call {
     }
 
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        let (value, ignored) =
-            body::parse(&self.body, self.route.body_schema.as_ref(), self.shared.is_strict)?;
+        let (value, ignored) = body::parse(&self.body, self.body_schema.as_deref(), self.shared.is_strict)?;
         _ = self.ignored.set(ignored);
         Ok(value)
     }
@@ -228,11 +229,11 @@ impl Call {
     /// Returns the idempotency key behind the caller's name. The name's length keeps different pairs apart.
     pub(crate) fn idempotency_key(&self) -> Result<Option<String>, Problem> {
         let header = self.access.headers.get(IDEMPOTENCY_KEY.name);
-        let Some(header) = header.filter(|header| self.route.counts_repeats || !header.is_empty()) else {
+        let Some(header) = header.filter(|header| self.counts_repeats || !header.is_empty()) else {
             let message = "a repeat of this request would count twice: add the header `Idempotency-Key`, with a \
                            new value for each intent, such as a UUID";
             let missing = Problem::new(StatusCode::BAD_REQUEST, "no-idempotency-key", message);
-            return if self.shared.is_strict && self.route.counts_repeats { Err(missing) } else { Ok(None) };
+            return if self.shared.is_strict && self.counts_repeats { Err(missing) } else { Ok(None) };
         };
         match header.to_str() {
             Ok(key) if (1..=255).contains(&key.len()) => {

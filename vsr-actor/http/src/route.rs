@@ -58,7 +58,7 @@ pub(crate) struct Route {
     pub(crate) is_stream: bool,
     pub(crate) parameters: &'static [Parameter],
     pub(crate) body: Option<SchemaOf>,
-    pub(crate) body_schema: Option<serde_json::Value>,
+    body_schema: Option<Arc<serde_json::Value>>,
     /// Whether a repeat without an `Idempotency-Key` may be handled again.
     pub(crate) counts_repeats: bool,
     /// `None` unless it is a read whose answer may be large.
@@ -115,7 +115,7 @@ impl Route {
         if B::json_schema(&mut SchemaGenerator::default()).get("type").is_some_and(|it| it == "null") {
             return self;
         }
-        let body_schema = Some(SchemaGenerator::default().into_root_schema_for::<B>().to_value());
+        let body_schema = Some(Arc::new(SchemaGenerator::default().into_root_schema_for::<B>().to_value()));
         Self { body: Some(SchemaGenerator::subschema_for::<B>), body_schema, ..self.post() }
     }
 
@@ -162,7 +162,7 @@ impl Route {
     }
 
     async fn try_serve(
-        self: &Arc<Self>,
+        &self,
         shared: &Arc<Shared>,
         mut parts: Parts,
         body: &mut Body,
@@ -184,7 +184,8 @@ impl Route {
         let call = Call {
             system,
             shared: shared.clone(),
-            route: self.clone(),
+            body_schema: self.body_schema.clone(),
+            counts_repeats: self.counts_repeats,
             access,
             caller,
             values,
