@@ -2,8 +2,10 @@
 
 use crate::{
     Caller, Gateway, Problem,
-    request::{Call, IDEMPOTENCY_KEY, KEY},
-    route::{Answer, Route, json, ok},
+    parameters::{IDEMPOTENCY_KEY, KEY},
+    request::Call,
+    response::{Answer, json, ok},
+    route::Route,
 };
 use axum::http::StatusCode;
 use futures_util::FutureExt;

@@ -2,8 +2,10 @@
 
 use crate::{
     Gateway, Problem,
-    request::{ACCESS_TOKEN, Call, KEY, Kind, Parameter},
-    route::{Answer, Route},
+    parameters::{ACCESS_TOKEN, KEY, Kind, Parameter},
+    request::Call,
+    response::Answer,
+    route::Route,
     shutdown,
 };
 use axum::http::StatusCode;

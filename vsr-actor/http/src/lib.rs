@@ -32,12 +32,16 @@ mod calls;
 mod events;
 mod finite;
 mod openapi;
+mod parameters;
 mod problem;
 mod reads;
 mod request;
+mod response;
 mod route;
+mod shared;
 mod shutdown;
 mod steering;
+mod upload;
 mod workflows;
 
 pub use access::{Access, Caller};
@@ -54,7 +58,9 @@ use axum::{
     routing::{MethodFilter, get, on},
 };
 use budget::Budget;
-use route::{Route, Shared, close_if_unread};
+use response::close_if_unread;
+use route::Route;
+use shared::{Reason, Shared};
 use std::{fmt, sync::Arc};
 use vsr_actor::actors::ActorSystem;
 
@@ -87,7 +93,7 @@ pub struct Gateway {
     body_bytes_max: usize,
     in_flight_bytes_max: usize,
     is_strict: bool,
-    reasons: Vec<steering::Reason>,
+    reasons: Vec<Reason>,
 }
 
 impl Gateway {

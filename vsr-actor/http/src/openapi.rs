@@ -2,9 +2,9 @@
 
 use crate::{
     Problem,
-    request::{IDEMPOTENCY_KEY, Kind, Parameter},
-    route::{Route, SchemaOf},
-    steering::Reason,
+    parameters::{IDEMPOTENCY_KEY, Kind, Parameter},
+    route::Route,
+    shared::{Reason, SchemaOf},
 };
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};

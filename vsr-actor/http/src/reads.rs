@@ -2,8 +2,10 @@
 
 use crate::{
     Gateway,
-    request::{Call, KEY, Kind, Parameter},
-    route::{Route, ok},
+    parameters::{KEY, Kind, Parameter},
+    request::Call,
+    response::ok,
+    route::Route,
 };
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,55 +1,37 @@
 //! One route without the application's types, and the steps that all requests share.
 
 use crate::{
-    Access, Brief, IGNORED_FIELDS, NULL_NUMBERS, Problem,
-    access::Authorize,
+    Access, Brief, IGNORED_FIELDS, Problem,
     body::is_blank,
-    budget::{Budget, SMALL_BYTES, Share, counted},
-    finite::is_finite,
-    request::{ACCESS_TOKEN, Call, IDEMPOTENCY_KEY, KEY, Parameter, Values, check_media_type, read_body},
+    budget::{Budget, SMALL_BYTES},
+    parameters::{ACCESS_TOKEN, IDEMPOTENCY_KEY, KEY, Parameter, Values},
+    request::Call,
+    response::{Answer, close_if_unread, header_of, with_share},
+    shared::{SchemaOf, Shared},
     shutdown,
-    steering::Reason,
+    upload::{check_media_type, read_body},
 };
 use axum::{
-    body::{Body, Bytes, HttpBody, to_bytes},
+    body::{Body, Bytes, HttpBody},
     extract::Request,
     http::{
-        HeaderMap, HeaderValue, StatusCode, Version,
-        header::{AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+        HeaderMap, HeaderValue,
+        header::{AUTHORIZATION, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS},
         request::Parts,
     },
     response::{IntoResponse, Response},
 };
 use futures_util::{FutureExt, future::BoxFuture};
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::Serialize;
+use schemars::{JsonSchema, SchemaGenerator};
 use std::{
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
 };
-use vsr_actor::actors::ActorSystem;
 
 const REQUESTS: &str = "vsr_gateway_requests_total";
 
 /// The reads of one route at a time. The size of an answer is known only once it is in memory.
 const READS_MAX: usize = 64;
-
-/// The header of the ignored fields ends here, because nginx allows 4 KiB for all headers.
-const IGNORED_BYTES_MAX: usize = 1024;
-
-pub(crate) type Answer = Result<Response, Problem>;
-pub(crate) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
-
-pub(crate) struct Shared {
-    pub(crate) system: ActorSystem,
-    pub(crate) authorize: Authorize,
-    pub(crate) body_bytes_max: usize,
-    pub(crate) is_strict: bool,
-    pub(crate) reasons: Vec<Reason>,
-    pub(crate) bodies: Budget,
-    pub(crate) answers: Budget,
-}
 
 pub(crate) struct Route {
     pub(crate) name: String,
@@ -241,47 +223,6 @@ impl Route {
     }
 }
 
-/// An HTTP/1 server drops a connection with an unread body, so the client must not send its next request there.
-pub(crate) fn close_if_unread(mut response: Response, version: Version, body: &Body) -> Response {
-    if version < Version::HTTP_2 && body.size_hint().exact() != Some(0) {
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    response
-}
-
-async fn with_share(response: Response, share: Share) -> Response {
-    let (parts, body) = response.into_parts();
-    let bytes = to_bytes(body, usize::MAX).await.expect("the answer is in memory");
-    Response::from_parts(parts, counted(bytes, share).into())
-}
-
-fn header_of(paths: &[String]) -> HeaderValue {
-    const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%').add(b'"');
-
-    let mut text = String::new();
-    for path in paths {
-        text += if text.is_empty() { "" } else { ", " };
-        if text.len() > IGNORED_BYTES_MAX {
-            text += "...";
-            break;
-        }
-        text.extend(utf8_percent_encode(path, ESCAPED));
-    }
-    text.try_into().expect("it has only printable ASCII")
-}
-
 pub(crate) fn describe_metrics() {
     metrics::describe_counter!(REQUESTS, "Requests to the routes of the HTTP gateway, by route and status.");
-}
-
-pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Answer {
-    let mut body = serde_json::to_string(value).map_err(Problem::no_json)?;
-    body.shrink_to_fit();
-    let warning = (body.contains("null") && !is_finite(value)).then_some([(NULL_NUMBERS, "true")]);
-    Ok((status, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], warning, body)
-        .into_response())
-}
-
-pub(crate) fn ok(value: &impl Serialize) -> Answer {
-    json(StatusCode::OK, value)
 }

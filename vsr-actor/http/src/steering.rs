@@ -3,9 +3,12 @@
 use crate::{
     Caller, Gateway, Problem,
     calls::{KEY_REUSED, once_sent, sending},
+    parameters::KEY,
     problem::ShownReason,
-    request::{Call, KEY},
-    route::{Route, SchemaOf, ok},
+    request::Call,
+    response::ok,
+    route::Route,
+    shared::Reason,
     workflows::{Accepted, MISSING, accepted, keyed},
 };
 use axum::{http::StatusCode, response::IntoResponse};
@@ -13,16 +16,8 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Serialize, de::DeserializeOwned};
 use vsr_actor::actors::{
     ActorError, Failure,
-    workflows::{FailureReason, Workflow, WorkflowError, WorkflowState, WorkflowUpdate},
+    workflows::{FailureReason, Workflow, WorkflowState, WorkflowUpdate},
 };
-
-/// A type of failure that callers of one type of workflow may see.
-#[derive(Clone, Copy)]
-pub(crate) struct Reason {
-    pub(crate) workflow: &'static str,
-    pub(crate) schema: SchemaOf,
-    pub(crate) show: fn(&WorkflowError) -> Option<Box<ShownReason>>,
-}
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "{S}State")]

@@ -4,9 +4,11 @@ use crate::{
     Caller, Gateway, Problem,
     calls::{KEY_REUSED, once_sent, sending},
     events::{rfc3339, streams},
+    parameters::{KEY, Kind, Parameter},
     problem::without_panic,
-    request::{Call, KEY, Kind, Parameter},
-    route::{Answer, Route, json, ok},
+    request::Call,
+    response::{Answer, json, ok},
+    route::Route,
     shutdown,
 };
 use axum::http::StatusCode;
