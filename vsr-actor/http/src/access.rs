@@ -25,12 +25,15 @@ impl Access {
     /// # Errors
     /// Status 401, if there is none.
     pub fn bearer_token(&self) -> Result<&str, Problem> {
-        let header = self.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-        let token =
-            header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, it)| it.trim());
-        let missing =
-            || Problem::unauthenticated("there is no token: add the header `Authorization: Bearer TOKEN`");
-        token.filter(|token| !token.is_empty()).ok_or_else(missing)
+        let header = self.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+        if let Some((scheme, token)) = header.and_then(|text| text.split_once(' '))
+            && scheme.eq_ignore_ascii_case("bearer")
+            && !token.trim().is_empty()
+        {
+            return Ok(token.trim());
+        }
+
+        Err(Problem::unauthenticated("there is no token: add the header `Authorization: Bearer TOKEN`"))
     }
 }
 

@@ -32,11 +32,11 @@ impl Budget {
 
     /// Waits for room. What is larger than the whole budget waits until it is alone.
     pub(crate) async fn take(&self, amount: usize) -> Result<Share, Problem> {
-        let share = self.free.clone().acquire_many_owned(amount.min(self.total) as u32);
-        let share = timeout(WAIT_MAX, share).await.ok().and_then(Result::ok);
-        share.ok_or_else(|| {
-            Problem::unavailable("the gateway has too many large or slow requests: retry later")
-        })
+        let acquire = self.free.clone().acquire_many_owned(amount.min(self.total) as u32);
+        match timeout(WAIT_MAX, acquire).await {
+            Ok(Ok(share)) => Ok(share),
+            _ => Err(Problem::unavailable("the gateway has too many large or slow requests: retry later")),
+        }
     }
 }
 

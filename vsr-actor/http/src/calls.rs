@@ -54,9 +54,12 @@ impl Gateway {
         message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
         use sealed::Fallible;
-        let answer = |reply: A::Reply| {
-            reply.into_result().map_or_else(|it| json(StatusCode::CONFLICT, &it), |it| ok(&it))
+
+        let answer = |reply: A::Reply| match reply.into_result() {
+            Ok(value) => ok(&value),
+            Err(error) => json(StatusCode::CONFLICT, &error),
         };
+
         self.with(
             route::<A, B>(name, message, answer)
                 .returns::<<A::Reply as Fallible>::Value>(200, "The reply.")
@@ -108,21 +111,22 @@ fn route<A: Actor, B: DeserializeOwned + JsonSchema>(
             once_sent(request, answer).await
         }
     };
-    sending([A::NAME, name], "Sends a message to an actor.", true, send)
+
+    sending([A::NAME, name], "Sends a message to an actor.", send)
         .takes::<B>()
         .returns::<Problem>(422, KEY_REUSED)
 }
 
-/// Returns a route that changes something.
+/// Returns a route that changes something, and by default does so again for a repeat.
 pub(crate) fn sending<F: Future<Output = Answer> + Send + 'static>(
     names: [&str; 2],
     summary: &str,
-    counts_repeats: bool,
     send: impl Fn(Call) -> F + Send + Sync + 'static,
 ) -> Route {
-    let mut route = Route::new(names, summary, &[KEY, IDEMPOTENCY_KEY], send);
-    route.counts_repeats = counts_repeats;
-    route.post().returns::<Problem>(406, "It was handled, but its reply cannot be sent. Do not repeat it.")
+    Route::new(names, summary, &[KEY, IDEMPOTENCY_KEY], send)
+        .counts_repeats(true)
+        .post()
+        .returns::<Problem>(406, "It was handled, but its reply cannot be sent. Do not repeat it.")
 }
 
 /// Awaits a request, and never lets the failure of its reply look like that of its message.
@@ -132,16 +136,20 @@ pub(crate) async fn once_sent<R>(
 ) -> Answer {
     let mut request = pin!(request);
     // The first poll encodes the message, so a panic in it has sent nothing.
-    let first = poll_fn(|context| Poll::Ready(request.as_mut().poll(context))).await;
+    let first_poll = poll_fn(|context| Poll::Ready(request.as_mut().poll(context))).await;
 
     let rest = async {
-        let reply = if let Poll::Ready(reply) = first { reply } else { request.await };
+        let reply = match first_poll {
+            Poll::Ready(reply) => reply,
+            Poll::Pending => request.await,
+        };
         match reply {
             Ok(reply) => answer(reply).map_err(Problem::handled),
             Err(ActorError::Unreadable(error)) => Err(Problem::handled(error)),
             Err(error) => Err(error.into()),
         }
     };
+
     let panicked = |_| Err(Problem::handled("its type has panicked, and the server's log has the details"));
     AssertUnwindSafe(rest).catch_unwind().await.unwrap_or_else(panicked)
 }

@@ -8,10 +8,12 @@ use crate::{
     route::Route,
     shutdown,
 };
-use axum::http::StatusCode;
-use axum::response::{
-    IntoResponse, Response,
-    sse::{Event, KeepAlive, Sse},
+use axum::{
+    http::StatusCode,
+    response::{
+        IntoResponse, Response,
+        sse::{Event, KeepAlive, Sse},
+    },
 };
 use futures_util::{Stream, StreamExt, stream};
 use schemars::JsonSchema;
@@ -54,26 +56,29 @@ impl Gateway {
     ///
     /// The event `reset` says that some were missed, so the client must read the state again.
     pub fn events<A: Publish<Event: JsonSchema>>(self) -> Self {
-        streams::<A, _>(|_, event| event).into_iter().fold(self, Self::with)
+        self.with_all(streams::<A, _>(|_, event| event))
     }
 }
 
 pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
     show: fn(&Call, A::Event) -> E,
 ) -> [Route; 2] {
-    let routes: [(_, _, &[_]); 2] = [
-        ("events", "Streams the events of one actor.", &[KEY, AFTER, ACCESS_TOKEN, LAST_ID]),
-        ("all-events", "Streams the events of all actors of this type.", &[AFTER, ACCESS_TOKEN, LAST_ID]),
-    ];
-    routes.map(|(name, summary, parameters)| {
-        let mut route =
-            Route::new([A::NAME, name], summary, parameters, move |call| open::<A, E>(call, show));
-        route.is_stream = true;
-        route.returns::<Data<E>>(
-            200,
-            "Each message has JSON as in `x-data`. After the event `reset`, read the state again.",
-        )
-    })
+    let route = |name: &str, summary: &str, parameters: &'static [Parameter]| {
+        let description =
+            "Each message has JSON as in `x-data`. After the event `reset`, read the state again.";
+        Route::new([A::NAME, name], summary, parameters, move |call| open::<A, E>(call, show))
+            .stream()
+            .returns::<Data<E>>(200, description)
+    };
+
+    [
+        route("events", "Streams the events of one actor.", &[KEY, AFTER, ACCESS_TOKEN, LAST_ID]),
+        route(
+            "all-events",
+            "Streams the events of all actors of this type.",
+            &[AFTER, ACCESS_TOKEN, LAST_ID],
+        ),
+    ]
 }
 
 async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A::Event) -> E) -> Answer {
@@ -81,10 +86,11 @@ async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A:
     let position = match start_of(&call, given).await {
         // A browser gives up after an error status, but reconnects after the end of a stream.
         Err(problem) if problem.status == StatusCode::SERVICE_UNAVAILABLE => {
-            return Ok(respond(stream::iter([last_words(&problem).retry(RECONNECT)])));
+            return Ok(respond(stream::iter([problem_event(&problem).retry(RECONNECT)])));
         }
         position => position?,
     };
+
     // Some clients skip an id that comes without data, and would start "now" again.
     let first = if given.is_some() { at(position) } else { at(position).event("start").data("null") };
 
@@ -95,12 +101,13 @@ async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A:
         show,
         recheck_at: Instant::now() + RECHECK,
     };
+
     // An error ends the stream, and the client resumes it without a gap.
     let events = stream::unfold(Some(follower), async |follower| {
         let mut follower = follower?;
         Some(match follower.next().await {
             Ok(event) => (event, Some(follower)),
-            Err(problem) => (last_words(&problem), None),
+            Err(problem) => (problem_event(&problem), None),
         })
     });
     Ok(respond(stream::iter([first.retry(RECONNECT)]).chain(events.take_until(stopping))))
@@ -120,7 +127,7 @@ fn respond(events: impl Stream<Item = Event> + Send + 'static) -> Response {
     ([("x-accel-buffering", "no")], events).into_response()
 }
 
-fn last_words(problem: &Problem) -> Event {
+fn problem_event(problem: &Problem) -> Event {
     Event::default().event("problem").json_data(problem).expect("it has only texts")
 }
 
@@ -128,6 +135,7 @@ fn reset(position: Position) -> Event {
     at(position).event("reset").data("null")
 }
 
+/// The state of one open stream.
 struct Follower<A: Publish, E> {
     call: Call,
     watch: Watch<A::Event>,
@@ -142,29 +150,35 @@ impl<A: Publish, E: Serialize> Follower<A, E> {
                 (self.call.shared.authorize)(self.call.access.clone()).await?;
                 self.recheck_at = Instant::now() + RECHECK;
             }
-            let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await else { continue };
-            return Ok(match item.transpose()? {
-                Some(Watched::Event { key, event, position }) => {
-                    let data = Data {
-                        key,
-                        event: (self.show)(&self.call, event),
-                        time: self.watch.time().map(rfc3339),
-                    };
-                    match catch_unwind(AssertUnwindSafe(|| {
-                        serde_json::to_string(&data).map_err(Problem::no_json)
-                    })) {
-                        Ok(Ok(text)) => at(position).data(text),
-                        // Ending the stream here would keep every client from the later events.
-                        _ => reset(position),
-                    }
-                }
-                Some(Watched::Progress(position)) => at(position),
-                Some(Watched::Reset) | None => {
-                    let position = self.call.system.position().await?;
-                    self.watch = watch::<A>(&self.call, position);
-                    reset(position)
-                }
-            });
+
+            // The timeout lets a revoked token end an idle stream too.
+            if let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await {
+                return self.event_for(item.transpose()?).await;
+            }
+        }
+    }
+
+    async fn event_for(&mut self, item: Option<Watched<A::Event>>) -> Result<Event, Problem> {
+        match item {
+            Some(Watched::Event { key, event, position }) => Ok(self.encode(key, event, position)),
+            Some(Watched::Progress(position)) => Ok(at(position)),
+            Some(Watched::Reset) | None => {
+                let position = self.call.system.position().await?;
+                self.watch = watch::<A>(&self.call, position);
+                Ok(reset(position))
+            }
+        }
+    }
+
+    fn encode(&self, key: String, event: A::Event, position: Position) -> Event {
+        let event = (self.show)(&self.call, event);
+        let data = Data { key, event, time: self.watch.time().map(rfc3339) };
+
+        let to_json = || serde_json::to_string(&data).map_err(Problem::no_json);
+        match catch_unwind(AssertUnwindSafe(to_json)) {
+            Ok(Ok(text)) => at(position).data(text),
+            // Ending the stream here would keep every client from the later events.
+            _ => reset(position),
         }
     }
 }

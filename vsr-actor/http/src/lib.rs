@@ -120,8 +120,11 @@ impl Gateway {
     /// # Panics
     /// If there is none with this name.
     pub fn without(mut self, name: &str) -> Self {
-        let index = self.routes.iter().position(|route| route.name == name);
-        self.routes.remove(index.unwrap_or_else(|| panic!("there is no route {name}: use one of {self:?}")));
+        let Some(index) = self.routes.iter().position(|route| route.name == name) else {
+            panic!("there is no route {name}: use one of {self:?}")
+        };
+
+        self.routes.remove(index);
         self
     }
 
@@ -173,19 +176,32 @@ impl Gateway {
             bodies: Budget::new(self.in_flight_bytes_max),
             answers: Budget::new(self.in_flight_bytes_max),
         });
+
         let document = ([(CONTENT_TYPE, "application/json")], Bytes::from(self.openapi().to_string()));
         let mut router = Router::new().route("/openapi.json", get(document));
         for route in self.routes.iter().cloned() {
-            let (path, shared) = (format!("/{}", route.name), shared.clone());
+            let path = format!("/{}", route.name);
+            let shared = shared.clone();
             let method = if route.is_post { MethodFilter::POST } else { MethodFilter::GET };
             router = router.route(&path, on(method, move |request| route.serve(shared, request)));
         }
+
         router.method_not_allowed_fallback(wrong_method).fallback(no_route)
+    }
+
+    fn with_all(mut self, routes: impl IntoIterator<Item = Route>) -> Self {
+        for route in routes {
+            self = self.with(route);
+        }
+        self
     }
 
     fn with(mut self, route: Route) -> Self {
         let name = &route.name;
-        assert!(self.routes.iter().all(|it| it.name != *name), "two routes are named {name}: rename one");
+        assert!(
+            self.routes.iter().all(|other| other.name != *name),
+            "two routes are named {name}: rename one"
+        );
         self.routes.push(Arc::new(route));
         self
     }

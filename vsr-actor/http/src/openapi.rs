@@ -3,8 +3,8 @@
 use crate::{
     Problem,
     parameters::{IDEMPOTENCY_KEY, Kind, Parameter},
-    route::Route,
-    shared::{Reason, SchemaOf},
+    route::{DocumentedResponse, Route},
+    shared::Reason,
 };
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -28,40 +28,19 @@ const ERRORS: [(u16, &str); 8] = [
 ];
 
 pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], is_strict: bool) -> Value {
-    let settings =
-        |path: &'static str| SchemaSettings::draft2020_12().with(|it| it.definitions_path = path.into());
-    let mut inputs = settings(INPUTS).for_deserialize().into_generator();
-    let mut outputs = settings(SCHEMAS).for_serialize().into_generator();
-    let paths = Map::from_iter(routes.iter().map(|route| {
+    let mut inputs = settings_for(INPUTS).for_deserialize().into_generator();
+    let mut outputs = settings_for(SCHEMAS).for_serialize().into_generator();
+
+    let mut paths = Map::new();
+    for route in routes {
         let method = if route.is_post { "post" } else { "get" };
-        (
-            format!("/{}", route.name),
-            json!({ method: operation(route, is_strict, &mut inputs, &mut outputs) }),
-        )
-    }));
-
-    // A type of the application may have taken the plain name.
-    let problem = outputs.subschema_for::<Problem>();
-    let problem_name = problem.as_value()["$ref"]
-        .as_str()
-        .and_then(|path| path.rsplit('/').next())
-        .unwrap_or_default()
-        .to_owned();
-    let reason = schema_of_reasons(reasons, &mut outputs);
-    let mut schemas = outputs.take_definitions(true);
-    if let Some((problem, reason)) = schemas.get_mut(&problem_name).zip(reason) {
-        problem["properties"]["reason"] = reason;
+        let operation = operation(route, is_strict, &mut inputs, &mut outputs);
+        paths.insert(format!("/{}", route.name), json!({ method: operation }));
     }
 
-    let mut names = BTreeMap::new();
-    for (name, schema) in inputs.take_definitions(true) {
-        let mut suffix = String::new();
-        while schemas.get(&format!("{name}{suffix}")).is_some_and(|other| *other != schema) {
-            suffix += "Input";
-        }
-        schemas.insert(format!("{name}{suffix}"), schema);
-        names.insert(name, suffix);
-    }
+    let mut schemas = output_schemas(outputs, reasons);
+    let suffixes = add_input_schemas(&mut schemas, inputs);
+
     let mut document = json!({
         "openapi": "3.1.0",
         "info": { "title": title, "version": "1" },
@@ -74,8 +53,47 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], i
     if is_strict {
         document["info"]["description"] = "A body with a field that is not listed here is refused.".into();
     }
-    finish(&mut document, &names);
+
+    finish(&mut document, &suffixes);
     document
+}
+
+fn settings_for(definitions_path: &'static str) -> SchemaSettings {
+    SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = definitions_path.into())
+}
+
+fn output_schemas(mut outputs: SchemaGenerator, reasons: &[Reason]) -> Map<String, Value> {
+    // A type of the application may have taken the plain name.
+    let reference = outputs.subschema_for::<Problem>();
+    let path = reference.as_value()["$ref"].as_str().unwrap_or_default();
+    let problem_name = path.rsplit('/').next().unwrap_or_default();
+
+    let reason = schema_of_reasons(reasons, &mut outputs);
+    let mut schemas = outputs.take_definitions(true);
+    if let Some(problem) = schemas.get_mut(problem_name)
+        && let Some(reason) = reason
+    {
+        problem["properties"]["reason"] = reason;
+    }
+    schemas
+}
+
+/// Returns the suffix of each input's name, which is empty unless a different schema has that name.
+fn add_input_schemas(
+    schemas: &mut Map<String, Value>,
+    mut inputs: SchemaGenerator,
+) -> BTreeMap<String, String> {
+    let mut suffixes = BTreeMap::new();
+    for (name, schema) in inputs.take_definitions(true) {
+        let mut suffix = String::new();
+        while schemas.get(&format!("{name}{suffix}")).is_some_and(|other| *other != schema) {
+            suffix += "Input";
+        }
+
+        schemas.insert(format!("{name}{suffix}"), schema);
+        suffixes.insert(name, suffix);
+    }
+    suffixes
 }
 
 /// All errors keep one type, so that a generated client stays the same but for this field.
@@ -95,22 +113,16 @@ fn operation(
     inputs: &mut SchemaGenerator,
     outputs: &mut SchemaGenerator,
 ) -> Value {
-    let errors =
-        ERRORS.map(|(status, text)| (status, text, SchemaGenerator::subschema_for::<Problem> as SchemaOf));
-    let responses =
-        Map::from_iter(route.responses.iter().chain(&errors).map(|(status, description, schema)| {
-            let content = if route.is_stream && *status == 200 {
-                json!({ "text/event-stream": { "schema": { "type": "string" }, "x-data": schema(outputs) } })
-            } else {
-                json!({ "application/json": { "schema": schema(outputs) } })
-            };
-            (status.to_string(), json!({ "description": description, "content": content }))
-        }));
+    let responses = responses(route, outputs);
+    let needs_idempotency_key = is_strict && route.counts_repeats;
+    let parameters: Vec<_> =
+        route.parameters.iter().map(|listed| parameter(listed, needs_idempotency_key)).collect();
+
     let mut operation = json!({
         "operationId": route.name.replace('/', "_"),
         "tags": [route.name.split('/').next()],
         "summary": route.summary,
-        "parameters": Vec::from_iter(route.parameters.iter().map(|listed| parameter(listed, is_strict && route.counts_repeats))),
+        "parameters": parameters,
         "responses": responses,
     });
     if let Some(schema) = route.body {
@@ -118,6 +130,21 @@ fn operation(
             json!({ "required": true, "content": { "application/json": { "schema": schema(inputs) } } });
     }
     operation
+}
+
+fn responses(route: &Route, outputs: &mut SchemaGenerator) -> Map<String, Value> {
+    let errors = ERRORS.map(|(status, description)| DocumentedResponse::of::<Problem>(status, description));
+
+    let mut responses = Map::new();
+    for DocumentedResponse { status, description, schema } in route.responses.iter().chain(&errors) {
+        let content = if route.is_stream && *status == 200 {
+            json!({ "text/event-stream": { "schema": { "type": "string" }, "x-data": schema(outputs) } })
+        } else {
+            json!({ "application/json": { "schema": schema(outputs) } })
+        };
+        responses.insert(status.to_string(), json!({ "description": description, "content": content }));
+    }
+    responses
 }
 
 fn parameter(&Parameter { name, kind, description }: &Parameter, needs_idempotency_key: bool) -> Value {
@@ -130,6 +157,7 @@ fn parameter(&Parameter { name, kind, description }: &Parameter, needs_idempoten
             json!({ "type": "integer", "minimum": min, "default": default, "maximum": max })
         }
     };
+
     let is_required = kind == Kind::Key || needs_idempotency_key && name == IDEMPOTENCY_KEY.name;
     let place = if kind == Kind::Header { "header" } else { "query" };
     json!({ "name": name, "in": place, "required": is_required, "description": description, "schema": schema })
@@ -138,7 +166,11 @@ fn parameter(&Parameter { name, kind, description }: &Parameter, needs_idempoten
 /// Points the references to inputs at their final names, and adds the bound of `u32`, which OpenAPI has no format for.
 fn finish(value: &mut Value, suffixes: &BTreeMap<String, String>) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| finish(item, suffixes)),
+        Value::Array(items) => {
+            for item in items {
+                finish(item, suffixes);
+            }
+        }
         Value::Object(fields) => {
             if let Some(Value::String(target)) = fields.get_mut("$ref")
                 && let Some(name) = target.strip_prefix(&format!("#{INPUTS}/"))
@@ -148,7 +180,10 @@ fn finish(value: &mut Value, suffixes: &BTreeMap<String, String>) {
             if fields.get("format").is_some_and(|format| format == "uint32") {
                 fields.entry("maximum").or_insert(u32::MAX.into());
             }
-            fields.values_mut().for_each(|field| finish(field, suffixes));
+
+            for field in fields.values_mut() {
+                finish(field, suffixes);
+            }
         }
         _ => {}
     }

@@ -45,27 +45,19 @@ pub(crate) struct Values(Vec<(&'static str, String)>);
 impl Values {
     /// Refuses unknown names, because a misspelt filter would select everything.
     pub(crate) fn parse(query: &str, known: &[Parameter]) -> Result<Self, Problem> {
-        let known = known.iter().filter(|it| it.kind != Kind::Header);
-        // A lossy decoder would send different keys to one actor.
-        let decoded = |text: &str| {
-            let text = percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from);
-            text.map_err(|_| Problem::bad_request("the query string is not UTF-8: encode its values as that"))
-        };
         let mut values = Self(Vec::new());
+
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let name = decoded(name)?;
-            let Some(parameter) = known.clone().find(|it| it.name == name) else {
-                let names = Vec::from_iter(known.map(|it| it.name)).join(", ");
-                return Err(Problem::bad_request(format!(
-                    "there is no parameter {name:?}: this route has {names}"
-                )));
-            };
+
+            let parameter = query_parameter(&name, known)?;
             if parameter.kind != Kind::Texts && values.get(*parameter).is_some() {
                 return Err(Problem::bad_request(format!("the parameter {name} is repeated: give it once")));
             }
             values.0.push((parameter.name, decoded(value)?));
         }
+
         Ok(values)
     }
 
@@ -87,8 +79,25 @@ impl Values {
         let Parameter { name, kind: Kind::Number { min, default, max }, .. } = parameter else {
             unreachable!("{} is no number", parameter.name)
         };
+
         let number = self.get(parameter).map_or(Some(default), |text| text.parse().ok());
         let invalid = || Problem::bad_request(format!("{name} must be a whole number from {min} to {max}"));
         number.filter(|number| (min..=max).contains(number)).ok_or_else(invalid)
     }
+}
+
+fn query_parameter<'a>(name: &str, known: &'a [Parameter]) -> Result<&'a Parameter, Problem> {
+    let in_query = || known.iter().filter(|parameter| parameter.kind != Kind::Header);
+    if let Some(parameter) = in_query().find(|parameter| parameter.name == name) {
+        return Ok(parameter);
+    }
+
+    let names = Vec::from_iter(in_query().map(|parameter| parameter.name)).join(", ");
+    Err(Problem::bad_request(format!("there is no parameter {name:?}: this route has {names}")))
+}
+
+/// Refuses invalid UTF-8, because a lossy decoder would send different keys to one actor.
+fn decoded(text: &str) -> Result<String, Problem> {
+    let text = percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from);
+    text.map_err(|_| Problem::bad_request("the query string is not UTF-8: encode its values as that"))
 }

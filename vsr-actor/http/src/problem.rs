@@ -102,9 +102,10 @@ impl Problem {
     /// Logs a server error, but once a second at most, because every request fails during an outage.
     fn logged(self) -> Self {
         static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
+
         let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
         let is_own_fault = self.status.is_server_error() || self.status == StatusCode::NOT_ACCEPTABLE;
-        if is_own_fault && logged.is_none_or(|at| at.elapsed() >= Duration::from_secs(1)) {
+        if is_own_fault && logged.is_none_or(|time| time.elapsed() >= Duration::from_secs(1)) {
             *logged = Some(Instant::now());
             tracing::warn!(error = self.message, "requests fail with status {}", self.status.as_u16());
         }
@@ -129,12 +130,8 @@ impl From<ActorError> for Problem {
                 (StatusCode::UNPROCESSABLE_ENTITY, "key-reused")
             }
             ActorError::Request(RequestError::ReadPanicked { .. }) => {
-                return Self::new(
-                    StatusCode::INTERNAL_SERVER_ERROR,
-                    "internal",
-                    "a read has panicked: the server's log has the details",
-                )
-                .logged();
+                let message = "a read has panicked: the server's log has the details";
+                return Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message).logged();
             }
             ActorError::Request(RequestError::ReplyGone) => return Self::handled(ErrorChain(&error)),
             ActorError::Request(_) if error.outcome() != Outcome::NotExecuted => {
@@ -154,17 +151,19 @@ impl From<ActorError> for Problem {
             ) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
             _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
+
         Self::new(status, code, without_panic(ErrorChain(&error).to_string())).logged()
     }
 }
 
 /// Cuts off the text of a panic, which may have private data. Stored errors have it behind one of these words.
 pub(crate) fn without_panic(text: String) -> String {
-    let start = ["panic: ", "panicked: ", "panicked with message "]
-        .into_iter()
-        .filter_map(|mark| text.find(mark))
-        .min();
-    start.map(|start| format!("{}panic: the server's log has the details", &text[..start])).unwrap_or(text)
+    const MARKS: [&str; 3] = ["panic: ", "panicked: ", "panicked with message "];
+
+    match MARKS.into_iter().filter_map(|mark| text.find(mark)).min() {
+        Some(start) => format!("{}panic: the server's log has the details", &text[..start]),
+        None => text,
+    }
 }
 
 impl IntoResponse for Problem {

@@ -2,9 +2,9 @@
 
 use crate::{
     Gateway,
-    parameters::{KEY, Kind, Parameter},
+    parameters::{KEY, Kind, Parameter, Values},
     request::Call,
-    response::ok,
+    response::{Answer, ok},
     route::Route,
 };
 use schemars::JsonSchema;
@@ -72,6 +72,7 @@ impl Gateway {
             let (state, position) = call.system.actor::<A>(call.key()).state().await?;
             ok(&State { state, position: position.to_string() })
         };
+
         self.with(
             Route::new([A::NAME, "state"], "Reads an actor.", &[KEY], read)
                 .read()
@@ -90,8 +91,13 @@ impl Gateway {
         Q: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
     {
         assert_declared(A::reads().has_query::<Q>(), A::NAME, A::QUERY);
-        let read =
-            async |call: Call| ok(&call.system.actor::<A>(call.key()).query::<Q>(call.json()?).await?);
+
+        let read = async |call: Call| {
+            let actor = call.system.actor::<A>(call.key());
+            let answer = actor.query::<Q>(call.json()?).await?;
+            ok(&answer)
+        };
+
         let route = Route::new([A::NAME, A::QUERY], "Queries an actor.", &[KEY], read).read();
         self.with(route.takes::<Q>().returns::<A::Answer>(200, "The answer."))
     }
@@ -106,38 +112,51 @@ impl Gateway {
         I: Index<Actor: ActorQuery<Q, Answer: JsonSchema>>,
         Q: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
     {
-        let (type_name, query, reads) = (<I::Actor>::NAME, <I::Actor>::QUERY, <I::Actor>::reads());
+        let type_name = <I::Actor>::NAME;
+        let reads = <I::Actor>::reads();
         assert_declared(reads.has_index::<I>(), type_name, I::NAME);
-        assert_declared(reads.has_query::<Q>(), type_name, query);
-        let read = move |call: Call| async move {
-            let mut range = TextRange::default();
-            range.equals = call.values.all(EQUALS).map(String::from).collect();
-            [range.from, range.below, range.prefix] =
-                [FROM, BELOW, PREFIX].map(|it| call.values.get(it).map(String::from));
-            let listing =
-                call.system.find_by_name(type_name, I::NAME, range).limit(call.values.number(LIMIT)?);
-            let listing = if call.parsed(PARTIAL)? == Some(true) { listing.partial() } else { listing };
-            let page =
-                listing.after(call.parsed::<Cursor>(AFTER)?).query_by_name(query, call.json::<Q>()?).await?;
-            let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
-            ok(&Page::<<I::Actor as ActorQuery<Q>>::Answer> {
-                rows: rows.collect::<Result<_, ActorError>>()?,
-                missing: page.missing,
-                next: page.next.map(|cursor| cursor.to_string()),
-                position: page.position.to_string(),
-            })
-        };
+        assert_declared(reads.has_query::<Q>(), type_name, <I::Actor>::QUERY);
+
         let parts = Vec::from_iter(KeyPart::all_of::<I::Key>().iter().map(KeyPart::to_string)).join(", ");
         let summary = format!("Lists actors by an index, whose key is: {parts}.");
-        let route = Route::new(
-            [type_name, I::NAME],
-            &summary,
-            &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT, PARTIAL],
-            read,
-        )
-        .read();
+        let parameters = &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT, PARTIAL];
+
+        let read = |call| read_page::<I::Actor, Q>(call, I::NAME);
+        let route = Route::new([type_name, I::NAME], &summary, parameters, read).read();
         self.with(route.takes::<Q>().returns::<Page<<I::Actor as ActorQuery<Q>>::Answer>>(200, "One page."))
     }
+}
+
+async fn read_page<A, Q>(call: Call, index: &'static str) -> Answer
+where
+    A: ActorQuery<Q>,
+    Q: Serialize + DeserializeOwned + Send + 'static,
+{
+    let range = range_of(&call.values);
+    let mut listing = call.system.find_by_name(A::NAME, index, range).limit(call.values.number(LIMIT)?);
+    if call.parsed(PARTIAL)? == Some(true) {
+        listing = listing.partial();
+    }
+
+    let cursor = call.parsed::<Cursor>(AFTER)?;
+    let page = listing.after(cursor).query_by_name(A::QUERY, call.json::<Q>()?).await?;
+
+    let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
+    ok(&Page::<A::Answer> {
+        rows: rows.collect::<Result<_, ActorError>>()?,
+        missing: page.missing,
+        next: page.next.map(|cursor| cursor.to_string()),
+        position: page.position.to_string(),
+    })
+}
+
+fn range_of(values: &Values) -> TextRange {
+    let mut range = TextRange::default();
+    range.equals = values.all(EQUALS).map(String::from).collect();
+    range.from = values.get(FROM).map(String::from);
+    range.below = values.get(BELOW).map(String::from);
+    range.prefix = values.get(PREFIX).map(String::from);
+    range
 }
 
 pub(crate) fn assert_declared(is_declared: bool, type_name: &str, name: &str) {

@@ -60,10 +60,11 @@ impl Call {
     ) -> Result<Option<T>, Problem> {
         let text = match parameter.kind {
             Kind::Header => {
-                self.access.headers.get(parameter.name).map(|it| String::from_utf8_lossy(it.as_bytes()))
+                self.access.headers.get(parameter.name).map(|value| String::from_utf8_lossy(value.as_bytes()))
             }
             _ => self.values.get(parameter).map(Into::into),
         };
+
         let parsed = text.filter(|text| !text.is_empty()).map(|text| text.parse()).transpose();
         parsed.map_err(|error| Problem::bad_request(format!("{}: {error}", parameter.name)))
     }
@@ -77,6 +78,7 @@ impl Call {
             let missing = Problem::new(StatusCode::BAD_REQUEST, "no-idempotency-key", message);
             return if self.shared.is_strict && self.counts_repeats { Err(missing) } else { Ok(None) };
         };
+
         match header.to_str() {
             Ok(key) if (1..=255).contains(&key.len()) => {
                 Ok(Some(format!("{}:{}:{key}", self.caller.len(), self.caller)))

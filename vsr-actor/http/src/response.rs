@@ -24,9 +24,13 @@ pub(crate) type Answer = Result<Response, Problem>;
 pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Answer {
     let mut body = serde_json::to_string(value).map_err(Problem::no_json)?;
     body.shrink_to_fit();
-    let warning = (body.contains("null") && !is_finite(value)).then_some([(NULL_NUMBERS, "true")]);
-    Ok((status, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], warning, body)
-        .into_response())
+
+    // Only a body with a `null` can hide such a number, so the others are not walked twice.
+    let has_null_numbers = body.contains("null") && !is_finite(value);
+    let warning = has_null_numbers.then_some([(NULL_NUMBERS, "true")]);
+
+    let content_type = [(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+    Ok((status, content_type, warning, body).into_response())
 }
 
 pub(crate) fn ok(value: &impl Serialize) -> Answer {
@@ -47,7 +51,7 @@ pub(crate) async fn with_share(response: Response, share: Share) -> Response {
     Response::from_parts(parts, counted(bytes, share).into())
 }
 
-pub(crate) fn header_of(paths: &[String]) -> HeaderValue {
+pub(crate) fn ignored_fields_header(paths: &[String]) -> HeaderValue {
     const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%').add(b'"');
 
     let mut text = String::new();

@@ -6,7 +6,7 @@ use crate::{
     budget::{Budget, SMALL_BYTES},
     parameters::{ACCESS_TOKEN, IDEMPOTENCY_KEY, KEY, Parameter, Values},
     request::Call,
-    response::{Answer, close_if_unread, header_of, with_share},
+    response::{Answer, close_if_unread, ignored_fields_header, with_share},
     shared::{SchemaOf, Shared},
     shutdown,
     upload::{check_media_type, read_body},
@@ -33,6 +33,19 @@ const REQUESTS: &str = "vsr_gateway_requests_total";
 /// The reads of one route at a time. The size of an answer is known only once it is in memory.
 const READS_MAX: usize = 64;
 
+/// One status of a route in the OpenAPI document.
+pub(crate) struct DocumentedResponse {
+    pub(crate) status: u16,
+    pub(crate) description: &'static str,
+    pub(crate) schema: SchemaOf,
+}
+
+impl DocumentedResponse {
+    pub(crate) fn of<T: JsonSchema>(status: u16, description: &'static str) -> Self {
+        Self { status, description, schema: SchemaGenerator::subschema_for::<T> }
+    }
+}
+
 pub(crate) struct Route {
     pub(crate) name: String,
     pub(crate) summary: String,
@@ -46,7 +59,7 @@ pub(crate) struct Route {
     /// `None` unless it is a read whose answer may be large.
     reads: Option<Budget>,
     /// Those beside the errors that every route has.
-    pub(crate) responses: Vec<(u16, &'static str, SchemaOf)>,
+    pub(crate) responses: Vec<DocumentedResponse>,
     answer: Box<dyn Fn(Call) -> BoxFuture<'static, Answer> + Send + Sync>,
 }
 
@@ -58,12 +71,14 @@ impl Route {
         answer: impl Fn(Call) -> F + Send + Sync + 'static,
     ) -> Self {
         for name in names {
-            let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+            let is_plain =
+                name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
             assert!(
                 is_plain && !name.trim_matches('.').is_empty(),
                 "{name:?} cannot be part of a path: use ASCII letters, digits, `-`, `_` and `.`"
             );
         }
+
         Self {
             name: names.join("/"),
             summary: summary.into(),
@@ -83,6 +98,15 @@ impl Route {
         Self { is_post: true, ..self }
     }
 
+    pub(crate) fn stream(self) -> Self {
+        Self { is_stream: true, ..self }
+    }
+
+    pub(crate) fn counts_repeats(self, counts_repeats: bool) -> Self {
+        Self { counts_repeats, ..self }
+    }
+
+    /// Marks a route that is safe to repeat, and whose answers count towards the budget.
     pub(crate) fn read(self) -> Self {
         Self { reads: Some(Budget::new(READS_MAX)), ..self }
     }
@@ -94,15 +118,17 @@ impl Route {
 
     /// A type without data, such as `()`, needs no body.
     pub(crate) fn takes<B: JsonSchema>(self) -> Self {
-        if B::json_schema(&mut SchemaGenerator::default()).get("type").is_some_and(|it| it == "null") {
+        let schema = B::json_schema(&mut SchemaGenerator::default());
+        if schema.get("type").is_some_and(|name| name == "null") {
             return self;
         }
+
         let body_schema = Some(Arc::new(SchemaGenerator::default().into_root_schema_for::<B>().to_value()));
         Self { body: Some(SchemaGenerator::subschema_for::<B>), body_schema, ..self.post() }
     }
 
     pub(crate) fn returns<T: JsonSchema>(mut self, status: u16, description: &'static str) -> Self {
-        self.responses.push((status, description, SchemaGenerator::subschema_for::<T>));
+        self.responses.push(DocumentedResponse::of::<T>(status, description));
         self
     }
 
@@ -126,15 +152,17 @@ impl Route {
 
         let mut response = close_if_unread(answer.into_response(), version, &body);
         if let Some(paths) = ignored.get().filter(|paths| !paths.is_empty()) {
-            response.headers_mut().insert(IGNORED_FIELDS, header_of(paths));
+            response.headers_mut().insert(IGNORED_FIELDS, ignored_fields_header(paths));
         }
         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+
         let status = response.status().as_str().to_owned();
         metrics::counter!(REQUESTS, "route" => self.name.clone(), "status" => status).increment(1);
         response
     }
 
+    /// Returns the error for a request that a shutdown interrupts. Its message may have been sent.
     fn cut_off(&self) -> Problem {
         if self.parameters.contains(&IDEMPOTENCY_KEY) {
             Problem::outcome_unknown("the server is stopping")
@@ -151,18 +179,17 @@ impl Route {
         ignored: &Arc<OnceLock<Vec<String>>>,
     ) -> Answer {
         let values = Values::parse(parts.uri.query().unwrap_or_default(), self.parameters)?;
-        if let Some(Ok(token)) =
-            values.get(ACCESS_TOKEN).map(|it| HeaderValue::try_from(format!("Bearer {it}")))
-        {
-            parts.headers.entry(AUTHORIZATION).or_insert(token);
-        }
-        let key = self.has_key().then(|| values.key()).transpose()?;
-        let access = Access { headers: parts.headers, route: self.name.clone(), key };
+        let access = self.access(parts.headers, &values)?;
+
+        // Authorization comes first, so that an unknown caller cannot use up the budget for bodies.
         let caller = (shared.authorize)(access.clone()).await?;
         let body = self.read_body(&access.headers, body, shared).await?;
 
         let trace = access.headers.get("traceparent").and_then(|value| value.to_str().ok()?.parse().ok());
-        let system = trace.map_or_else(|| shared.system.clone(), |trace| shared.system.with_trace(trace));
+        let system = match trace {
+            Some(trace) => shared.system.with_trace(trace),
+            None => shared.system.clone(),
+        };
         let call = Call {
             system,
             shared: shared.clone(),
@@ -181,6 +208,17 @@ impl Route {
             Some(turns) => self.answer_read(call, turns, &shared.answers).await,
             None => (self.answer)(call).await,
         }
+    }
+
+    fn access(&self, mut headers: HeaderMap, values: &Values) -> Result<Access, Problem> {
+        if let Some(token) = values.get(ACCESS_TOKEN)
+            && let Ok(header) = HeaderValue::try_from(format!("Bearer {token}"))
+        {
+            headers.entry(AUTHORIZATION).or_insert(header);
+        }
+
+        let key = if self.has_key() { Some(values.key()?) } else { None };
+        Ok(Access { headers, route: self.name.clone(), key })
     }
 
     /// Lets a large answer take its share of the budget until the client has read it.
@@ -216,10 +254,12 @@ impl Route {
 
         let bytes = read_body(body, shared).await?;
         if is_blank(&bytes) {
-            Ok(Bytes::from_static(b"null"))
-        } else {
-            check_media_type(headers).map(|()| bytes)
+            // A type without data, such as `()`, is parsed from `null`.
+            return Ok(Bytes::from_static(b"null"));
         }
+
+        check_media_type(headers)?;
+        Ok(bytes)
     }
 }
 

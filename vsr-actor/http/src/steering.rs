@@ -5,8 +5,9 @@ use crate::{
     calls::{KEY_REUSED, once_sent, sending},
     parameters::KEY,
     problem::ShownReason,
+    reads::assert_declared,
     request::Call,
-    response::ok,
+    response::{Answer, ok},
     route::Route,
     shared::Reason,
     workflows::{Accepted, MISSING, accepted, keyed},
@@ -47,6 +48,8 @@ impl Gateway {
             if let state @ Some(_) = workflow.state().await? {
                 return ok(&State { state });
             }
+
+            // Only the status tells a workflow without a state from one that does not exist.
             workflow.status().await?.ok_or(ActorError::Failed(Failure::NoWorkflow))?;
             ok(&State::<W::State> { state: None })
         };
@@ -82,23 +85,22 @@ impl Gateway {
         U: Serialize + DeserializeOwned + Send + 'static,
         B: DeserializeOwned + JsonSchema,
     {
-        crate::reads::assert_declared(W::reads().has_update::<U>(), W::NAME, W::UPDATE);
+        assert_declared(W::reads().has_update::<U>(), W::NAME, W::UPDATE);
+
         let answer = |reply: Result<W::Accepted, W::Refused>| match reply {
             Ok(accepted) => ok(&accepted),
-            Err(refused) => {
-                let reason = Some(ShownReason::of(&refused).map_err(Problem::no_json)?);
-                let problem =
-                    Problem::new(StatusCode::CONFLICT, "refused", "the workflow has refused the update");
-                Ok(Problem { reason, ..problem }.into_response())
-            }
+            Err(reason) => refused(&reason),
         };
         let send = move |call: Call| {
             let update = call.json().map(|body| update(call.sender(), body));
-            async move { once_sent(keyed::<W>(&call, "update:")?.update(update?), answer).await }
+            async move {
+                let workflow = keyed::<W>(&call, "update:")?;
+                once_sent(workflow.update(update?), answer).await
+            }
         };
 
         self.with(
-            sending([W::NAME, W::UPDATE], "Changes the state of a running workflow.", true, send)
+            sending([W::NAME, W::UPDATE], "Changes the state of a running workflow.", send)
                 .takes::<B>()
                 .returns::<W::Accepted>(200, "It is accepted.")
                 .returns::<Problem>(404, MISSING)
@@ -118,21 +120,17 @@ impl Gateway {
             let both = call.json().map(|body| both(call.sender(), body));
             async move {
                 let (input, signal) = both?;
-                once_sent(keyed::<W>(&call, "")?.signal_with_start(input, signal), accepted).await
+                let workflow = keyed::<W>(&call, "")?;
+                once_sent(workflow.signal_with_start(input, signal), accepted).await
             }
         };
 
         self.with(
-            sending(
-                [W::NAME, name],
-                "Sends a signal to a workflow, and starts it first if necessary.",
-                true,
-                send,
-            )
-            .takes::<B>()
-            .returns::<Accepted>(200, "The signal is queued.")
-            .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
-            .returns::<Problem>(422, "The key or the Idempotency-Key was used for another request."),
+            sending([W::NAME, name], "Sends a signal to a workflow, and starts it first if necessary.", send)
+                .takes::<B>()
+                .returns::<Accepted>(200, "The signal is queued.")
+                .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
+                .returns::<Problem>(422, "The key or the Idempotency-Key was used for another request."),
         )
     }
 
@@ -145,4 +143,11 @@ impl Gateway {
         });
         self
     }
+}
+
+/// Returns the refusal as `Ok`, because [`once_sent`] takes an `Err` for a reply that cannot be sent.
+fn refused(reason: &impl Serialize) -> Answer {
+    let reason = Some(ShownReason::of(reason).map_err(Problem::no_json)?);
+    let problem = Problem::new(StatusCode::CONFLICT, "refused", "the workflow has refused the update");
+    Ok(Problem { reason, ..problem }.into_response())
 }

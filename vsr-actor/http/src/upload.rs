@@ -21,6 +21,7 @@ pub(crate) fn check_media_type(headers: &HeaderMap) -> Result<(), Problem> {
     if media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
         return Ok(());
     }
+
     let message = "the body must be JSON: add the header `Content-Type: application/json`";
     Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", message))
 }
@@ -42,26 +43,34 @@ pub(crate) async fn read_body(body: &mut Body, shared: &Shared) -> Result<Bytes,
     let usual_max = bytes_max.min(crate::BODY_BYTES_MAX);
     let mut room = SMALL_BYTES;
     let mut share = None;
+
     while let Some(part) = next_part(body, deadline).await? {
         let length = bytes.len() + part.len();
         if length > bytes_max {
             return Err(too_large());
         }
+
         if length > room {
             // Without a length, a high limit must not make every upload wait for so much room.
             room = announced.unwrap_or(if length > usual_max { bytes_max } else { usual_max });
             // Uploads that kept their shares while they waited would block each other.
             drop(share);
+
+            // The wait for room is not the client's fault, so it extends the deadline.
             let began = Instant::now();
             share = Some(shared.bodies.take(room).await?);
             deadline += began.elapsed();
         }
+
         // Each part is copied, because a tiny one can keep a whole buffer of the connection in memory.
         bytes.extend_from_slice(&part);
     }
 
     *body = Body::empty();
-    Ok(share.into_iter().fold(bytes.into(), counted))
+    match share {
+        Some(share) => Ok(counted(bytes.into(), share)),
+        None => Ok(bytes.into()),
+    }
 }
 
 async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, Problem> {
@@ -69,6 +78,7 @@ async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, 
         let message = format!("the body did not arrive within {BODY_TIMEOUT:?}: send the request again");
         return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", message));
     };
+
     let frame = frame
         .transpose()
         .map_err(|error| Problem::bad_request(format!("the body is incomplete: {error}")))?;

@@ -68,18 +68,12 @@ impl Gateway {
     /// A start can be repeated without an `Idempotency-Key` for as long as the workflow or its key is kept. The result is a
     /// long poll that ends with status 202 while the workflow runs.
     pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(self) -> Self {
-        let cancel = async |call: Call| {
-            let (workflow, before) = for_repeatable::<W>(&call, "cancel:").await?;
-            let is_late =
-                before.is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
-            once_sent(workflow.cancel(), |changed| accepted(changed && !is_late)).await
-        };
-        let status = async |call: Call| ok(&status_of(&info::<W>(&call).await?));
         let routes = [
-            sending([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", false, cancel)
+            sending([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", cancel::<W>)
+                .counts_repeats(false)
                 .returns::<Accepted>(200, "It may still complete, so read its result.")
                 .returns::<Problem>(404, MISSING),
-            Route::new([W::NAME, "status"], "Reads how far a workflow has got.", &[KEY], status)
+            Route::new([W::NAME, "status"], "Reads how far a workflow has got.", &[KEY], status::<W>)
                 .returns::<WorkflowStatus>(200, "Its status.")
                 .returns::<Problem>(404, MISSING),
             Route::new([W::NAME, "result"], "Waits for the end of a workflow.", &[KEY, WAIT], result::<W>)
@@ -89,10 +83,10 @@ impl Gateway {
                 .returns::<Problem>(404, MISSING)
                 .returns::<Problem>(409, "It has ended with an error."),
         ];
-        let gateway = self
-            .start_as::<W, W>("start", |_, input| input)
-            .signal_as::<W, W::Signal>("signal", |_, signal| signal);
-        routes.into_iter().fold(gateway, Self::with)
+
+        self.start_as::<W, W>("start", |_, input| input)
+            .signal_as::<W, W::Signal>("signal", |_, signal| signal)
+            .with_all(routes)
     }
 
     /// Adds `POST /TYPE/NAME`, which starts a workflow with an input that is made of its caller and the body `B`.
@@ -107,7 +101,7 @@ impl Gateway {
         let start = move |call: Call| {
             let input = input.clone();
             async move {
-                let (workflow, before) = for_repeatable::<W>(&call, "start:").await?;
+                let Repeatable { workflow, before } = for_repeatable::<W>(&call, "start:").await?;
                 let is_new = before.is_none();
                 let request = workflow.start(input(call.sender(), call.json()?));
                 once_sent(request, |changed| accepted(changed && is_new)).await
@@ -115,15 +109,11 @@ impl Gateway {
         };
 
         self.with(
-            sending(
-                [W::NAME, name],
-                "Starts a workflow, once for each key.",
-                is_forgotten_early::<W>(),
-                start,
-            )
-            .takes::<B>()
-            .returns::<Accepted>(200, "It was started, now or earlier.")
-            .returns::<Problem>(422, "The key belongs to a workflow with another input."),
+            sending([W::NAME, name], "Starts a workflow, once for each key.", start)
+                .counts_repeats(is_forgotten_early::<W>())
+                .takes::<B>()
+                .returns::<Accepted>(200, "It was started, now or earlier.")
+                .returns::<Problem>(422, "The key belongs to a workflow with another input."),
         )
     }
 
@@ -135,11 +125,14 @@ impl Gateway {
     ) -> Self {
         let send = move |call: Call| {
             let signal = call.json().map(|body| signal(call.sender(), body));
-            async move { once_sent(keyed::<W>(&call, "")?.signal(signal?), |()| accepted(true)).await }
+            async move {
+                let workflow = keyed::<W>(&call, "")?;
+                once_sent(workflow.signal(signal?), |()| accepted(true)).await
+            }
         };
 
         self.with(
-            sending([W::NAME, name], "Sends a signal to a workflow.", true, send)
+            sending([W::NAME, name], "Sends a signal to a workflow.", send)
                 .takes::<B>()
                 .returns::<Accepted>(200, "The signal is queued.")
                 .returns::<Problem>(404, MISSING)
@@ -150,10 +143,11 @@ impl Gateway {
 
     /// Like [`events`](Self::events), for the results of workflows. Each is `{"output": …}` or `{"error": …}`.
     pub fn workflow_events<W: Workflow<Output: JsonSchema>>(self) -> Self {
-        let ended = |call: &Call, result: Result<W::Output, _>| {
-            result.map_err(|error| failed::<W>(call, &error, None)).map_or_else(Ended::Error, Ended::Output)
+        let ended = |call: &Call, result: Result<W::Output, _>| match result {
+            Ok(output) => Ended::Output(output),
+            Err(error) => Ended::Error(failed::<W>(call, &error, None)),
         };
-        streams::<Run<W>, _>(ended).into_iter().fold(self, Self::with)
+        self.with_all(streams::<Run<W>, _>(ended))
     }
 }
 
@@ -166,41 +160,60 @@ pub(crate) fn keyed<W: Workflow>(call: &Call, scope: &str) -> Result<WorkflowRef
     })
 }
 
+/// Whether the key of a workflow may expire before an `Idempotency-Key`, so that a late repeat starts it again.
 fn is_forgotten_early<W: Workflow>() -> bool {
     W::RETENTION.max(W::KEY_RETENTION) < ActorLimits::default().idempotency_retention
+}
+
+struct Repeatable<W: Workflow> {
+    workflow: WorkflowRef<W>,
+    /// The status before the request, if the workflow exists and an `Idempotency-Key` is used.
+    before: Option<WorkflowInfo>,
 }
 
 /// Returns the workflow for a start or a cancellation. Those need an `Idempotency-Key` only once the workflow is gone.
 ///
 /// With a key, it also reads the workflow: a repeat gets the stored reply, which claims that it has changed something.
-async fn for_repeatable<W: Workflow>(
-    call: &Call,
-    scope: &str,
-) -> Result<(WorkflowRef<W>, Option<WorkflowInfo>), Problem> {
+async fn for_repeatable<W: Workflow>(call: &Call, scope: &str) -> Result<Repeatable<W>, Problem> {
     let honours_key = call.shared.is_strict || is_forgotten_early::<W>();
     if !honours_key || call.idempotency_key()?.is_none() {
-        return Ok((call.system.workflow(call.key()), None));
+        return Ok(Repeatable { workflow: call.system.workflow(call.key()), before: None });
     }
 
     let workflow = keyed::<W>(call, scope)?;
     let before = workflow.status().await?;
-    Ok((workflow, before))
+    Ok(Repeatable { workflow, before })
 }
 
 pub(crate) fn accepted(changed: bool) -> Answer {
     ok(&Accepted { changed })
 }
 
+async fn cancel<W: Workflow>(call: Call) -> Answer {
+    let Repeatable { workflow, before } = for_repeatable::<W>(&call, "cancel:").await?;
+    let is_late =
+        before.is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
+
+    once_sent(workflow.cancel(), |changed| accepted(changed && !is_late)).await
+}
+
+async fn status<W: Workflow>(call: Call) -> Answer {
+    let info = info::<W>(&call).await?;
+    ok(&status_of(&info))
+}
+
 async fn result<W: Workflow>(call: Call) -> Answer {
     let wanted = Duration::from_secs(call.values.number(WAIT)? as u64);
     let wait = if call.is_brief { Duration::ZERO } else { wanted.min(WAIT_MAX) };
     let workflow = call.system.workflow::<W>(call.key());
+
     tokio::select! {
         biased;
         result = workflow.result() => match result? {
             // The status also has the error that the undo actions have followed.
             Err(WorkflowError::UndoFailed(_)) => {}
-            result => return ok(&result.map_err(|error| failed::<W>(&call, &error, None))?),
+            Err(error) => return Err(failed::<W>(&call, &error, None)),
+            Ok(output) => return ok(&output),
         },
         _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())) => {}
     }
@@ -210,11 +223,13 @@ async fn result<W: Workflow>(call: Call) -> Answer {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
         }
         WorkflowInfo { error: Some(error), cause, .. } => Err(failed::<W>(&call, &error, cause.as_ref())),
-        // Its caller would ask again at once.
-        running if !wanted.is_zero() => {
-            call.check_may_wait().and_then(|()| json(StatusCode::ACCEPTED, &status_of(&running)))
+        running => {
+            // After a status 202 without the wait, the caller would ask again at once.
+            if !wanted.is_zero() {
+                call.check_may_wait()?;
+            }
+            json(StatusCode::ACCEPTED, &status_of(&running))
         }
-        running => json(StatusCode::ACCEPTED, &status_of(&running)),
     }
 }
 

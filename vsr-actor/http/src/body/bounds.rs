@@ -4,24 +4,27 @@ use super::{node::Node, schemas::Applicable};
 use serde_json::Value;
 use std::cmp::Ordering;
 
-type Holds = fn(Ordering) -> bool;
+struct NumberBound {
+    keyword: &'static str,
+    /// How an error message names the bound.
+    words: &'static str,
+    holds: fn(Ordering) -> bool,
+}
 
-const OF_NUMBERS: [(&str, &str, Holds); 4] = [
-    ("minimum", "at least", Ordering::is_ge),
-    ("maximum", "at most", Ordering::is_le),
-    ("exclusiveMinimum", "above", Ordering::is_gt),
-    ("exclusiveMaximum", "below", Ordering::is_lt),
+const NUMBER_BOUNDS: [NumberBound; 4] = [
+    NumberBound { keyword: "minimum", words: "at least", holds: Ordering::is_ge },
+    NumberBound { keyword: "maximum", words: "at most", holds: Ordering::is_le },
+    NumberBound { keyword: "exclusiveMinimum", words: "above", holds: Ordering::is_gt },
+    NumberBound { keyword: "exclusiveMaximum", words: "below", holds: Ordering::is_lt },
 ];
 
 pub(super) fn check(node: &Node<'_>, applicable: &Applicable<'_>) -> Result<(), String> {
     match node {
         Node::Number(text) => check_number(text, applicable),
         Node::String(text) => {
-            check_count(text.chars().count(), "characters", ["minLength", "maxLength"], applicable)
+            check_count(text.chars().count(), "characters", "minLength", "maxLength", applicable)
         }
-        Node::Array(elements) => {
-            check_count(elements.len(), "elements", ["minItems", "maxItems"], applicable)
-        }
+        Node::Array(elements) => check_count(elements.len(), "elements", "minItems", "maxItems", applicable),
         Node::Object(_) | Node::Boolean | Node::Null => Ok(()),
     }
 }
@@ -32,7 +35,7 @@ fn check_number(text: &str, applicable: &Applicable<'_>) -> Result<(), String> {
         return Err("it is too large for a float of 32 bits".into());
     }
 
-    for (keyword, words, holds) in OF_NUMBERS {
+    for NumberBound { keyword, words, holds } in NUMBER_BOUNDS {
         let is_broken = |bound: &&Value| compare(text, bound, is_single).is_some_and(|order| !holds(order));
         if let Some(bound) = applicable.values(keyword).find(is_broken) {
             return Err(format!("it must be {words} {bound}"));
@@ -41,6 +44,7 @@ fn check_number(text: &str, applicable: &Applicable<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Compares integers exactly, and floats with the precision that the application will see.
 fn compare(text: &str, bound: &Value, is_single: bool) -> Option<Ordering> {
     let bound = bound.as_number()?;
     match (text.parse::<i128>(), bound.as_i128()) {
@@ -53,15 +57,16 @@ fn compare(text: &str, bound: &Value, is_single: bool) -> Option<Ordering> {
 fn check_count(
     count: usize,
     unit: &str,
-    [min, max]: [&'static str; 2],
+    min_keyword: &'static str,
+    max_keyword: &'static str,
     applicable: &Applicable<'_>,
 ) -> Result<(), String> {
     let bounds = |keyword| applicable.values(keyword).filter_map(Value::as_u64);
-    if let Some(min) = bounds(min).find(|min| *min > count as u64) {
+    if let Some(min) = bounds(min_keyword).find(|min| *min > count as u64) {
         return Err(format!("it must have at least {min} {unit}"));
     }
-    match bounds(max).find(|max| *max < count as u64) {
-        Some(max) => Err(format!("it must have at most {max} {unit}")),
-        None => Ok(()),
+    if let Some(max) = bounds(max_keyword).find(|max| *max < count as u64) {
+        return Err(format!("it must have at most {max} {unit}"));
     }
+    Ok(())
 }

@@ -4,7 +4,7 @@ use super::{
     bounds,
     node::{Fields, Node},
     schemas::Applicable,
-    unknown::{Unlisted, is_nearly},
+    unknown::{Place, Unlisted, is_nearly},
 };
 use serde_json::Value;
 use std::{collections::HashSet, fmt::Display};
@@ -84,7 +84,7 @@ impl<'a> Inspection<'a> {
                 let mut absent = applicable.field_names().filter(|listed| !present.contains(listed));
                 self.unlisted.push(Unlisted {
                     path: self.shown_path(),
-                    place: (owner, name.clone()),
+                    place: Place { owner, name: name.clone() },
                     value,
                     meant: absent.find(|listed| !is_listed && is_nearly(name, listed)),
                     has_wrong_type: is_listed,

@@ -36,10 +36,18 @@ enum Fit {
     Whole,
 }
 
+/// One variant of an enum, tried on a value.
+struct Candidate<'s> {
+    fit: Fit,
+    applicable: Applicable<'s>,
+}
+
 impl<'s> Applicable<'s> {
     pub(super) fn to(node: &Node<'_>, schemas: &[&'s Value], root: &'s Value) -> Self {
         let mut applicable = Self { levels: LEVELS_MAX, ..Self::default() };
-        schemas.iter().for_each(|schema| _ = applicable.add(schema, node, root, 0));
+        for schema in schemas {
+            applicable.add(schema, node, root, 0);
+        }
         applicable
     }
 
@@ -72,22 +80,22 @@ impl<'s> Applicable<'s> {
         depth: u8,
     ) -> Fit {
         let try_variant = |variant| {
-            let mut candidate = Self { levels: self.levels, ..Self::default() };
-            (candidate.add(variant, node, root, depth), candidate)
+            let mut applicable = Self { levels: self.levels, ..Self::default() };
+            let fit = applicable.add(variant, node, root, depth);
+            Candidate { fit, applicable }
         };
         let mut candidates: Vec<_> = variants.iter().map(try_variant).collect();
-        if !is_tagged && candidates.iter().filter(|(fit, _)| *fit == Fit::Whole).count() > 1 {
-            for (fit, candidate) in &mut candidates {
-                if *fit == Fit::Whole && !candidate.fits_parts_of(node, root) {
-                    *fit = Fit::FieldOfOtherType;
-                }
-            }
+        if !is_tagged {
+            break_tie(&mut candidates, node, root);
         }
 
-        let best_fit = candidates.iter().map(|(fit, _)| *fit).max().unwrap_or(Fit::None);
-        let mut equals =
-            candidates.into_iter().filter(|(fit, _)| *fit == best_fit).map(|(_, candidate)| candidate);
+        let best_fit = candidates.iter().map(|candidate| candidate.fit).max().unwrap_or(Fit::None);
+        let mut equals = candidates
+            .into_iter()
+            .filter(|candidate| candidate.fit == best_fit)
+            .map(|candidate| candidate.applicable);
         let best = equals.next().unwrap_or_default();
+
         let has_rival = equals.any(|rival| !rival.schemas.iter().copied().all(allows_everything));
         let is_unclear =
             has_rival && is_tagged && matches!((node, best_fit), (Node::Object(_), Fit::None | Fit::Whole));
@@ -140,8 +148,10 @@ impl<'s> Applicable<'s> {
             return Some(listed);
         }
 
-        let by_pattern =
-            self.values("patternProperties").filter_map(Value::as_object).flat_map(|all| all.values());
+        let by_pattern = self
+            .values("patternProperties")
+            .filter_map(Value::as_object)
+            .flat_map(|patterns| patterns.values());
         let of_others = self.values("additionalProperties").chain(self.values("unevaluatedProperties"));
         let of_map: Vec<_> = of_others.chain(by_pattern).filter(|schema| **schema != false).collect();
         (!of_map.is_empty() || !self.allows_only("object")).then_some(of_map)
@@ -168,6 +178,19 @@ impl<'s> Applicable<'s> {
     /// Whether a value must have this type, unless it is null.
     pub(super) fn allows_only(&self, name: &str) -> bool {
         self.values("type").any(|types| type_names(types).filter(|name| *name != "null").eq([name]))
+    }
+}
+
+/// Tells untagged variants apart by their nested values. That is expensive, so it is done only if several fit.
+fn break_tie<'s>(candidates: &mut [Candidate<'s>], node: &Node<'_>, root: &'s Value) {
+    if candidates.iter().filter(|candidate| candidate.fit == Fit::Whole).count() <= 1 {
+        return;
+    }
+
+    for candidate in candidates {
+        if candidate.fit == Fit::Whole && !candidate.applicable.fits_parts_of(node, root) {
+            candidate.fit = Fit::FieldOfOtherType;
+        }
     }
 }
 
@@ -204,7 +227,12 @@ fn allows_type(schema: &Value, node: &Node<'_>) -> bool {
 /// Returns the values of an integer type, such as `uint8`, unless it has 128 bits.
 fn range_of(format: &str) -> Option<Range<i128>> {
     let (sign, bits) = format.split_once("int")?;
-    let count = 1 << Some(bits.parse().unwrap_or(usize::BITS)).filter(|bits| *bits <= 64)?;
+    let bits = bits.parse().unwrap_or(usize::BITS);
+    if bits > 64 {
+        return None;
+    }
+
+    let count = 1 << bits;
     Some(if sign == "u" { 0..count } else { -count / 2..count / 2 })
 }
 

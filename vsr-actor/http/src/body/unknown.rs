@@ -16,10 +16,17 @@ const TRIALS_MAX: usize = 512;
 /// Shorter names differ by one edit too often, as `id` and `ip` do.
 const EDITED_CHARS_MIN: usize = 4;
 
+/// Fields with the same place, as in the elements of an array, share one trial.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    /// The address of the schema of the field's struct.
+    pub(super) owner: Option<usize>,
+    pub(super) name: String,
+}
+
 pub(super) struct Unlisted<'a> {
     pub(super) path: String,
-    /// Identifies the schema of its struct, and its name.
-    pub(super) place: (Option<usize>, String),
+    pub(super) place: Place,
     /// A part of the body.
     pub(super) value: &'a str,
     /// An absent field with nearly the same name.
@@ -30,7 +37,7 @@ pub(super) struct Unlisted<'a> {
 
 impl Unlisted<'_> {
     fn name(&self) -> &str {
-        &self.place.1
+        &self.place.name
     }
 }
 
@@ -39,7 +46,9 @@ fn plain(name: &str) -> String {
 }
 
 pub(super) fn is_nearly(sent: &str, listed: &str) -> bool {
-    let [sent, listed] = [sent, listed].map(plain);
+    let sent = plain(sent);
+    let listed = plain(listed);
+
     let may_be_edited = listed.len() >= EDITED_CHARS_MIN && sent.len().abs_diff(listed.len()) <= 1;
     // `line2` is no misspelling of `line1`.
     let has_same_digits = sent.matches(char::is_numeric).eq(listed.matches(char::is_numeric));
@@ -55,11 +64,13 @@ pub(super) fn check(
 ) -> Result<Vec<String>, String> {
     unlisted.sort_by(|left, right| left.place.cmp(&right.place));
     let groups: Vec<_> = unlisted.chunk_by(|left, right| left.place == right.place).collect();
-    let left = (TRIAL_BYTES_MAX / (body.len() + groups.len() * 2 * NONSENSE.len())).clamp(2, TRIALS_MAX);
-    let mut trials = Trials { body, accepts, left, ignored: Vec::new(), untried: Vec::new() };
+
+    let bytes_per_trial = body.len() + groups.len() * 2 * NONSENSE.len();
+    let trials_max = (TRIAL_BYTES_MAX / bytes_per_trial).clamp(2, TRIALS_MAX);
+    let mut trials = Trials { body, accepts, left: trials_max, ignored: Vec::new(), untried: Vec::new() };
     trials.sort_out(&groups);
 
-    if let Some((field, meant)) = trials.misspelt(left) {
+    if let Some((field, meant)) = trials.misspelt(trials_max) {
         return Err(format!("{}: there is no such field: did you mean {meant:?}?", field.path));
     }
 
@@ -86,7 +97,8 @@ impl<'a> Trials<'a> {
     fn sort_out(&mut self, groups: &[&'a [Unlisted<'a>]]) {
         let fields = groups.iter().copied().flatten();
         if groups.is_empty() || self.left == 0 {
-            return self.untried.extend(fields);
+            self.untried.extend(fields);
+            return;
         }
         self.left -= 1;
 
