@@ -4,6 +4,7 @@
 
 mod accounts;
 pub(crate) mod ageing;
+mod backup;
 mod bank;
 mod bulk;
 mod carts;
@@ -28,7 +29,7 @@ use measurement::{Restate, Subject};
 use std::path::PathBuf;
 use vsr_benches::results::{Machine, Measured, Results};
 
-pub(crate) use replicas::{Backup, backup};
+pub(crate) use backup::{Backup, backup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Mode {

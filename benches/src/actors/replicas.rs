@@ -1,16 +1,6 @@
 //! Starts a group, and reads the state of all three replicas.
 
-use super::{
-    accounts::{Plain, Totals, WithTotals},
-    bank::Bank,
-    carts::Carts,
-    disk::Orders,
-    documents::Documents,
-    effects::Shops,
-    indexes::Tickets,
-    migration::Wallets,
-    workflows::Chains,
-};
+use super::accounts::{Totals, WithTotals};
 use crate::group::{peak_resident_mib, resident_mib};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -19,17 +9,8 @@ use std::{
 };
 use vsr_benches::{
     callers::processor_time,
-    deployment::{self, Deployment, Fallible, Replica, TIMEOUT, serve_backup},
+    deployment::{Deployment, Fallible, Replica, TIMEOUT},
 };
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct Backup {
-    /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Carts::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
-    machine: String,
-    #[command(flatten)]
-    replica: deployment::Backup,
-}
 
 #[derive(Serialize, Deserialize)]
 enum Question {
@@ -121,23 +102,7 @@ impl<M: WithTotals> Replicas<M> {
     }
 }
 
-/// Runs a backup for [`Replicas`].
-pub(crate) fn backup(options: &Backup) -> Fallible<()> {
-    match options.machine.as_str() {
-        Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
-        Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
-        Carts::NAME => serve_backup(&options.replica, answer::<Carts>),
-        Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
-        Chains::NAME => serve_backup(&options.replica, answer::<Chains>),
-        Tickets::NAME => serve_backup(&options.replica, answer::<Tickets>),
-        Wallets::<0>::NAME => serve_backup(&options.replica, answer::<Wallets<0>>),
-        Wallets::<1>::NAME => serve_backup(&options.replica, answer::<Wallets<1>>),
-        Shops::NAME => serve_backup(&options.replica, answer::<Shops>),
-        _ => serve_backup(&options.replica, answer::<Bank>),
-    }
-}
-
-async fn answer<M: WithTotals>(replica: &Replica<M>, question: &str) -> Fallible<String> {
+pub(super) async fn answer<M: WithTotals>(replica: &Replica<M>, question: &str) -> Fallible<String> {
     Ok(match serde_json::from_str(question)? {
         Question::ErasedThrough => serde_json::to_string(&erased_through(replica).await?)?,
         Question::Sample => serde_json::to_string(&sample(replica)?)?,
