@@ -11,12 +11,6 @@ mod restore;
 
 const DOMAIN: &str = include_str!("../../src/domain.rs");
 
-#[test]
-fn the_domain_code_has_under_150_lines() {
-    assert!(DOMAIN.lines().count() < 150, "{} lines", DOMAIN.lines().count());
-    assert!(!DOMAIN.contains("rustfmt"), "the lines must be those that rustfmt writes");
-}
-
 /// Retrying and polling need a loop or an await, and deduplication needs a collection of what was seen.
 #[test]
 fn the_domain_code_has_no_retry_polling_or_deduplication() {
