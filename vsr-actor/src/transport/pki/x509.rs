@@ -1,25 +1,26 @@
 //! The fields of a certificate that rustls does not expose.
 //!
-//! This parser only ever adds checks: rustls still verifies every handshake.
+//! This module only ever adds checks: rustls still verifies every handshake. The crate `der` decodes the
+//! structure. Names, serial numbers and flags stay raw bytes, because rustls accepts some that RFC 5280 forbids.
 
 use super::provider;
+use der::{
+    Decode, Reader, SliceReader, Tag, TagNumber, Tagged,
+    asn1::{AnyRef, BitStringRef},
+};
 use humantime_serde::re::humantime;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    iter,
+    net::IpAddr,
+    time::{SystemTime, UNIX_EPOCH},
+};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-const BOOLEAN: u8 = 0x01;
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
-const OCTET_STRING: u8 = 0x04;
-const OID: u8 = 0x06;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
-const SEQUENCE: u8 = 0x30;
-const VERSION: u8 = 0xa0;
-const EXTENSIONS: u8 = 0xa3;
-const KEY_ID: u8 = 0x80;
-const DNS_NAME: u8 = 0x82;
-const IP_ADDRESS: u8 = 0x87;
+const VERSION: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(0) };
+const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
+const KEY_ID: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(0) };
+const DNS_NAME: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(2) };
+const IP_ADDRESS: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(7) };
 
 const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 17];
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
@@ -27,66 +28,55 @@ const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 35];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 
-/// A sequence of DER values. It yields their tags and contents, and ends at the first malformed one.
-#[derive(Clone, Copy)]
-struct Der<'a>(&'a [u8]);
-
-impl<'a> Iterator for Der<'a> {
-    type Item = (u8, &'a [u8]);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let (&[tag, first], rest) = self.0.split_first_chunk()?;
-        let (length, rest) = match first {
-            0..=0x7f => (usize::from(first), rest),
-            0x81..=0x84 => {
-                let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-                (digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)), rest)
-            }
-            _ => return None,
-        };
-        let (content, rest) = rest.split_at_checked(length)?;
-        self.0 = rest;
-        Some((tag, content))
+/// Reads the content of the next value, only if it has this tag.
+fn read_if<'a>(reader: &mut SliceReader<'a>, tag: Tag) -> Option<&'a [u8]> {
+    if Tag::peek(reader) != Ok(tag) {
+        return None;
     }
+    AnyRef::decode(reader).ok().map(AnyRef::value)
 }
 
-impl<'a> Der<'a> {
-    /// Consumes the next value only if it has this tag.
-    fn value(&mut self, tag: u8) -> Option<&'a [u8]> {
-        if self.0.first() == Some(&tag) { self.next().map(|(_, content)| content) } else { None }
+/// Returns a reader for the fields of the sequence at the start of `encoded`.
+fn fields_of(encoded: &[u8]) -> Option<SliceReader<'_>> {
+    let mut reader = SliceReader::new(encoded).ok()?;
+    SliceReader::new(read_if(&mut reader, Tag::Sequence)?).ok()
+}
+
+/// Returns the remaining values, up to the first malformed one.
+fn values(mut reader: SliceReader<'_>) -> impl Iterator<Item = AnyRef<'_>> {
+    iter::from_fn(move || reader.decode().ok())
+}
+
+/// Reads a time. One before 1970, which the time types of `der` refuse, counts as the epoch.
+fn read_time(reader: &mut SliceReader<'_>) -> Option<SystemTime> {
+    let time = AnyRef::decode(reader).ok()?;
+    let digits = str::from_utf8(time.value()).ok()?;
+    let century = match time.tag() {
+        Tag::UtcTime if digits < "50" => "20",
+        Tag::UtcTime => "19",
+        Tag::GeneralizedTime => "",
+        _ => return None,
+    };
+
+    let text = format!("{century}{digits}");
+    let year = text.get(0..4)?;
+    if year < "1970" {
+        return Some(UNIX_EPOCH);
     }
 
-    fn sequence(&mut self) -> Option<Self> {
-        self.value(SEQUENCE).map(Self)
-    }
+    let date = format!("{year}-{}-{}", text.get(4..6)?, text.get(6..8)?);
+    let time_of_day = format!("{}:{}:{}", text.get(8..10)?, text.get(10..12)?, text.get(12..15)?);
+    humantime::parse_rfc3339(&format!("{date}T{time_of_day}")).ok()
+}
 
-    /// Consumes a sequence, and returns it with its header.
-    fn encoded_sequence(&mut self) -> Option<&'a [u8]> {
-        let before = self.0;
-        self.sequence()?;
-        before.get(..before.len() - self.0.len())
-    }
-
-    fn bits(&mut self) -> Option<&'a [u8]> {
-        self.value(BIT_STRING)?.strip_prefix(&[0])
-    }
-
-    fn time(&mut self) -> Option<SystemTime> {
-        let (tag, text) = self.next()?;
-        let century = match tag {
-            UTC_TIME if *text.first()? < b'5' => "20",
-            UTC_TIME => "19",
-            GENERALIZED_TIME => "",
-            _ => return None,
-        };
-        let text = format!("{century}{}", str::from_utf8(text).ok()?);
-        let [year, month, day, hour, minute, second] =
-            [0..4, 4..6, 6..8, 8..10, 10..12, 12..15].map(|range| text.get(range));
-        if year? < "1970" {
-            return Some(UNIX_EPOCH);
-        }
-        humantime::parse_rfc3339(&format!("{}-{}-{}T{}:{}:{}", year?, month?, day?, hour?, minute?, second?))
-            .ok()
+/// Returns an alternative name as text, if it is a DNS name or an IP address.
+fn host_name(name: AnyRef<'_>) -> Option<String> {
+    let bytes = name.value();
+    match name.tag() {
+        DNS_NAME => Some(String::from_utf8_lossy(bytes).to_ascii_lowercase()),
+        IP_ADDRESS if bytes.len() == 4 => Some(IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?).to_string()),
+        IP_ADDRESS => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
+        _ => None,
     }
 }
 
@@ -99,12 +89,24 @@ struct Signed<'a> {
 
 impl<'a> Signed<'a> {
     fn parse(der: &'a [u8]) -> Option<Self> {
-        let mut parts = Der(der).sequence()?;
+        let mut fields = fields_of(der)?;
         Some(Self {
-            data: parts.encoded_sequence()?,
-            algorithm: parts.value(SEQUENCE)?,
-            signature: parts.bits()?,
+            data: fields.tlv_bytes().ok()?,
+            algorithm: read_if(&mut fields, Tag::Sequence)?,
+            signature: BitStringRef::decode(&mut fields).ok()?.as_bytes()?,
         })
+    }
+
+    fn verify(&self, public_key: &[u8]) -> Option<()> {
+        let mut fields = fields_of(public_key)?;
+        let key_type = read_if(&mut fields, Tag::Sequence)?;
+        let key = BitStringRef::decode(&mut fields).ok()?.as_bytes()?;
+
+        let supported = provider().signature_verification_algorithms.all.iter();
+        supported
+            .filter(|algorithm| algorithm.signature_alg_id().as_ref() == self.algorithm)
+            .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == key_type)
+            .find_map(|algorithm| algorithm.verify_signature(key, self.data, self.signature).ok())
     }
 }
 
@@ -123,17 +125,22 @@ pub struct Certificate {
 
 impl Certificate {
     pub(super) fn parse(der: CertificateDer<'static>) -> Option<Self> {
-        let mut fields = Der(Signed::parse(&der)?.data).sequence()?;
-        fields.value(VERSION);
-        let serial = fields.value(INTEGER)?.to_vec();
-        let _algorithm = fields.sequence()?;
-        let issuer = fields.value(SEQUENCE)?.to_vec();
-        let mut validity = fields.sequence()?;
-        let (not_before, not_after) = (validity.time()?, validity.time()?);
-        let subject = fields.value(SEQUENCE)?.to_vec();
-        let public_key = fields.encoded_sequence()?.to_vec();
-        let extensions = match fields.find(|(tag, _)| *tag == EXTENSIONS) {
-            Some((_, content)) => Der(content).value(SEQUENCE)?.to_vec(),
+        let mut fields = fields_of(Signed::parse(&der)?.data)?;
+        let _optional_version = read_if(&mut fields, VERSION);
+        let serial = read_if(&mut fields, Tag::Integer)?.to_vec();
+        let _algorithm = read_if(&mut fields, Tag::Sequence)?;
+        let issuer = read_if(&mut fields, Tag::Sequence)?.to_vec();
+
+        let mut validity = fields_of(fields.tlv_bytes().ok()?)?;
+        let not_before = read_time(&mut validity)?;
+        let not_after = read_time(&mut validity)?;
+
+        let subject = read_if(&mut fields, Tag::Sequence)?.to_vec();
+        let public_key = fields.tlv_bytes().ok()?.to_vec();
+        let _key_fields = fields_of(&public_key)?;
+
+        let extensions = match values(fields).find(|field| field.tag() == EXTENSIONS) {
+            Some(field) => read_if(&mut SliceReader::new(field.value()).ok()?, Tag::Sequence)?.to_vec(),
             None => Vec::new(),
         };
         Some(Self { der, serial, issuer, subject, not_before, not_after, public_key, extensions })
@@ -161,38 +168,45 @@ impl Certificate {
     }
 
     /// Returns the content of an extension whose value is a sequence.
-    fn extension(&self, id: &[u8]) -> Option<Der<'_>> {
-        Der(&self.extensions).find_map(|(_, extension)| {
-            let mut parts = Der(extension);
-            parts.value(OID).filter(|found| *found == id)?;
-            parts.value(BOOLEAN);
-            Der(parts.value(OCTET_STRING)?).sequence()
+    fn extension(&self, id: &[u8]) -> Option<SliceReader<'_>> {
+        values(SliceReader::new(&self.extensions).ok()?).find_map(|extension| {
+            let mut fields = SliceReader::new(extension.value()).ok()?;
+            if read_if(&mut fields, Tag::ObjectIdentifier)? != id {
+                return None;
+            }
+
+            let _optional_critical_flag = read_if(&mut fields, Tag::Boolean);
+            fields_of(read_if(&mut fields, Tag::OctetString)?)
         })
+    }
+
+    fn issuer_key_id(&self) -> Option<&[u8]> {
+        read_if(&mut self.extension(AUTHORITY_KEY_ID)?, KEY_ID)
+    }
+
+    fn signature_algorithm(&self) -> Option<&[u8]> {
+        Some(Signed::parse(&self.der)?.algorithm)
     }
 
     /// Returns the DNS names, in lower case, and the IP addresses that the certificate is for.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        let name = |(tag, bytes): (u8, &[u8])| match (tag, bytes.len()) {
-            (DNS_NAME, _) => Some(String::from_utf8_lossy(bytes).to_ascii_lowercase()),
-            (IP_ADDRESS, 4) => Some(std::net::IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?).to_string()),
-            (IP_ADDRESS, 16) => Some(std::net::IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
-            _ => None,
-        };
-        self.extension(SUBJECT_ALT_NAME).into_iter().flatten().filter_map(name).collect()
+        self.extension(SUBJECT_ALT_NAME).into_iter().flat_map(values).filter_map(host_name).collect()
     }
 
     /// Returns whether the certificate has `CA:TRUE`.
     #[must_use]
     pub fn is_authority(&self) -> bool {
-        self.extension(BASIC_CONSTRAINTS).and_then(|mut it| it.value(BOOLEAN)).is_some_and(|flag| flag != [0])
+        self.extension(BASIC_CONSTRAINTS)
+            .and_then(|mut fields| read_if(&mut fields, Tag::Boolean))
+            .is_some_and(|flag| flag != [0])
     }
 
     /// Returns whether the extended key usage allows use by a server.
     #[must_use]
     pub fn is_for_servers(&self) -> bool {
         self.extension(EXTENDED_KEY_USAGE)
-            .is_none_or(|mut usages| usages.any(|(_, usage)| usage == SERVER_AUTH))
+            .is_none_or(|usages| values(usages).any(|usage| usage.value() == SERVER_AUTH))
     }
 
     /// Returns whether this certificate names `issuer` as its issuer. The signature is not checked.
@@ -204,17 +218,18 @@ impl Certificate {
     /// Returns whether both certificates name the same issuer and, where both say so, the same key of it.
     #[must_use]
     pub fn has_issuer_of(&self, other: &Self) -> bool {
-        let [own, others] = [self, other].map(|it| it.extension(AUTHORITY_KEY_ID)?.value(KEY_ID));
-        self.issuer == other.issuer && own.zip(others).is_none_or(|(own, others)| own == others)
+        let key_ids = self.issuer_key_id().zip(other.issuer_key_id());
+        self.issuer == other.issuer && key_ids.is_none_or(|(own, others)| own == others)
     }
 
     /// Returns whether the signature uses an algorithm that rustls accepts, or the same one as that of
     /// `other`.
     #[must_use]
     pub fn has_known_algorithm(&self, other: &Self) -> bool {
-        let [own, others] = [self, other].map(|it| Signed::parse(&it.der).map(|it| it.algorithm));
+        let own = self.signature_algorithm();
         let supported = provider().signature_verification_algorithms.all;
-        own == others || supported.iter().any(|it| Some(it.signature_alg_id().as_ref()) == own)
+        own == other.signature_algorithm()
+            || supported.iter().any(|algorithm| Some(algorithm.signature_alg_id().as_ref()) == own)
     }
 
     /// Returns whether the key of `issuer` has signed this certificate.
@@ -225,18 +240,7 @@ impl Certificate {
 
     /// Returns whether this certificate's key has signed a certificate or a CRL.
     pub(super) fn has_signed(&self, der: &[u8]) -> bool {
-        let verify = || {
-            let Signed { data, algorithm, signature } = Signed::parse(der)?;
-            let mut parts = Der(&self.public_key).sequence()?;
-            let (key_type, key) = (parts.value(SEQUENCE)?, parts.bits()?);
-            let supported = provider().signature_verification_algorithms.all.iter();
-            supported
-                .filter(|it| {
-                    it.signature_alg_id().as_ref() == algorithm && it.public_key_alg_id().as_ref() == key_type
-                })
-                .find_map(|it| it.verify_signature(key, data, signature).ok())
-        };
-        verify().is_some()
+        Signed::parse(der).and_then(|signed| signed.verify(&self.public_key)).is_some()
     }
 }
 
@@ -260,10 +264,20 @@ mod tests {
         {
             let certificate = Certificate::parse(self_signed(first, last)).expect("valid");
             let dates = [certificate.not_before, certificate.not_after];
-            let dates = dates.map(|it| humantime::format_rfc3339(it).to_string());
+            let dates = dates.map(|date| humantime::format_rfc3339(date).to_string());
             assert_eq!(dates, [format!("{start}T00:00:00Z"), format!("{last}-04-05T00:00:00Z")]);
             assert_eq!(certificate.names(), ["db.example", "::1", "127.0.0.1"]);
         }
+    }
+
+    #[test]
+    fn a_serial_number_may_be_longer_than_the_standard_allows() {
+        let mut params = CertificateParams::default();
+        params.serial_number = Some(vec![1; 32].into());
+        let signed = params.self_signed(&KeyPair::generate().expect("entropy")).expect("valid");
+
+        let certificate = Certificate::parse(signed.der().clone()).expect("valid");
+        assert_eq!(certificate.serial, [1; 32]);
     }
 
     #[test]
