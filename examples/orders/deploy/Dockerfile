@@ -1,0 +1,19 @@
+# From the root of the repository: `docker build -f examples/orders/deploy/Dockerfile -t orders .`
+FROM rust:1.95-bookworm AS build
+WORKDIR /source
+COPY . .
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/source/target,sharing=locked \
+    cargo build --locked --profile dist -p orders --bin orders && cp target/dist/orders /usr/local/bin/
+
+FROM debian:bookworm-slim
+# curl is for the health check, and openssl for make-tokens.
+RUN apt-get update && apt-get install -y --no-install-recommends curl openssl && rm -rf /var/lib/apt/lists/*
+# A new volume takes the owner and the mode of its directory in the image.
+RUN useradd --uid 10001 --user-group orders && install -d -o orders -g orders -m 700 /etc/orders /var/lib/orders
+COPY --from=build /usr/local/bin/orders /source/examples/orders/deploy/make-tokens /usr/local/bin/
+
+USER 10001
+WORKDIR /etc/orders
+ENTRYPOINT ["orders"]
+CMD ["serve"]
