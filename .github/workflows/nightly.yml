@@ -1,0 +1,44 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build the earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      # The tests of full disks and power cuts mount loop devices.
+      - run: .ci/in-container .ci/release --privileged --volume /dev:/dev
+
+  compose:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    defaults:
+      run:
+        working-directory: examples/orders/deploy
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: docker compose up --build --wait
+      - name: Ship an order while one server is down
+        run: |
+          token=$(docker compose exec -T orders-0 cat secrets/staff.token)
+          call() { curl --fail --silent --show-error --retry 5 --oauth2-bearer "$token" "$@"; }
+          call '127.0.0.1:8081/product/add?key=pen' --json '{"count": 10, "cents": 250}' -H 'Idempotency-Key: 1'
+          docker compose kill orders-0
+          call '127.0.0.1:8082/order/start?key=1' --json '{"customer": "ada", "product": "pen", "count": 3}'
+          call '127.0.0.1:8083/order/result?key=1' | grep 750
+      - if: failure()
+        run: docker compose logs
