@@ -200,6 +200,13 @@ pub struct Expired {
     pub ranges: Vec<Range<Bytes>>,
 }
 
+impl Expired {
+    fn contains(&self, key: &Bytes, value: &[u8]) -> bool {
+        self.ranges.iter().any(|range| range.contains(key))
+            || self.records.as_ref().is_some_and(|has_expired| has_expired(key, value))
+    }
+}
+
 /// Decides by a record's key and value.
 pub type HasExpired = dyn Fn(&[u8], &[u8]) -> bool + Send + Sync;
 

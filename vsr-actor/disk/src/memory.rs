@@ -25,18 +25,24 @@ impl Engine for MemoryEngine {
     }
 
     fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
-        let (records, mut start) = (self.records().clone(), Bound::Included(Bytes::from(from)));
+        let records = self.records().clone();
+        let mut start = Bound::Included(Bytes::from(from));
         let end = end.map(Bytes::from);
+
+        // The scan owns the map, so it cannot also keep an iterator that borrows it.
         Box::new(iter::from_fn(move || {
             let (key, value) = records.range::<Bytes, _>((start.as_ref(), Bound::Unbounded)).next()?;
             start = Bound::Excluded(key.clone());
-            end.as_ref().is_none_or(|end| key < end).then(|| Ok((key.clone(), value.clone())))
+
+            let is_in_range = end.as_ref().is_none_or(|end| key < end);
+            is_in_range.then(|| Ok((key.clone(), value.clone())))
         }))
     }
 
     fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
         // The iterator may read from this engine, or panic.
         let changes: Vec<_> = checked(changes).collect();
+
         let mut records = self.records();
         let records = Arc::make_mut(&mut records);
         for (key, value) in changes {
@@ -48,34 +54,42 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
-    fn compact(&self, Expired { records, ranges }: &Expired) -> Result<bool, EngineError> {
-        if records.is_none() && ranges.is_empty() {
+    fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
+        if expired.records.is_none() && expired.ranges.is_empty() {
             return Ok(false);
         }
-        Arc::make_mut(&mut self.records()).retain(|key, value| {
-            !ranges.iter().any(|range| range.contains(key))
-                && !records.as_ref().is_some_and(|it| it(key, value))
-        });
+
+        Arc::make_mut(&mut self.records()).retain(|key, value| !expired.contains(key, value));
         Ok(false)
     }
 }
 
 /// A [`Shelf`] without files.
 #[derive(Debug, Default)]
-pub struct MemoryShelf(Mutex<BTreeMap<u64, (Arc<MemoryEngine>, bool)>>);
+pub struct MemoryShelf(Mutex<BTreeMap<u64, Entry>>);
+
+#[derive(Debug)]
+struct Entry {
+    engine: Arc<MemoryEngine>,
+    is_damaged: bool,
+}
 
 impl Shelf for MemoryShelf {
     fn create(&self, name: u64, _: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = Arc::new(MemoryEngine::default());
-        lock(&self.0).insert(name, (engine.clone(), false));
+        lock(&self.0).insert(name, Entry { engine: engine.clone(), is_damaged: false });
         Ok(engine)
     }
 
     fn open(&self, name: u64, _: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let mut engines = lock(&self.0);
-        let missing =
-            || EngineError::Damaged { directory: "memory".into(), reason: "they are missing".into() };
-        let (engine, _) = engines.get_mut(&name).ok_or_else(missing)?;
+        let Some(Entry { engine, .. }) = engines.get_mut(&name) else {
+            return Err(EngineError::Damaged {
+                directory: "memory".into(),
+                reason: "they are missing".into(),
+            });
+        };
+
         // An earlier user that is still writing keeps an engine of its own.
         let records = engine.records().clone();
         *engine = Arc::new(MemoryEngine(Mutex::new(records)));
@@ -83,15 +97,20 @@ impl Shelf for MemoryShelf {
     }
 
     fn remove_others(&self, kept: &[u64]) {
-        lock(&self.0).retain(|name, (engine, _)| kept.contains(name) || Arc::strong_count(engine) > 1);
+        lock(&self.0).retain(|name, entry| {
+            let is_open = Arc::strong_count(&entry.engine) > 1;
+            kept.contains(name) || is_open
+        });
     }
 
     fn mark_damaged(&self, name: u64) {
-        lock(&self.0).entry(name).and_modify(|(_, is_damaged)| *is_damaged = true);
+        if let Some(entry) = lock(&self.0).get_mut(&name) {
+            entry.is_damaged = true;
+        }
     }
 
     fn is_damaged(&self, name: u64) -> bool {
-        lock(&self.0).get(&name).is_some_and(|(_, is_damaged)| *is_damaged)
+        lock(&self.0).get(&name).is_some_and(|entry| entry.is_damaged)
     }
 
     fn directory(&self) -> Option<&Path> {

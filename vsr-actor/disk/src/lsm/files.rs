@@ -16,6 +16,12 @@ use std::{
 /// A table has fewer than ten sections.
 const SECTIONS_MAX: u32 = 255;
 
+/// The size of the trailer at the end of a table.
+const TRAILER_BYTES: usize = 38;
+
+/// Where the trailer stores the offset of the table of contents.
+const CONTENTS_OFFSET_AT: usize = 22;
+
 /// The tables that a tree keeps open. It opens the others for each read.
 const OPEN_TABLES_MAX: usize = 64;
 
@@ -31,6 +37,7 @@ impl Files {
             ErrorKind::NotFound => EngineError::Io { directory: self.directory.clone(), source },
             _ => self.error(source),
         })?;
+
         let tree = self.tree()?;
         sync_directory(&self.directory.join("..")).map_err(|error| self.error(error))?;
         Ok(tree)
@@ -46,6 +53,7 @@ impl Files {
     pub(super) fn prepare(&self) -> Result<(), EngineError> {
         self.check_manifest()?;
         self.check_tables()?;
+
         // A killed process may not have synced its last rename. Opening deletes the files of the manifest before
         // that, so a power cut must not undo the rename.
         sync_directory(&self.directory).map_err(|error| self.error(error))
@@ -60,12 +68,15 @@ impl Files {
                 _ => self.error(error),
             })
         };
+
         let current = read("current")?;
         let Some((number, checksum)) = current.split_first_chunk() else {
             return Err(self.damaged("the file \"current\" is too short".into()));
         };
+
         let name = format!("v{}", u64::from_le_bytes(*number));
-        if !checksum.starts_with(&xxhash_rust::xxh3::xxh3_128(&read(&name)?).to_le_bytes()) {
+        let actual = xxhash_rust::xxh3::xxh3_128(&read(&name)?);
+        if !checksum.starts_with(&actual.to_le_bytes()) {
             return Err(self.damaged(format!("the file {name:?} has a wrong checksum")));
         }
         Ok(())
@@ -77,6 +88,7 @@ impl Files {
         for entry in fs::read_dir(self.directory.join("tables")).map_err(|error| self.error(error))? {
             let path = entry.map_err(|error| self.error(error))?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
+
             // `lsm-tree` skips the files of macOS, and would report any other as damage.
             if name == ".DS_Store" || name.starts_with("._") {
                 continue;
@@ -100,7 +112,9 @@ impl Files {
     }
 
     pub(super) fn tree(&self) -> Result<AnyTree, EngineError> {
-        let (next, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
+        let next = SequenceNumberCounter::default();
+        let visible = SequenceNumberCounter::default();
+
         // Filters and indexes are read in parts through the cache, so that memory does not grow with the records.
         let tree = Config::new(&self.directory, next.clone(), visible.clone())
             .use_cache(self.cache.clone())
@@ -112,6 +126,8 @@ impl Files {
             .with_compaction_filter_factory(Some(self.expiry.clone()))
             .open()
             .map_err(|error| self.error(error))?;
+
+        // New writes need higher sequence numbers than the stored ones, or older values would hide them.
         let number = tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1);
         next.set(number);
         visible.set(number);
@@ -152,17 +168,26 @@ fn is_short_read(error: &io::Error) -> bool {
 
 /// Returns `None` if the file does not end as a table does. `lsm-tree` then deletes it as unfinished, or refuses it.
 fn section_count(table: &Path) -> io::Result<Option<u32>> {
-    let (mut file, mut trailer, mut contents) = (File::open(table)?, [0; 38], [0; 8]);
-    let Some(trailer_at) = file.metadata()?.len().checked_sub(trailer.len() as u64) else { return Ok(None) };
-    file.seek(SeekFrom::Start(trailer_at))?;
-    file.read_exact(&mut trailer)?;
-    let contents_at = u64::from_le_bytes(array::from_fn(|at| trailer[22 + at]));
+    let mut file = File::open(table)?;
+    let Some(trailer_at) = file.metadata()?.len().checked_sub(TRAILER_BYTES as u64) else { return Ok(None) };
+
+    let trailer: [u8; TRAILER_BYTES] = read_at(&mut file, trailer_at)?;
+    let contents_at = u64::from_le_bytes(array::from_fn(|index| trailer[CONTENTS_OFFSET_AT + index]));
     if !trailer.starts_with(b"SFA!") || contents_at > trailer_at {
         return Ok(None);
     }
-    file.seek(SeekFrom::Start(contents_at))?;
-    file.read_exact(&mut contents)?;
-    Ok(contents.strip_prefix(b"TOC!").map(|count| u32::from_le_bytes(array::from_fn(|at| count[at]))))
+
+    match read_at::<8>(&mut file, contents_at)? {
+        [b'T', b'O', b'C', b'!', count @ ..] => Ok(Some(u32::from_le_bytes(count))),
+        _ => Ok(None),
+    }
+}
+
+fn read_at<const LENGTH: usize>(file: &mut File, offset: u64) -> io::Result<[u8; LENGTH]> {
+    let mut bytes = [0; LENGTH];
+    file.seek(SeekFrom::Start(offset))?;
+    file.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
 
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
@@ -170,8 +195,12 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
 }
 
+/// Treats one kind of error as success.
 pub(super) fn unless(harmless: ErrorKind, result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == harmless { Ok(()) } else { Err(error) })
+    match result {
+        Err(error) if error.kind() == harmless => Ok(()),
+        other => other,
+    }
 }
 
 pub(super) fn failed(directory: PathBuf, source: io::Error) -> EngineError {

@@ -102,7 +102,11 @@ impl Generations {
         }
 
         let boundary = boundary_of(&new)?;
-        let old = number.checked_sub(1).filter(|_| *boundary < END[..]).map(open).transpose()?;
+        let old = match number.checked_sub(1) {
+            Some(previous) if *boundary < END[..] => Some(open(previous)?),
+            _ => None,
+        };
+
         let layout = Layout { number, new, boundary, old, is_rewriting: numbers.len() > 1 };
         Ok(Self::with(directory, cache, layout, lock))
     }
@@ -153,8 +157,9 @@ impl Generations {
 
 impl Engine for Generations {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.read(|layout| {
-            layout.source().filter(|_| *key >= *layout.boundary).unwrap_or(&layout.new).get(key)
+        self.read(|layout| match layout.source() {
+            Some(old) if *key >= *layout.boundary => old.get(key),
+            _ => layout.new.get(key),
         })
     }
 
@@ -164,6 +169,7 @@ impl Engine for Generations {
             let moved = layout.new.scan(from, Some(end.min(&layout.boundary)));
             let Some(old) = layout.source() else { return moved };
 
+            // A scan ends after its first error, instead of continuing in the other tree.
             let mut has_failed = false;
             let all = moved.chain(old.scan(from.max(&layout.boundary), Some(end)));
             Box::new(all.take_while(move |record| !std::mem::replace(&mut has_failed, record.is_err())))
@@ -179,7 +185,7 @@ impl Engine for Generations {
         let Some((_, first)) = changes.peek().cloned() else { return Ok(()) };
         let moved: Vec<_> = iter::from_fn(|| changes.next_if(|(key, _)| *key < layout.boundary)).collect();
 
-        // The first change is stored last.
+        // The first change tells whether the commit is complete, so the tree with the lower keys is written last.
         old.commit(&mut changes.chain([(SUCCESSOR_KEY.into(), Some(first.unwrap_or_default()))]))?;
         layout.new.commit(&mut moved.into_iter())
     }
@@ -188,12 +194,19 @@ impl Engine for Generations {
         let _writing = self.begin_write()?;
         let layout = self.layout();
 
+        // The reserved records have no time, and must never expire.
         let mut expired = expired.clone();
         if let Some(has_expired) = expired.records.take() {
             expired.records =
                 Some(Arc::new(move |key, value| key[0] != RESERVED_TABLE && has_expired(key, value)));
         }
-        Ok(layout.source().map_or(Ok(false), |old| old.compact(&expired))? || layout.new.compact(&expired)?)
+
+        if let Some(old) = layout.source()
+            && old.compact(&expired)?
+        {
+            return Ok(true);
+        }
+        layout.new.compact(&expired)
     }
 
     fn rewrite(&self, expired: &Expired, step: RewriteStep) -> Result<Rewritten, EngineError> {
@@ -205,6 +218,9 @@ impl Engine for Generations {
     }
 
     fn last_begun(&self) -> Result<Option<Bytes>, EngineError> {
-        self.read(|layout| layout.source().map_or(Ok(None), |old| old.get(&SUCCESSOR_KEY)))
+        self.read(|layout| match layout.source() {
+            Some(old) => old.get(&SUCCESSOR_KEY),
+            None => Ok(None),
+        })
     }
 }

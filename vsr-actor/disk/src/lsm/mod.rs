@@ -25,6 +25,9 @@ const NEWEST: SeqNo = SeqNo::MAX;
 /// A commit waits while this many are not compacted. Each slows down reads, and a manifest holds at most 255.
 const RUNS_MAX: usize = 12;
 
+/// The number of levels in a tree of `lsm-tree`.
+const LEVELS: usize = 7;
+
 /// The size of the tables of a full compaction, as for all others.
 const TABLE_BYTES: u64 = 64 << 20;
 
@@ -166,28 +169,29 @@ impl Engine for LsmEngine {
         if end.is_some_and(|end| end <= from) {
             return Box::new(std::iter::empty());
         }
-        let (files, shared) = (self.files.clone(), Arc::new(Mutex::new(None::<Scan>)));
-        // `lsm-tree` panics at a bound that cannot be a key.
-        let (start, from) = (&from[..from.len().min(KEY_BYTES_MAX)], Bytes::from(from));
-        let start = if start.is_empty() { Bound::Unbounded } else { Bound::Included(start) };
-        let end = match end {
-            Some(end) if end.len() > KEY_BYTES_MAX => Bound::Included(&end[..KEY_BYTES_MAX]),
-            Some(end) => Bound::Excluded(end),
-            None => Bound::Unbounded,
-        };
+
+        let files = self.files.clone();
+        let shared = Arc::new(Mutex::new(None::<Scan>));
+        let bounds = (start_bound(from), end_bound(end));
+        let from = Bytes::from(from);
+
         let opened = self.read(|tree| {
-            let records = tree.range::<&[u8], _>((start, end), NEWEST, None);
+            let records = tree.range::<&[u8], _>(bounds, NEWEST, None);
             let records = records.map(move |record| match record.into_inner() {
                 Ok((key, value)) => Ok((Bytes::from(&*key), Bytes::from(&*value))),
                 Err(error) => Err(files.error(error)),
             });
-            *lock(&shared) =
-                Some(Box::new(records.skip_while(move |it| it.as_ref().is_ok_and(|it| it.0 < from))));
+            // A shortened start bound may admit a key before `from`.
+            let records = records.skip_while(move |record| matches!(record, Ok((key, _)) if *key < from));
+            *lock(&shared) = Some(Box::new(records));
+
+            // The scan is registered while the tree is locked, so that `reopen` cannot miss it.
             let mut scans = lock(&self.scans);
             scans.retain(|scan| scan.strong_count() > 0);
             scans.push(Arc::downgrade(&shared));
             Ok(())
         });
+
         match opened {
             Ok(()) => Box::new(OpenScan(Some(shared))),
             Err(error) => Box::new(std::iter::once(Err(error))),
@@ -199,6 +203,7 @@ impl Engine for LsmEngine {
         if changes.peek().is_none() {
             return Ok(());
         }
+
         self.write(|tree, _| {
             while tree.l0_run_count() >= RUNS_MAX {
                 // The usual strategy does not promise to choose anything.
@@ -208,16 +213,19 @@ impl Engine for LsmEngine {
             }
 
             let mut ingestion = tree.ingestion()?;
-            changes.try_for_each(|(key, value)| match value {
-                Some(value) => ingestion.write(&*key, &*value),
-                None => ingestion.write_tombstone(&*key),
-            })?;
+            for (key, value) in &mut changes {
+                match value {
+                    Some(value) => ingestion.write(&*key, &*value)?,
+                    None => ingestion.write_tombstone(&*key)?,
+                }
+            }
             ingestion.finish()
         })
     }
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
         lock(&self.expiry.0).clone_from(&expired.records);
+
         self.write(|tree, writer| {
             for range in expired.ranges.iter().filter(|range| !writer.dropped.contains(range)) {
                 tree.drop_range(&*range.start..&*range.end)?;
@@ -228,9 +236,25 @@ impl Engine for LsmEngine {
     }
 }
 
-/// Returns whether it has changed anything.
+/// Converts the start of a scan. `lsm-tree` panics at a bound that is empty or too long for a key.
+fn start_bound(from: &[u8]) -> Bound<&[u8]> {
+    let start = &from[..from.len().min(KEY_BYTES_MAX)];
+    if start.is_empty() { Bound::Unbounded } else { Bound::Included(start) }
+}
+
+/// Converts the end of a scan. A shortened end sorts before the original, so it is included.
+fn end_bound(end: Option<&[u8]>) -> Bound<&[u8]> {
+    match end {
+        Some(end) if end.len() > KEY_BYTES_MAX => Bound::Included(&end[..KEY_BYTES_MAX]),
+        Some(end) => Bound::Excluded(end),
+        None => Bound::Unbounded,
+    }
+}
+
+/// Does one step of compaction, and returns whether the tree has changed.
 fn compact_once(tree: &AnyTree) -> lsm_tree::Result<bool> {
-    let shape = || (tree.disk_space(), array::from_fn::<_, 7, _>(|level| tree.level_table_count(level)));
+    let shape = || (tree.disk_space(), array::from_fn::<_, LEVELS, _>(|level| tree.level_table_count(level)));
+
     let before = shape();
     tree.compact(Arc::new(Leveled::default()), NEWEST)?;
     Ok(shape() != before)
@@ -243,7 +267,12 @@ impl Iterator for OpenScan {
     type Item = Result<(Bytes, Bytes), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let next = lock(self.0.as_ref()?).as_mut().map_or(Some(Err(EngineError::Closed)), Iterator::next);
+        let next = match &mut *lock(self.0.as_ref()?) {
+            Some(scan) => scan.next(),
+            None => Some(Err(EngineError::Closed)),
+        };
+
+        // Replacing the whole value runs `drop`, which releases the scan's files.
         if !matches!(next, Some(Ok(_))) {
             *self = Self(None);
         }
@@ -254,7 +283,9 @@ impl Iterator for OpenScan {
 impl Drop for OpenScan {
     fn drop(&mut self) {
         // Under the lock, so that `close_scans` waits until the scan has deleted its files.
-        self.0.iter().for_each(|scan| *lock(scan) = None);
+        if let Some(scan) = &self.0 {
+            *lock(scan) = None;
+        }
     }
 }
 

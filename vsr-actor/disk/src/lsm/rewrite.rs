@@ -49,8 +49,11 @@ impl Generations {
             *passed = 0;
         }
 
-        let (records, boundary) = next_records(old, &layout.boundary, expired, step.bytes)?;
-        layout.new.commit(&mut records.into_iter().chain([(BOUNDARY_KEY.into(), Some(boundary.clone()))]))?;
+        // One commit stores the records and the boundary, so that a crash cannot separate them.
+        let Batch { records, boundary } = next_batch(old, &layout.boundary, expired, step.bytes)?;
+        let boundary_record = (BOUNDARY_KEY.into(), Some(boundary.clone()));
+        layout.new.commit(&mut records.into_iter().chain([boundary_record]))?;
+
         self.set_layout(Layout { boundary, ..Layout::clone(&layout) });
         *passed += step.bytes;
         layout.new.file_bytes().map(Rewritten::Part)
@@ -101,6 +104,7 @@ impl Generations {
     }
 }
 
+/// Frees the files before the boundary. It first marks the old tree, which must never be opened alone afterwards.
 fn free_moved(old: &LsmEngine, boundary: &[u8]) -> Result<(), EngineError> {
     old.recover()?;
     if old.get(&SUCCESSOR_KEY)?.is_none() {
@@ -109,13 +113,15 @@ fn free_moved(old: &LsmEngine, boundary: &[u8]) -> Result<(), EngineError> {
     old.free_before(boundary)
 }
 
-/// Reads about `bytes_max` of records. Returns the live ones, and the boundary behind them.
-fn next_records(
-    old: &LsmEngine,
-    from: &[u8],
-    expired: &Expired,
-    bytes_max: u64,
-) -> Result<(Vec<Change>, Bytes), EngineError> {
+/// The records that one step moves.
+struct Batch {
+    records: Vec<Change>,
+    /// Where the next step starts.
+    boundary: Bytes,
+}
+
+/// Reads about `bytes_max` of records, and returns the live ones.
+fn next_batch(old: &LsmEngine, from: &[u8], expired: &Expired, bytes_max: u64) -> Result<Batch, EngineError> {
     let mut live = Vec::new();
     let mut bytes = 0;
     let mut previous = Bytes::default();
@@ -123,18 +129,17 @@ fn next_records(
     for record in old.scan(from, Some(&END)) {
         let (key, value) = record?;
         if bytes > bytes_max {
-            // The whole key may be one that is to be erased.
+            // The boundary is the shortest prefix that separates the keys, because the whole key may have to be erased.
             let common = iter::zip(&*previous, &*key).take_while(|(left, right)| left == right).count();
-            return Ok((live, key[..=common].into()));
+            return Ok(Batch { records: live, boundary: key[..=common].into() });
         }
 
         bytes += (key.len() + value.len()) as u64 + RECORD_OVERHEAD;
         previous = key.clone();
-        let has_expired = expired.ranges.iter().any(|range| range.contains(&key))
-            || expired.records.as_ref().is_some_and(|has_expired| has_expired(&key, &value));
-        if !has_expired {
+        if !expired.contains(&key, &value) {
             live.push((key, Some(value)));
         }
     }
-    Ok((live, END.into()))
+
+    Ok(Batch { records: live, boundary: END.into() })
 }

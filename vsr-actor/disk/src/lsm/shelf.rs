@@ -47,7 +47,11 @@ impl DirectoryShelf {
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
             let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
-            names.extend(name.filter(|name| self.place(*name) == entry.path()));
+            if let Some(name) = name
+                && self.place(name) == entry.path()
+            {
+                names.push(name);
+            }
         }
         Ok(names)
     }
@@ -60,7 +64,9 @@ impl DirectoryShelf {
         let mut paths = Vec::new();
         for entry in fs::read_dir(self.parent())? {
             let entry = entry?;
-            paths.extend(entry.file_name().to_string_lossy().starts_with(BEFORE_FORCE).then(|| entry.path()));
+            if entry.file_name().to_string_lossy().starts_with(BEFORE_FORCE) {
+                paths.push(entry.path());
+            }
         }
         Ok(paths)
     }
@@ -75,12 +81,16 @@ impl DirectoryShelf {
         let open = self.keep_open()?;
         let file = open_file(&place.join(LOCK))?;
         drop(open);
+
+        // This waits for the engine's earlier user, which must not delay `close`.
         file.lock()?;
         self.keep_open().map(|_| file)
     }
 
     fn create_place(&self, place: &Path) -> io::Result<File> {
-        let (_creating, open) = (lock(&self.creating), self.keep_open()?);
+        let _creating = lock(&self.creating);
+        let open = self.keep_open()?;
+
         let mut builder = fs::DirBuilder::new();
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -89,6 +99,8 @@ impl DirectoryShelf {
             sync_directory(&directory.join(".."))?;
         }
         drop(open);
+
+        // An earlier attempt may have left files under this name.
         let file = self.lock_place(place, |path| File::create(path))?;
         for number in tree_numbers(place)? {
             fs::remove_dir_all(tree_in(place, number))?;
@@ -98,7 +110,7 @@ impl DirectoryShelf {
     }
 }
 
-/// In doubt it is, because an engine that is not open may be removed.
+/// Returns whether an engine is open. An unknown state counts as open, because other engines may be removed.
 fn is_open(place: &Path) -> bool {
     match File::open(place.join(LOCK)) {
         Ok(file) => file.try_lock().is_err(),
@@ -113,7 +125,12 @@ fn bytes_in(directory: &Path, depth: u8) -> u64 {
         Ok(metadata) if metadata.is_dir() && depth > 0 => bytes_in(&entry.path(), depth - 1),
         _ => 0,
     };
-    fs::read_dir(directory).into_iter().flatten().flatten().map(bytes_of).sum()
+    readable_entries(directory).map(bytes_of).sum()
+}
+
+/// Lists a directory, and skips all errors.
+fn readable_entries(directory: &Path) -> impl Iterator<Item = fs::DirEntry> {
+    fs::read_dir(directory).into_iter().flatten().flatten()
 }
 
 impl Shelf for DirectoryShelf {
@@ -125,6 +142,7 @@ impl Shelf for DirectoryShelf {
 
     fn open(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let place = self.place(name);
+
         // A copy may be read-only, or may have left out the lock.
         let lock = self.lock_place(&place, |path| File::open(path).or_else(|_| File::create(path)));
         let lock = lock.map_err(|error| match error.kind() {
@@ -133,6 +151,7 @@ impl Shelf for DirectoryShelf {
             }
             _ => failed(place.clone(), error),
         })?;
+
         Ok(Arc::new(Generations::open(place, cache_bytes, lock)?))
     }
 
@@ -151,6 +170,7 @@ impl Shelf for DirectoryShelf {
         let earlier: u64 = self.left_by_forces()?.iter().map(|path| bytes_in(path, u8::MAX)).sum();
         let volume = fs4::statvfs(&self.directory).or_else(|_| fs4::statvfs(parent))?;
         let engines = bytes_in(&self.directory, u8::MAX);
+
         Ok(Space {
             engines,
             files: engines + earlier + bytes_in(parent, 0),
@@ -180,7 +200,10 @@ impl Shelf for DirectoryShelf {
     }
 
     fn mark_damaged(&self, name: u64) {
-        drop(File::create(self.place(name).join(DAMAGED)).and_then(|_| sync_directory(&self.place(name))));
+        let place = self.place(name);
+        if File::create(place.join(DAMAGED)).is_ok() {
+            _ = sync_directory(&place);
+        }
     }
 
     fn is_damaged(&self, name: u64) -> bool {
@@ -196,6 +219,6 @@ impl Shelf for DirectoryShelf {
     }
 
     fn is_in_use(&self) -> bool {
-        fs::read_dir(&self.directory).into_iter().flatten().flatten().any(|entry| is_open(&entry.path()))
+        readable_entries(&self.directory).any(|entry| is_open(&entry.path()))
     }
 }

@@ -32,6 +32,7 @@ impl Cache {
             .hot_allocation(REPEATED_SHARE)
             .build()
             .expect("both capacities are set");
+
         Self(unsync::Cache::with_options(
             options,
             Size,
@@ -44,6 +45,7 @@ impl Cache {
         self.0.get(key).cloned()
     }
 
+    /// Stores a value. A deletion or an oversized value removes the entry, so that no outdated value stays.
     pub(super) fn set(&mut self, key: &Bytes, value: Option<&Bytes>) {
         match value.filter(|value| Size.weight(key, value) <= self.0.capacity() / ENTRY_SHARE) {
             Some(value) => self.0.insert(key.clone(), value.clone()),

@@ -1,10 +1,10 @@
 //! What has changed in the records since the previous checkpoint, and its encoding in a snapshot.
 
 use super::{
-    CACHED_TABLE, Current, Home, Keep, Ledger, NUMBER_KEY, ReadError, Records, ledger::class_of, time_of,
-    whole::Cursors,
+    BUFFER_BYTES, CACHED_TABLE, Current, Home, Keep, Ledger, NUMBER_KEY, ReadError, Records,
+    stream::read_into, whole::Cursors,
 };
-use crate::{Bytes, Change, EngineError, invalid, lock};
+use crate::{Bytes, Change, Engine, EngineError, invalid, lock};
 use bincode::config::standard;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -53,42 +53,74 @@ impl Records {
         self: &Arc<Self>,
         number: u64,
         head: Bytes,
-        (mut changes, is_new): (Vec<Change>, IsNew<'_>),
+        (changes, is_new): (Vec<Change>, IsNew<'_>),
         (now, keep): (u64, [Keep; 2]),
     ) -> Result<Arc<Checkpoint>, Box<dyn std::error::Error + Send + Sync>> {
         self.flush()?;
         let current = self.current(number - 1)?;
-        let (mut ledger, mut failure) = (Ledger::clone(&current.ledger), None::<ReadError>);
+
+        let mut ledger = Ledger::clone(&current.ledger);
+        let unpublished = self.subtract_replaced(changes, is_new, current.number, &mut ledger)?;
+        ledger.start_over(keep);
+        ledger.add_all(&unpublished.changes, keep);
+        ledger.expire(now, keep);
+
+        let header = Header {
+            name: self.name,
+            number,
+            base: current.number,
+            ledger: Arc::new(ledger),
+            changes: unpublished.changes.len() as u64,
+        };
+        Ok(Checkpoint::new(self.clone(), header, head, Some(unpublished)))
+    }
+
+    /// Subtracts the values that the changes replace in checkpoint `base`. Returns the changes that have an effect.
+    fn subtract_replaced(
+        &self,
+        mut changes: Vec<Change>,
+        is_new: IsNew<'_>,
+        base: u64,
+        ledger: &mut Ledger,
+    ) -> Result<Unpublished, ReadError> {
         let mut to_cache = Vec::new();
+        let mut failure = None;
+
+        // The list may be large, so it is filtered in place.
         changes.retain(|(key, new)| {
             if is_new(key) || failure.is_some() {
                 return new.is_some();
             }
-            let cached = (key[0] == CACHED_TABLE).then(|| self.cached(key)).flatten();
-            let old = cached
-                .map_or_else(|| self.read(key, current.number).map(|(old, _)| old), |old| Ok(Some(old)));
-            let old = old.unwrap_or_else(|error| failure.replace(error).and(None));
-            let is_change = old != *new;
-            to_cache.extend((key[0] == CACHED_TABLE && is_change).then(|| (key.clone(), new.clone())));
-            old.filter(|_| is_change).inspect(|old| ledger.remove(key, old));
-            is_change
+
+            match self.old_value(key, base) {
+                Ok(old) if old == *new => return false,
+                Ok(Some(old)) => ledger.remove(key, &old),
+                Ok(None) => {}
+                Err(error) => failure = Some(error),
+            }
+
+            if key[0] == CACHED_TABLE {
+                to_cache.push((key.clone(), new.clone()));
+            }
+            true
         });
-        failure.map_or(Ok(()), Err)?;
-        ledger.start_over(keep);
-        let mut added: Vec<_> =
-            changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
-        let permanent = added.partition_point(|(key, _)| class_of(key).is_none());
-        added[permanent..].sort_by_cached_key(|(_, value)| time_of(value));
-        added.into_iter().for_each(|(key, value)| ledger.add(key, value, keep));
-        ledger.expire(now, keep);
-        let (name, base, ledger) = (self.name, current.number, Arc::new(ledger));
-        let header = Header { name, number, base, ledger, changes: changes.len() as u64 };
-        Ok(Checkpoint::new(
-            self.clone(),
-            header,
-            head,
-            Some(Unpublished { changes: Arc::new(changes), to_cache }),
-        ))
+
+        match failure {
+            Some(error) => Err(error),
+            None => Ok(Unpublished { changes: Arc::new(changes), to_cache }),
+        }
+    }
+
+    /// Reads a value without adding it to the cache, because it is about to be replaced.
+    fn old_value(&self, key: &[u8], base: u64) -> Result<Option<Bytes>, ReadError> {
+        if key[0] == CACHED_TABLE
+            && let Some(value) = self.cached(key)
+        {
+            return Ok(Some(value));
+        }
+
+        let (value, _) = self.read(key, base)?;
+        Ok(value)
     }
 }
 
@@ -121,17 +153,19 @@ impl Checkpoint {
     /// # Panics
     /// If it was published or opened.
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let changes = lock(&self.changes).as_ref().map(|it| it.changes.clone());
+        let changes = lock(&self.changes).as_ref().map(|unpublished| unpublished.changes.clone());
         let changes = changes.expect("a checkpoint is stored before it is published");
         let header = bincode::serde::encode_to_vec(&self.header, standard()).map_err(io::Error::other)?;
-        let mut to = BufWriter::with_capacity(64 << 10, to);
+
+        let mut to = BufWriter::with_capacity(BUFFER_BYTES, to);
         to.write_all(&Self::MAGIC)?;
         to.write_all(&[Self::FORMAT])?;
-        put(Some(&header), &mut to)?;
-        put(Some(&self.head), &mut to)?;
+        write_field(Some(&header), &mut to)?;
+        write_field(Some(&self.head), &mut to)?;
+
         for (key, value) in changes.iter() {
-            put(Some(key), &mut to)?;
-            put(value.as_deref(), &mut to)?;
+            write_field(Some(key), &mut to)?;
+            write_field(value.as_deref(), &mut to)?;
         }
         to.flush()
     }
@@ -142,30 +176,28 @@ impl Checkpoint {
     /// # Errors
     /// If the engine is damaged, missing or of another time, or if either cannot be read.
     pub fn open(home: &Home, from: &mut dyn Read, heeds_damage: bool) -> Result<Arc<Self>, EngineError> {
-        let (header, head, changes) = decode(from).map_err(EngineError::of_source)?;
+        let Decoded { header, head, changes } = decode(from).map_err(EngineError::of_source)?;
         let Header { name, number, base, .. } = header;
         let mut current =
             Current { number, ledger: header.ledger.clone(), pending: Some(changes.into()), engine: None };
         let damaged = |reason| Records::new(home.clone(), name).damaged(reason);
+
         // The first checkpoint has all records, so its engine is simply made again.
         if base > 0 {
             if heeds_damage && home.shelf.is_damaged(name) {
                 return Err(damaged("an earlier run could not read them".into()));
             }
+
             let engine = home.shelf.open(name, home.cache_bytes)?;
-            let begun = number_in(engine.last_begun()?);
-            let found = if begun > number { begun } else { number_in(engine.get(&NUMBER_KEY)?) };
-            match found {
-                found if found == number => current.pending = None,
-                found if found == base => {}
-                found => {
-                    return Err(damaged(format!(
-                        "they are at checkpoint {found}, but the log needs {number}"
-                    )));
-                }
+            let found = stored_number(&*engine, number)?;
+            if found == number {
+                current.pending = None;
+            } else if found != base {
+                return Err(damaged(format!("they are at checkpoint {found}, but the log needs {number}")));
             }
             current.engine = Some(engine);
         }
+
         let checkpoint = Self::new(Records::with(home.clone(), name, current), header, head, None);
         *lock(&checkpoint.records.changing) = Arc::downgrade(&checkpoint);
         Ok(checkpoint)
@@ -173,23 +205,48 @@ impl Checkpoint {
 
     /// Shows the changes to readers, unless that was done. The checkpoint must be durable.
     pub fn publish(self: &Arc<Self>) {
-        let (records, Header { number, ledger, .. }) = (&self.records, &self.header);
-        let mut last = lock(&records.changing);
+        let records = &self.records;
+        let number = self.header.number;
+        let mut last_published = lock(&records.changing);
         let Some(Unpublished { changes, to_cache }) = lock(&self.changes).take() else { return };
-        std::mem::replace(&mut *last, Arc::downgrade(self))
-            .upgrade()
-            .inspect(|previous| previous.before_replacement());
+
+        // This is the last moment at which a scan of the previous checkpoint can be opened.
+        let previous = std::mem::replace(&mut *last_published, Arc::downgrade(self));
+        if let Some(previous) = previous.upgrade() {
+            previous.before_replacement();
+        }
+
         if let Some(current) = &mut *lock(&records.current) {
-            let (number, ledger, engine) = (*number, ledger.clone(), current.engine.clone());
-            *current = Arc::new(Current { number, ledger, pending: Some(changes), engine });
+            *current = Arc::new(Current {
+                number,
+                ledger: self.header.ledger.clone(),
+                pending: Some(changes),
+                engine: current.engine.clone(),
+            });
             records.newest.store(number, SeqCst);
         }
-        for changes in to_cache.chunks(CACHED_AT_ONCE) {
+
+        // The lock is released between chunks, so that readers do not wait for the whole checkpoint.
+        for chunk in to_cache.chunks(CACHED_AT_ONCE) {
             let mut cache = lock(&records.cache);
-            changes.iter().for_each(|(key, value)| cache.set(key, value.as_ref()));
+            for (key, value) in chunk {
+                cache.set(key, value.as_ref());
+            }
         }
+
+        // Only now is the cache free of replaced values, so that readers may drop their own changes.
         records.published.store(records.newest.load(SeqCst), SeqCst);
     }
+}
+
+/// Returns the number of the engine's checkpoint. A partly stored one counts only if it is newer than `needed`,
+/// because the log cannot complete it.
+fn stored_number(engine: &dyn Engine, needed: u64) -> Result<u64, EngineError> {
+    let begun = number_in(engine.last_begun()?);
+    if begun > needed {
+        return Ok(begun);
+    }
+    Ok(number_in(engine.get(&NUMBER_KEY)?))
 }
 
 fn number_in(value: Option<Bytes>) -> u64 {
@@ -197,7 +254,7 @@ fn number_in(value: Option<Bytes>) -> u64 {
 }
 
 /// Writes the length plus one, or 0 for `None`, and the bytes.
-fn put(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
+fn write_field(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
     let length = bytes.map_or(0, |bytes| bytes.len() as u64 + 1);
     match bincode::encode_into_std_write(length, to, standard()) {
         Ok(_) => to.write_all(bytes.unwrap_or_default()),
@@ -206,33 +263,54 @@ fn put(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
     }
 }
 
-fn take(from: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Option<Bytes>> {
+fn read_field(from: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Option<Bytes>> {
     let length: u64 = bincode::decode_from_std_read(from, standard()).map_err(|error| match error {
         bincode::error::DecodeError::Io { inner, .. } => inner,
         other => invalid(other),
     })?;
-    length
-        .checked_sub(1)
-        .map(|length| super::stream::read_into(from, length, buffer).map(Bytes::from))
-        .transpose()
+
+    let Some(length) = length.checked_sub(1) else { return Ok(None) };
+    Ok(Some(read_into(from, length, buffer)?.into()))
 }
 
-fn decode(from: &mut dyn Read) -> io::Result<(Header, Bytes, Vec<Change>)> {
-    let (mut from, mut start, buffer) = (BufReader::with_capacity(64 << 10, from), [0; 12], &mut Vec::new());
+struct Decoded {
+    header: Header,
+    head: Bytes,
+    changes: Vec<Change>,
+}
+
+fn decode(from: &mut dyn Read) -> io::Result<Decoded> {
+    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
+    check_format(&mut from)?;
+
+    let mut buffer = Vec::new();
+    let mut next_field = || read_field(&mut from, &mut buffer);
+    let header = next_field()?.unwrap_or_default();
+    let (header, _): (Header, _) = bincode::serde::decode_from_slice(&header, standard()).map_err(invalid)?;
+    let head = next_field()?.unwrap_or_default();
+
+    // No memory is reserved in advance, because the count may be damaged.
+    let mut changes = Vec::new();
+    for _ in 0..header.changes {
+        let key = next_field()?.unwrap_or_default();
+        let value = next_field()?;
+        changes.push((key, value));
+    }
+    Ok(Decoded { header, head, changes })
+}
+
+fn check_format(from: &mut impl Read) -> io::Result<()> {
+    let mut start = [0; Checkpoint::MAGIC.len() + 1];
     from.read_exact(&mut start)?;
+
     let [magic @ .., format] = start;
-    if (magic, format) != (Checkpoint::MAGIC, Checkpoint::FORMAT) {
+    if magic != Checkpoint::MAGIC || format != Checkpoint::FORMAT {
         let known = Checkpoint::FORMAT;
         return Err(invalid(format!(
             "a checkpoint has format {format}, but this binary reads {known}: upgrade it"
         )));
     }
-    let header = take(&mut from, buffer)?.unwrap_or_default();
-    let (header, _): (Header, _) = bincode::serde::decode_from_slice(&header, standard()).map_err(invalid)?;
-    let head = take(&mut from, buffer)?.unwrap_or_default();
-    let change = |_| Ok((take(&mut from, buffer)?.unwrap_or_default(), take(&mut from, buffer)?));
-    let changes = (0..header.changes).map(change).collect::<io::Result<_>>()?;
-    Ok((header, head, changes))
+    Ok(())
 }
 
 impl fmt::Debug for Checkpoint {

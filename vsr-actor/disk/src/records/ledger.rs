@@ -4,7 +4,7 @@
 //! 0x40 and from 0x80, whose values start with a [time](time_of). A class expires in *segments* of time, without a
 //! deletion for each record.
 
-use crate::{Bytes, Expired};
+use crate::{Bytes, Change, Expired};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, sync::Arc};
 use xxhash_rust::xxh3::xxh3_128;
@@ -16,8 +16,14 @@ pub const LOG_TABLE: u8 = 0xbf;
 const TIME_SHARE: u64 = 1000;
 const BYTES_SHARE: u64 = 256;
 
-/// The bytes of a frame in front of its key: its own length, and that of the key.
-const FRAME_HEADER: usize = 6;
+/// A frame starts with the length of its body.
+const BODY_LENGTH_BYTES: usize = size_of::<u32>();
+
+/// The body has the length of the key, the key, and the value.
+const KEY_LENGTH_BYTES: usize = size_of::<u16>();
+
+/// The largest body that is hashed on the stack.
+const SMALL_BODY_BYTES: usize = 256;
 
 /// Describes a set of records, in whatever order they were added.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,27 +37,35 @@ pub struct Sum {
 
 /// Appends a record as a frame of a stream.
 pub(super) fn put_frame(key: &[u8], value: &[u8], into: &mut Vec<u8>) {
-    into.reserve(FRAME_HEADER + key.len() + value.len());
-    into.extend_from_slice(&((2 + key.len() + value.len()) as u32).to_le_bytes());
+    let body_length = KEY_LENGTH_BYTES + key.len() + value.len();
+    into.reserve(BODY_LENGTH_BYTES + body_length);
+
+    into.extend_from_slice(&(body_length as u32).to_le_bytes());
     into.extend_from_slice(&(key.len() as u16).to_le_bytes());
     into.extend_from_slice(key);
     into.extend_from_slice(value);
 }
 
 impl Sum {
+    /// Returns the sum of one record. Its hash is that of its frame's body.
     pub(super) fn of(key: &[u8], value: &[u8]) -> Self {
-        let (parts, length) = ([&(key.len() as u16).to_le_bytes(), key, value], 2 + key.len() + value.len());
+        let parts = [&(key.len() as u16).to_le_bytes(), key, value];
+        let body_length = KEY_LENGTH_BYTES + key.len() + value.len();
+
         // Most records are small, and need no allocation.
-        let hash = match [0; 256].get_mut(..length) {
-            Some(frame) => {
-                parts
-                    .iter()
-                    .fold(0, |at, part| (frame[at..][..part.len()].copy_from_slice(part), at + part.len()).1);
-                xxh3_128(frame)
+        let hash = if body_length <= SMALL_BODY_BYTES {
+            let mut body = [0; SMALL_BODY_BYTES];
+            let mut filled = 0;
+            for part in parts {
+                body[filled..][..part.len()].copy_from_slice(part);
+                filled += part.len();
             }
-            None => xxh3_128(&parts.concat()),
+            xxh3_128(&body[..filled])
+        } else {
+            xxh3_128(&parts.concat())
         };
-        Self { count: 1, bytes: 4 + length as u64, hash }
+
+        Self { count: 1, bytes: (BODY_LENGTH_BYTES + body_length) as u64, hash }
     }
 
     pub(super) fn plus(self, Self { count, bytes, hash }: Self) -> Self {
@@ -78,8 +92,13 @@ pub fn time_of(value: &[u8]) -> u64 {
     value.first_chunk().map_or(0, |time| u64::from_be_bytes(*time))
 }
 
-pub(super) fn class_of(key: &[u8]) -> Option<usize> {
-    key.first().and_then(|table| usize::from(table >> 6).checked_sub(1)).map(|class| class.min(1))
+/// Returns the index of a key's class, or `None` if the record is permanent.
+fn class_of(key: &[u8]) -> Option<usize> {
+    match *key.first()? {
+        ..0x40 => None,
+        0x40..0x80 => Some(0),
+        0x80.. => Some(1),
+    }
 }
 
 /// How long the records of a class stay.
@@ -120,19 +139,50 @@ struct Segment {
     keys: Option<(Bytes, Bytes)>,
 }
 
+impl Segment {
+    fn oldest(&self) -> u64 {
+        self.times.0
+    }
+
+    fn newest(&self) -> u64 {
+        self.times.1
+    }
+
+    /// Returns whether the segment may grow to include a later time.
+    fn has_room_for(&self, time: u64, keep: Keep) -> bool {
+        time - self.oldest() < keep.time / TIME_SHARE && self.sum.bytes < keep.bytes / BYTES_SHARE
+    }
+
+    fn extend_to(&mut self, time: u64) {
+        self.times = (self.oldest().min(time), self.newest().max(time));
+    }
+
+    fn add(&mut self, time: u64, sum: Sum, log_key: Option<Bytes>) {
+        self.extend_to(time);
+        self.sum = self.sum.plus(sum);
+
+        if let Some(key) = log_key {
+            self.keys = match self.keys.take() {
+                Some((lowest, highest)) => Some((lowest.min(key.clone()), highest.max(key))),
+                None => Some((key.clone(), key)),
+            };
+        }
+    }
+}
+
 impl Class {
     /// Returns the sum of the segments that have a record after this time.
     #[must_use]
     pub fn newer_than(&self, time: Option<u64>) -> Sum {
-        let older = self.segments.iter().take_while(|segment| Some(segment.times.1) <= time);
+        let older = self.segments.iter().take_while(|segment| Some(segment.newest()) <= time);
         older.fold(self.sum, |sum, segment| sum.minus(segment.sum))
     }
 
     /// Returns the time of the newest record in the first of those segments.
     #[must_use]
     pub fn first_end_after(&self, time: Option<u64>) -> Option<u64> {
-        let index = self.segments.partition_point(|segment| Some(segment.times.1) <= time);
-        self.segments.get(index).map(|segment| segment.times.1)
+        let index = self.segments.partition_point(|segment| Some(segment.newest()) <= time);
+        self.segments.get(index).map(Segment::newest)
     }
 
     /// Returns the highest key of [`LOG_TABLE`] that has expired.
@@ -148,48 +198,70 @@ impl Class {
     }
 
     fn segment_at(&mut self, time: u64) -> Option<&mut Segment> {
-        let index = self.segments.partition_point(|segment| segment.times.1 < time);
+        let index = self.segments.partition_point(|segment| segment.newest() < time);
         self.segments.get_mut(index)
     }
 
     /// Records with new times must be added in the order of those.
     fn add(&mut self, key: &Bytes, value: &[u8], keep: Keep) {
-        let (time, log_key) = (time_of(value), (key[0] == LOG_TABLE).then(|| key.clone()));
+        let time = time_of(value);
+        let log_key = (key[0] == LOG_TABLE).then(|| key.clone());
         self.last = self.last.take().max(log_key.clone());
+
+        // Readers never see such a record, so it must not count.
         if Some(time) <= self.expired_through {
             self.last_expired = self.last_expired.take().max(log_key);
             return;
         }
+
         match self.segments.back_mut() {
-            Some(last) if time <= last.times.1 => {}
-            Some(last)
-                if time - last.times.0 < keep.time / TIME_SHARE
-                    && last.sum.bytes < keep.bytes / BYTES_SHARE =>
-            {
-                last.times.1 = time;
-            }
+            Some(last) if time <= last.newest() => {}
+            Some(last) if last.has_room_for(time, keep) => last.extend_to(time),
             _ => self.segments.push_back(Segment { times: (time, time), sum: Sum::default(), keys: None }),
         }
+
         let sum = Sum::of(key, value);
         self.sum = self.sum.plus(sum);
         let segment = self.segment_at(time).expect("the last segment ends at this time or later");
-        (segment.times.0, segment.sum) = (segment.times.0.min(time), segment.sum.plus(sum));
-        if let Some(key) = log_key {
-            let (first, last) = segment.keys.take().unwrap_or_else(|| (key.clone(), key.clone()));
-            segment.keys = Some((first.min(key.clone()), last.max(key)));
+        segment.add(time, sum, log_key);
+    }
+
+    fn remove(&mut self, time: u64, sum: Sum) {
+        self.sum = self.sum.minus(sum);
+        if let Some(segment) = self.segment_at(time) {
+            segment.sum = segment.sum.minus(sum);
         }
     }
 
     fn expire(&mut self, now: u64, keep: Keep) {
-        let is_over = |first: &Segment, sum: Sum| {
-            first.times.1.saturating_add(keep.time) <= now || keep.evicts && sum.bytes > keep.bytes
-        };
-        while self.segments.front().is_some_and(|first| is_over(first, self.sum))
-            && let Some(Segment { times, sum, keys }) = self.segments.pop_front()
-        {
-            (self.sum, self.expired_through) = (self.sum.minus(sum), Some(times.1));
-            self.last_expired = self.last_expired.take().max(keys.map(|(_, last)| last));
+        while let Some(segment) = self.pop_expired(now, keep) {
+            self.sum = self.sum.minus(segment.sum);
+            self.expired_through = Some(segment.newest());
+
+            let highest_key = segment.keys.map(|(_, highest)| highest);
+            self.last_expired = self.last_expired.take().max(highest_key);
         }
+    }
+
+    fn pop_expired(&mut self, now: u64, keep: Keep) -> Option<Segment> {
+        let first = self.segments.front()?;
+        let is_too_old = first.newest().saturating_add(keep.time) <= now;
+        let is_evicted = keep.evicts && self.sum.bytes > keep.bytes;
+
+        if is_too_old || is_evicted { self.segments.pop_front() } else { None }
+    }
+
+    /// Returns the key before which all of [`LOG_TABLE`] has expired.
+    fn expired_log_end(&self) -> Option<&Bytes> {
+        let mut end = self.last_expired.as_ref()?;
+
+        // Keys start lower again in a group that was seeded from another.
+        for segment in &self.segments {
+            if let Some((lowest, _)) = &segment.keys {
+                end = end.min(lowest);
+            }
+        }
+        Some(end)
     }
 }
 
@@ -220,25 +292,42 @@ impl Ledger {
         }
     }
 
+    /// Adds the new values among changes that are sorted by key.
+    pub(super) fn add_all(&mut self, changes: &[Change], keep: [Keep; 2]) {
+        let mut added: Vec<_> =
+            changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
+
+        // Segments are built in the order of time, which is not that of the keys.
+        let first_expiring = added.partition_point(|(key, _)| class_of(key).is_none());
+        added[first_expiring..].sort_by_cached_key(|(_, value)| time_of(value));
+
+        for (key, value) in added {
+            self.add(key, value, keep);
+        }
+    }
+
     /// Takes out a record that has not expired.
     pub(super) fn remove(&mut self, key: &[u8], value: &[u8]) {
         let sum = Sum::of(key, value);
-        let Some(class) = class_of(key).map(|class| &mut self.classes[class]) else {
-            return self.permanent = self.permanent.minus(sum);
-        };
-        class.sum = class.sum.minus(sum);
-        class.segment_at(time_of(value)).into_iter().for_each(|segment| segment.sum = segment.sum.minus(sum));
+        match class_of(key) {
+            Some(class) => self.classes[class].remove(time_of(value), sum),
+            None => self.permanent = self.permanent.minus(sum),
+        }
     }
 
-    /// Comes before the new records are added.
+    /// Expires all records of the classes that start over. It must be called before the new records are added.
     pub(super) fn start_over(&mut self, keep: [Keep; 2]) {
-        for (class, keep) in self.classes.iter_mut().zip(keep).filter(|(_, keep)| keep.starts_over) {
-            class.expire(u64::MAX, keep);
+        for (class, keep) in self.classes.iter_mut().zip(keep) {
+            if keep.starts_over {
+                class.expire(u64::MAX, keep);
+            }
         }
     }
 
     pub(super) fn expire(&mut self, now: u64, keep: [Keep; 2]) {
-        self.classes.iter_mut().zip(keep).for_each(|(class, keep)| class.expire(now, keep));
+        for (class, keep) in self.classes.iter_mut().zip(keep) {
+            class.expire(now, keep);
+        }
     }
 
     /// Returns the segments without their sums, which the reader of a stream adds up again.
@@ -246,21 +335,25 @@ impl Ledger {
         let mut outline = Self { permanent: Sum::default(), classes: self.classes.clone() };
         for class in &mut outline.classes {
             class.sum = Sum::default();
-            class.segments.iter_mut().for_each(|segment| segment.sum = Sum::default());
+            for segment in &mut class.segments {
+                segment.sum = Sum::default();
+            }
         }
         outline
     }
 
     /// Returns what compaction may remove.
     pub(super) fn expired(self: &Arc<Self>) -> Expired {
-        let (mut expired, ledger, log) = (Expired::default(), self.clone(), &self.classes[1]);
+        let mut expired = Expired::default();
         if self.classes.iter().any(|class| class.expired_through.is_some()) {
+            let ledger = self.clone();
             expired.records = Some(Arc::new(move |key, value| ledger.has_expired(key, value)));
         }
-        // Keys start lower again in a group that was seeded from another.
-        let kept = log.segments.iter().filter_map(|segment| Some(&segment.keys.as_ref()?.0));
-        let end = log.last_expired.as_ref().map(|last| kept.fold(last, Ord::min));
-        expired.ranges.extend(end.map(|end| Bytes::from([LOG_TABLE])..end.clone()));
+
+        let [_, log_class] = &self.classes;
+        if let Some(end) = log_class.expired_log_end() {
+            expired.ranges.push(Bytes::from([LOG_TABLE])..end.clone());
+        }
         expired
     }
 }

@@ -11,16 +11,23 @@ pub fn merge<'a, E: Send + 'a>(
     newer: impl Iterator<Item = Change> + Send + 'a,
     older: Changes<'a, E>,
 ) -> Changes<'a, E> {
-    let (mut newer, mut older) = (newer.peekable(), older.peekable());
+    let mut newer = newer.peekable();
+    let mut older = older.peekable();
+
     Box::new(iter::from_fn(move || {
         let order = match (newer.peek(), older.peek()) {
             (Some((new, _)), Some(Ok((old, _)))) => new.cmp(old),
             (Some(_), None) => Ordering::Less,
+            // An error comes first, because the key that it hides is unknown.
             (None, _) | (_, Some(Err(_))) => Ordering::Greater,
         };
+
         match order {
             Ordering::Less => newer.next().map(Ok),
-            Ordering::Equal => older.next().and(newer.next().map(Ok)),
+            Ordering::Equal => {
+                older.next();
+                newer.next().map(Ok)
+            }
             Ordering::Greater => older.next(),
         }
     }))

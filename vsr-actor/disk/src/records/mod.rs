@@ -28,7 +28,8 @@ use crate::{Bytes, Change, Engine, EngineError, Shelf, lock};
 use cache::Cache;
 use stall::{FailedRead, Stall};
 use std::{
-    fmt, iter,
+    fmt,
+    ops::Range,
     panic::RefUnwindSafe,
     sync::{
         Arc, Mutex, OnceLock, Weak,
@@ -42,6 +43,9 @@ pub const CACHED_TABLE: u8 = 1;
 /// The engine has the number of its checkpoint under this key. Table 0 is not part of the records.
 const NUMBER_KEY: [u8; 1] = [0];
 const FIRST_KEY: [u8; 1] = [1];
+
+/// The size of the buffers for reading and writing checkpoints and streams.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// How often a read is tried at once, before it counts as a stall or as damage.
 const ATTEMPTS: usize = 3;
@@ -102,27 +106,33 @@ struct Current {
 impl Current {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let pending = self.pending.as_deref().map_or(&[][..], Vec::as_slice);
-        let value = match (pending.binary_search_by(|(own, _)| own[..].cmp(key)), &self.engine) {
-            (Ok(at), _) => pending[at].1.clone(),
-            (Err(_), Some(engine)) => engine.get(key)?,
-            (Err(_), None) => None,
+        let value = if let Ok(index) = pending.binary_search_by(|(changed, _)| changed[..].cmp(key)) {
+            pending[index].1.clone()
+        } else if let Some(engine) = &self.engine {
+            engine.get(key)?
+        } else {
+            None
         };
+
         Ok(value.filter(|value| !self.ledger.has_expired(key, value)))
     }
 
-    /// Has no deletions.
+    /// Returns the live records in a range: the engine's, with the pending changes applied.
     fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Changes<'static, EngineError> {
         let stored = self.engine.as_ref().map(|engine| engine.scan(from, end)).into_iter().flatten();
-        let (pending, ledger) = (self.pending.clone().unwrap_or_default(), self.ledger.clone());
+        let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
+
+        let pending = self.pending.clone().unwrap_or_default();
         let index_of = |bound: &[u8]| pending.partition_point(|(key, _)| key[..] < *bound);
         let indexes = index_of(from)..end.map_or(pending.len(), index_of);
-        let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
-        Box::new(merge(indexes.map(move |at| pending[at].clone()), stored).filter(
-            move |record| match record {
-                Ok((key, value)) => value.as_ref().is_some_and(|value| !ledger.has_expired(key, value)),
-                Err(_) => true,
-            },
-        ))
+        let changes = indexes.map(move |index| pending[index].clone());
+
+        let ledger = self.ledger.clone();
+        Box::new(merge(changes, stored).filter(move |record| match record {
+            Ok((key, Some(value))) => !ledger.has_expired(key, value),
+            Ok((_, None)) => false,
+            Err(_) => true,
+        }))
     }
 }
 
@@ -187,6 +197,7 @@ impl Records {
 
     /// Makes all further calls fail, and releases the engine once those in progress have returned.
     pub fn close(&self) {
+        // Closing the engine may block, so it is dropped outside the lock.
         let current = lock(&self.current).take();
         drop(current);
     }
@@ -229,6 +240,7 @@ impl Records {
     /// See [`ReadError`].
     pub fn get(&self, key: &[u8], view: u64) -> Result<Option<Bytes>, ReadError> {
         let (value, number) = self.read(key, view)?;
+
         if key.first() == Some(&CACHED_TABLE) && value.is_some() {
             // A newer checkpoint may have passed through the cache during the read.
             let mut cache = lock(&self.cache);
@@ -246,6 +258,7 @@ impl Records {
             let current = self.current(view)?;
             let read = current.get(key);
             attempts += 1;
+
             match read {
                 // The engine may have been flushed beyond `current`.
                 _ if self.newest.load(SeqCst) > view => return Err(ReadError::Outdated),
@@ -284,30 +297,14 @@ impl Records {
         view: u64,
     ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
         let (current, scan) = self.open_scan(from, Some(end), view)?;
-        let end = Bytes::from(end);
-        let (records, number, mut scan) = (self.clone(), current.number, Some(scan));
-        let (mut resume_at, mut last, mut attempts) = (Bytes::from(from), None::<Bytes>, 1);
-        let resuming = iter::from_fn(move || {
-            loop {
-                let error = match scan.as_mut()?.next()? {
-                    Ok(record) => {
-                        (last, attempts) = (Some(record.0.clone()), 1);
-                        return Some(Ok(record));
-                    }
-                    Err(error) => error,
-                };
-                (scan, attempts) = (None, attempts + 1);
-                resume_at = last.take().map_or(resume_at.clone(), |key| [&key[..], &[0]].concat().into());
-                if attempts > ATTEMPTS {
-                    let read = FailedRead::Scan(resume_at.clone()..end.clone());
-                    return Some(Err(records.give_up(read, error)));
-                }
-                match records.open_scan(&resume_at, Some(&end), number) {
-                    Ok((_, again)) => scan = Some(again),
-                    Err(error) => return Some(Err(error)),
-                }
-            }
-        });
+        let resuming = ResumingScan {
+            scan: Some(scan),
+            records: self.clone(),
+            number: current.number,
+            keys: from.into()..end.into(),
+            last_key: None,
+            attempts: 1,
+        };
         Ok((current.ledger.clone(), Box::new(resuming)))
     }
 
@@ -332,34 +329,106 @@ impl Records {
     /// If the view is outdated.
     pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<Ledger>, Verified), ReadError> {
         let (current, scan) = self.open_scan(&FIRST_KEY, None, view)?;
-        let (records, expected, mut sum, mut scan) =
-            (self.clone(), current.ledger.total(), Sum::default(), Some(scan));
-        let verified = iter::from_fn(move || {
-            let error = match scan.as_mut()?.next() {
-                Some(Ok((key, value))) => {
-                    sum = sum.plus(Sum::of(&key, value.as_deref().unwrap_or_default()));
-                    return Some(Ok((key, value)));
-                }
-                Some(Err(error)) => Some(error),
-                None => (sum != expected).then(|| {
-                    records.damaged(format!(
-                        "{} records differ from the {} that were written",
-                        sum.count, expected.count
-                    ))
-                }),
-            };
-            scan = None;
-            let error = Arc::new(error?);
-            if matches!(*error, EngineError::Damaged { .. }) {
-                drop(records.damage.set(error.clone()));
-            }
-            Some(Err(error))
-        });
-        Ok((current.number, current.ledger.clone(), Box::new(verified)))
+        let verifying = VerifyingScan {
+            scan: Some(scan),
+            records: self.clone(),
+            expected: current.ledger.total(),
+            found: Sum::default(),
+        };
+        Ok((current.number, current.ledger.clone(), Box::new(verifying)))
     }
 }
 
-/// Only the errors in it are not, and those never change.
+/// A scan that opens itself again after an error, behind the last record that it has returned.
+struct ResumingScan {
+    /// `None` after an error was returned.
+    scan: Option<Changes<'static, EngineError>>,
+    records: Arc<Records>,
+    /// The checkpoint that all records must be from.
+    number: u64,
+    /// The range with which `scan` was opened.
+    keys: Range<Bytes>,
+    last_key: Option<Bytes>,
+    /// The attempts to read the next record, including the current one.
+    attempts: usize,
+}
+
+impl ResumingScan {
+    fn resume_after(&mut self, error: EngineError) -> Result<(), ReadError> {
+        self.scan = None;
+        if let Some(key) = self.last_key.take() {
+            // Appending a zero gives the lowest key after this one.
+            self.keys.start = [&key[..], &[0]].concat().into();
+        }
+
+        self.attempts += 1;
+        if self.attempts > ATTEMPTS {
+            return Err(self.records.give_up(FailedRead::Scan(self.keys.clone()), error));
+        }
+
+        let (_, scan) = self.records.open_scan(&self.keys.start, Some(&self.keys.end), self.number)?;
+        self.scan = Some(scan);
+        Ok(())
+    }
+}
+
+impl Iterator for ResumingScan {
+    type Item = Result<Change, ReadError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            match self.scan.as_mut()?.next()? {
+                Ok((key, value)) => {
+                    self.last_key = Some(key.clone());
+                    self.attempts = 1;
+                    return Some(Ok((key, value)));
+                }
+                Err(cause) => {
+                    if let Err(error) = self.resume_after(cause) {
+                        return Some(Err(error));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// A scan of all records that ends with an error unless they add up to the expected sum.
+struct VerifyingScan {
+    /// `None` after the end or an error.
+    scan: Option<Changes<'static, EngineError>>,
+    records: Arc<Records>,
+    expected: Sum,
+    found: Sum,
+}
+
+impl Iterator for VerifyingScan {
+    type Item = Result<Change, Arc<EngineError>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let error = match self.scan.as_mut()?.next() {
+            Some(Ok((key, value))) => {
+                self.found = self.found.plus(Sum::of(&key, value.as_deref().unwrap_or_default()));
+                return Some(Ok((key, value)));
+            }
+            Some(Err(error)) => Some(error),
+            None if self.found == self.expected => None,
+            None => Some(self.records.damaged(format!(
+                "{} records differ from the {} that were written",
+                self.found.count, self.expected.count
+            ))),
+        };
+        self.scan = None;
+
+        let error = Arc::new(error?);
+        if matches!(*error, EngineError::Damaged { .. }) {
+            self.records.note_unreadable(error.clone());
+        }
+        Some(Err(error))
+    }
+}
+
+/// Only the stored errors are not unwind safe, and they never change.
 impl RefUnwindSafe for Records {}
 
 fn number_record(number: u64) -> Change {

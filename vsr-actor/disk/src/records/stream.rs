@@ -3,8 +3,10 @@
 //! It is a magic and a list of frames: the outline of the ledger, the head in parts, the records in the order of
 //! their keys, and an empty frame. No file of an engine ever leaves its replica.
 
-use super::{Changes, Current, FIRST_KEY, Home, Keep, Ledger, Records, ledger::put_frame, number_record};
-use crate::{Bytes, EngineError, invalid};
+use super::{
+    BUFFER_BYTES, Changes, Current, FIRST_KEY, Home, Keep, Ledger, Records, ledger::put_frame, number_record,
+};
+use crate::{Bytes, Change, EngineError, invalid};
 use bincode::config::standard;
 use std::{
     fmt,
@@ -19,6 +21,9 @@ const OUTLINE_KEY: [u8; 1] = [0];
 /// The head may be larger than a frame.
 const HEAD_PART_BYTES: usize = 1 << 20;
 
+/// How much a buffer grows before each read, so that a damaged length cannot exhaust the memory.
+const GROWTH_BYTES_MAX: u64 = 1 << 20;
+
 /// The empty frame.
 pub(super) const END: [u8; 4] = [0; 4];
 
@@ -28,8 +33,10 @@ pub(super) fn start(ledger: &Ledger, head: &[u8]) -> Vec<u8> {
     let outline =
         bincode::serde::encode_to_vec(ledger.outline(), standard()).expect("a ledger can always be encoded");
     put_frame(&OUTLINE_KEY, &outline, &mut bytes);
+
     for (index, part) in (0_u32..).zip(head.chunks(HEAD_PART_BYTES)) {
-        put_frame(&[&OUTLINE_KEY[..], &index.to_be_bytes()].concat(), part, &mut bytes);
+        let key = [&OUTLINE_KEY[..], &index.to_be_bytes()].concat();
+        put_frame(&key, part, &mut bytes);
     }
     bytes
 }
@@ -42,11 +49,18 @@ pub(super) fn read_into<'a>(
 ) -> io::Result<&'a [u8]> {
     buffer.clear();
     while (buffer.len() as u64) < length {
-        let at = buffer.len();
-        buffer.resize(at + (length - at as u64).min(1 << 20) as usize, 0);
-        from.read_exact(&mut buffer[at..])?;
+        let filled = buffer.len();
+        let growth = (length - filled as u64).min(GROWTH_BYTES_MAX);
+        buffer.resize(filled + growth as usize, 0);
+        from.read_exact(&mut buffer[filled..])?;
     }
     Ok(buffer)
+}
+
+/// Splits the body of a frame into its key and its value.
+fn split_frame(body: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (key_length, rest) = body.split_first_chunk()?;
+    rest.split_at_checked(u16::from_le_bytes(*key_length).into())
 }
 
 /// Reads a stream. As an iterator, it returns the records and ends after an error.
@@ -57,6 +71,7 @@ pub struct Stream<'a> {
     pub outline: Ledger,
     from: BufReader<&'a mut dyn Read>,
     buffer: Vec<u8>,
+    /// The frame that was read ahead. `None` at the end, and after an error.
     next: Option<(Bytes, Bytes)>,
 }
 
@@ -79,11 +94,12 @@ impl<'a> Stream<'a> {
             if let (key, Some(value)) = record? {
                 put_frame(&key, &value, &mut bytes);
             }
-            if bytes.len() >= 64 << 10 {
+            if bytes.len() >= BUFFER_BYTES {
                 to.write_all(&bytes)?;
                 bytes.clear();
             }
         }
+
         bytes.extend(END);
         to.write_all(&bytes)
     }
@@ -93,7 +109,7 @@ impl<'a> Stream<'a> {
     /// # Errors
     /// If it is no stream of a known format.
     pub fn read(from: &'a mut dyn Read) -> Result<Self, EngineError> {
-        let from = BufReader::with_capacity(64 << 10, from);
+        let from = BufReader::with_capacity(BUFFER_BYTES, from);
         let mut stream =
             Self { head: Vec::new(), outline: Ledger::default(), from, buffer: Vec::new(), next: None };
         stream.read_start().map_err(EngineError::of_source)?;
@@ -101,16 +117,21 @@ impl<'a> Stream<'a> {
     }
 
     fn read_start(&mut self) -> io::Result<()> {
-        let (start, known) = (read_into(&mut self.from, 12, &mut self.buffer)?, StateDigest::RECORDS_MAGIC);
-        if start != known {
-            let (found, known) = (start[11], known[11]);
+        let expected = StateDigest::RECORDS_MAGIC;
+        let start = read_into(&mut self.from, expected.len() as u64, &mut self.buffer)?;
+        if start != expected {
+            let found = start[Self::MAGIC.len()];
+            let known = expected[Self::MAGIC.len()];
             return Err(invalid(format!(
                 "they have format {found}, but this binary reads {known}: upgrade it"
             )));
         }
+
+        // The first call only reads ahead.
         self.advance()?;
         let (_, outline) = self.advance()?.unwrap_or_default();
         (self.outline, _) = bincode::serde::decode_from_slice(&outline, standard()).map_err(invalid)?;
+
         while self.next.as_ref().is_some_and(|(key, _)| key[..] < FIRST_KEY[..]) {
             let (_, part) = self.advance()?.unwrap_or_default();
             self.head.extend_from_slice(&part);
@@ -120,16 +141,20 @@ impl<'a> Stream<'a> {
 
     /// Reads a frame, and returns the one before it.
     fn advance(&mut self) -> io::Result<Option<(Bytes, Bytes)>> {
-        let (previous, mut length) = (self.next.take(), [0; 4]);
+        let previous = self.next.take();
+
+        let mut length = [0; 4];
         self.from.read_exact(&mut length)?;
-        let frame = read_into(&mut self.from, u32::from_le_bytes(length).into(), &mut self.buffer)?;
-        if !frame.is_empty() {
-            let record = frame.split_first_chunk();
-            let record =
-                record.and_then(|(length, rest)| rest.split_at_checked(u16::from_le_bytes(*length).into()));
-            let follows = |(key, _): &(&[u8], _)| *key > previous.as_ref().map_or(&[][..], |(key, _)| key);
-            let (key, value) = record.filter(follows).ok_or_else(|| invalid("a record is out of place"))?;
-            self.next = Some((key.into(), value.into()));
+        let body = read_into(&mut self.from, u32::from_le_bytes(length).into(), &mut self.buffer)?;
+        if body.is_empty() {
+            return Ok(previous);
+        }
+
+        // An engine would panic at keys that do not ascend.
+        let previous_key = previous.as_ref().map_or(&[][..], |(key, _)| key);
+        match split_frame(body) {
+            Some((key, value)) if key > previous_key => self.next = Some((key.into(), value.into())),
+            _ => return Err(invalid("a record is out of place")),
         }
         Ok(previous)
     }
@@ -144,18 +169,31 @@ impl<'a> Stream<'a> {
         name: u64,
         mut check: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<Arc<Records>, E> {
-        let (mut ledger, mut failure) = (self.outline.outline(), None);
+        let mut ledger = self.outline.outline();
         let engine = home.shelf.create(name, home.cache_bytes)?;
-        let records = self.by_ref().map_while(|record| {
-            let checked =
-                record.map_err(E::from).and_then(|(key, value)| check(&key, &value).map(|()| (key, value)));
-            let (key, value) = checked.map_err(|error| failure = Some(error)).ok()?;
+
+        let mut accept = |record: Result<(Bytes, Bytes), EngineError>| -> Result<Change, E> {
+            let (key, value) = record?;
+            check(&key, &value)?;
             ledger.add(&key, &value, [Keep::ALL; 2]);
-            Some((key, Some(value)))
+            Ok((key, Some(value)))
+        };
+        let mut failure = None;
+        let records = self.by_ref().map_while(|record| match accept(record) {
+            Ok(change) => Some(change),
+            Err(error) => {
+                failure = Some(error);
+                None
+            }
         });
-        // No checkpoint names the engine before this call has succeeded.
+
+        // A failure commits only some records. That is harmless, because no checkpoint names the engine yet.
         let committed = engine.commit(&mut iter::once(number_record(1)).chain(records));
-        failure.map_or_else(|| committed.map_err(E::from), Err)?;
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        committed?;
+
         let current = Current { number: 1, ledger: Arc::new(ledger), pending: None, engine: Some(engine) };
         Ok(Records::with(home.clone(), name, current))
     }

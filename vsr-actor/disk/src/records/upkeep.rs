@@ -21,13 +21,19 @@ impl Records {
             Some(engine) => engine.clone(),
             None => self.home.shelf.create(self.name, self.home.cache_bytes)?,
         };
+
         let mut changes = iter::once(number_record(current.number)).chain(pending.iter().cloned());
         let committed = engine.commit(&mut changes);
-        copy_of_damage(&committed).into_iter().for_each(|error| _ = self.fail(error));
+        if let Some(damage) = copy_of_damage(&committed) {
+            self.fail(damage);
+        }
         committed?;
+
         // No other checkpoint was published meanwhile, because each is prepared after a flush.
         let flushed = Current { pending: None, engine: Some(engine), ..Current::clone(&current) };
-        lock(&self.current).iter_mut().for_each(|current| *current = Arc::new(flushed.clone()));
+        if let Some(current) = &mut *lock(&self.current) {
+            *current = Arc::new(flushed);
+        }
         Ok(())
     }
 
@@ -64,7 +70,7 @@ impl Records {
         let current = self.current(u64::MAX).ok()?;
         let engine = current.engine.clone()?;
         let expired = current.ledger.expired();
-        // It may hold the changes of a checkpoint.
+        // `current` may hold the changes of a checkpoint, whose memory long work must not keep in use.
         drop(current);
 
         let result = work(&*engine, &expired);

@@ -33,6 +33,31 @@ pub(super) struct Cursors {
     expected: AtomicUsize,
 }
 
+impl Cursors {
+    /// Counts an announced reader as begun. Returns `false` if none was announced.
+    fn begin_expected(&self) -> bool {
+        self.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
+    }
+
+    /// Removes the cursor that is closest to `offset` and has not passed it.
+    fn take_nearest(&self, offset: u64) -> Option<Cursor> {
+        let mut open = lock(&self.open);
+        let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
+        let (index, _) = usable.max_by_key(|(_, cursor)| cursor.offset)?;
+        Some(open.remove(index))
+    }
+
+    /// Keeps a cursor for the next read, and closes the least recently used ones above the limit.
+    fn put_back(&self, cursor: Cursor) {
+        let mut open = lock(&self.open);
+        open.push(cursor);
+
+        let excess = open.len().saturating_sub(CURSORS_MAX);
+        open.drain(..excess);
+    }
+}
+
+/// The position of one reader in the stream.
 struct Cursor {
     /// The offset of `bytes` in the stream.
     offset: u64,
@@ -44,13 +69,29 @@ impl Checkpoint {
     /// Returns the stream as a state. Its length and digest follow from the ledger.
     #[must_use]
     pub fn whole(self: &Arc<Self>) -> State {
-        let (start, records, mut digest) =
-            (start(&self.header.ledger, &self.head), self.header.ledger.total(), StateDigest::new());
+        let start = start(&self.header.ledger, &self.head);
+        let records = self.header.ledger.total();
+
+        let mut digest = StateDigest::new();
         digest.update(&start);
         digest.update(&END);
-        let whole =
-            Whole { checkpoint: self.clone(), bytes: (start.len() + END.len()) as u64 + records.bytes };
-        State::new(Arc::new(whole), digest.finish().wrapping_add(records.hash))
+
+        let bytes = (start.len() + END.len()) as u64 + records.bytes;
+        let snapshot = Whole { checkpoint: self.clone(), bytes };
+        State::new(Arc::new(snapshot), digest.finish().wrapping_add(records.hash))
+    }
+
+    fn cursor_for(&self, offset: u64) -> Result<Cursor, BlobError> {
+        // A new reader must not take the scan of another, which could not open a second one later.
+        let is_new_reader = offset == 0 && self.cursors.begin_expected();
+        if is_new_reader && let Ok(cursor) = self.new_cursor() {
+            return Ok(cursor);
+        }
+
+        match self.cursors.take_nearest(offset) {
+            Some(cursor) => Ok(cursor),
+            None => self.new_cursor(),
+        }
     }
 
     fn new_cursor(&self) -> Result<Cursor, BlobError> {
@@ -81,11 +122,12 @@ impl Cursor {
             let passed = (offset - self.offset).min(self.bytes.len() as u64);
             self.bytes.drain(..passed as usize);
             self.offset += passed;
-            let Some(records) =
-                self.records.as_mut().filter(|_| self.offset + self.bytes.len() as u64 <= end)
-            else {
+
+            let Some(records) = &mut self.records else { return Ok(()) };
+            if self.offset + self.bytes.len() as u64 > end {
                 return Ok(());
-            };
+            }
+
             match records.next().transpose().map_err(|error| BlobError::new(error.to_string()))? {
                 Some((key, value)) => put_frame(&key, value.as_deref().unwrap_or_default(), &mut self.bytes),
                 None => {
@@ -103,27 +145,15 @@ impl Blob for Whole {
     }
 
     fn read(&self, offset: u64, bytes_max: usize) -> Result<bytes::Bytes, BlobError> {
-        let (offset, cursors) = (offset.min(self.bytes), &self.checkpoint.cursors);
+        // A scan finds only published changes.
         self.checkpoint.publish();
-        // A new reader must not take the scan of another, which could not open a second one later.
-        let is_new = offset == 0
-            && cursors.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
-        let nearest = || {
-            let mut open = lock(&cursors.open);
-            let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
-            usable
-                .max_by_key(|(_, cursor)| cursor.offset)
-                .map(|(index, _)| index)
-                .map(|index| open.remove(index))
-        };
-        let own = if is_new { self.checkpoint.new_cursor().ok() } else { None };
-        let mut cursor = own.or_else(nearest).map_or_else(|| self.checkpoint.new_cursor(), Ok)?;
+
+        let offset = offset.min(self.bytes);
+        let mut cursor = self.checkpoint.cursor_for(offset)?;
         cursor.advance(offset, offset.saturating_add(bytes_max as u64))?;
         let chunk = bytes::Bytes::copy_from_slice(&cursor.bytes[..cursor.bytes.len().min(bytes_max)]);
-        let mut open = lock(&cursors.open);
-        open.push(cursor);
-        let excess = open.len().saturating_sub(CURSORS_MAX);
-        open.drain(..excess);
+
+        self.checkpoint.cursors.put_back(cursor);
         Ok(chunk)
     }
 
