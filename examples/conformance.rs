@@ -45,6 +45,7 @@ impl Network for Channels {
                 }
             }
         };
+
         self.readers[id.0 as usize] = Some(tokio::spawn(read));
         Wires(self.wires.clone())
     }

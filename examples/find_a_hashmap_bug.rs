@@ -24,6 +24,7 @@ enum Operation {
 impl StateMachine for Purses {
     type Operation = Operation;
     type Reply = Option<String>;
+
     fn handle_commit(&mut self, _commit: &Commit, operation: Operation) -> Option<String> {
         match operation {
             Operation::Earn { name, amount } => {
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         .readable()
         .seeds(10)
         .run();
+
     match result {
         Ok(report) => {
             println!("not found: {report}");

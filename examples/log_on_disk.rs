@@ -36,30 +36,23 @@ struct Line {
 }
 
 impl Line {
-    fn of(write: Write) -> io::Result<Self> {
+    fn from_write(write: Write) -> io::Result<Self> {
         let Write { record, reset, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
-        // One chunk holds both the header and the bytes of a snapshot.
-        let piece = |snapshot: Arc<Snapshot>| {
-            let state = snapshot.state().read(0, usize::MAX).map_err(io::Error::other)?;
-            let bytes = Bytes::from([&snapshot.protocol()[..], &state[..]].concat());
-            Ok::<_, io::Error>(Piece { header: *snapshot.header(), offset: 0, bytes: bytes.into() })
-        };
-        let snapshot = snapshot.map(piece).transpose()?;
+        let snapshot = snapshot.as_deref().map(encode_snapshot).transpose()?;
         let entries = entries.into_vec();
         Ok(Self { record, reset, snapshot, truncate_above, entries, trim_through, commit })
     }
 
-    fn write(self) -> Option<Write> {
+    /// Returns `None` if the snapshot is damaged.
+    fn into_write(self) -> Option<Write> {
         let Self { record, reset, snapshot, truncate_above, entries, trim_through, commit } = self;
         let snapshot = match snapshot {
-            Some(piece) => {
-                let (protocol, mut state) = (piece.header.protocol_bytes as usize, piece.bytes.read().ok()?);
-                let protocol = state.split_to(protocol.min(state.len()));
-                Some(Arc::new(Snapshot::assemble(piece.header, protocol, state.into())?))
-            }
+            Some(piece) => Some(Arc::new(decode_snapshot(piece)?)),
             None => None,
         };
-        let (id, entries) = (WriteId::default(), entries.into());
+
+        let id = WriteId::default();
+        let entries = entries.into();
         Some(Write { id, record, reset, snapshot, truncate_above, entries, trim_through, commit })
     }
 
@@ -70,9 +63,25 @@ impl Line {
 
     fn parse(text: &str) -> Option<Self> {
         let (sum, json) = text.split_once(' ')?;
-        let whole = u64::from_str_radix(sum, 16).ok()? == checksum(json.as_bytes());
-        whole.then(|| serde_json::from_str(json).ok())?
+        if u64::from_str_radix(sum, 16).ok()? != checksum(json.as_bytes()) {
+            return None;
+        }
+        serde_json::from_str(json).ok()
     }
+}
+
+/// Puts the header and all bytes of a snapshot into one chunk.
+fn encode_snapshot(snapshot: &Snapshot) -> io::Result<Piece> {
+    let state = snapshot.state().read(0, usize::MAX).map_err(io::Error::other)?;
+    let bytes = Bytes::from([&snapshot.protocol()[..], &state[..]].concat());
+    Ok(Piece { header: *snapshot.header(), offset: 0, bytes: bytes.into() })
+}
+
+fn decode_snapshot(piece: Piece) -> Option<Snapshot> {
+    let protocol_bytes = piece.header.protocol_bytes as usize;
+    let mut state = piece.bytes.read().ok()?;
+    let protocol = state.split_to(protocol_bytes.min(state.len()));
+    Snapshot::assemble(piece.header, protocol, state.into())
 }
 
 /// The file, and the result of applying all its lines.
@@ -94,22 +103,24 @@ impl LogOnDisk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             read => read.map_err(|error| self.failed("read", error))?,
         };
-        let whole = text.rfind('\n').map_or(0, |end| end + 1);
-        for (number, line) in text[..whole].lines().enumerate() {
-            let Some(write) = Line::parse(line).and_then(Line::write) else {
-                let (path, line) = (self.path.display(), number + 1);
-                let what = format!(
+
+        let complete_bytes = text.rfind('\n').map_or(0, |end| end + 1);
+        for (index, line) in text[..complete_bytes].lines().enumerate() {
+            let Some(write) = Line::parse(line).and_then(Line::into_write) else {
+                let path = self.path.display();
+                let line = index + 1;
+                let message = format!(
                     "{path}: line {line} is damaged; remove nothing, restore the file or replace this replica"
                 );
-                return Err(StorageError::new(what));
+                return Err(StorageError::new(message));
             };
             self.contents.append(write)?;
         }
         Ok(())
     }
 
-    fn failed(&self, what: &str, error: io::Error) -> StorageError {
-        StorageError::caused_by(format!("cannot {what} {}", self.path.display()), error)
+    fn failed(&self, action: &str, error: io::Error) -> StorageError {
+        StorageError::caused_by(format!("cannot {action} {}", self.path.display()), error)
     }
 }
 
@@ -118,8 +129,10 @@ impl LogStorage for LogOnDisk {
     async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
         self.read()?;
         let restored = self.contents.open(persisted.clone()).await?;
+
         // Rewrite the file as one line, so that nothing is appended after an incomplete line.
         let file = rewrite(&self.path, &restored).map_err(|error| self.failed("write", error))?;
+
         let (writer, writes) = mpsc::channel();
         let path = self.path.clone();
         // The thread exits when the replica drops its storage.
@@ -127,6 +140,7 @@ impl LogStorage for LogOnDisk {
             .name("log".into())
             .spawn(move || write_all(&path, file, writes, &persisted))
             .map_err(|error| self.failed("start a thread for", error))?;
+
         self.writer = Some(writer);
         Ok(restored)
     }
@@ -142,18 +156,19 @@ impl LogStorage for LogOnDisk {
 fn write_all(path: &Path, mut file: File, writes: mpsc::Receiver<Write>, persisted: &Persisted) {
     for write in writes {
         let id = write.id;
-        let line = Line::of(write).and_then(|line| line.text());
-        let done = line.and_then(|line| file.write_all(line.as_bytes())).and_then(|()| file.sync_data());
-        match done {
-            Ok(()) => persisted.advance(id),
-            Err(error) => {
-                // The file's content is now unknown, so the replica stops. It reads the file again when it
-                // restarts.
-                let what = format!("cannot write {}", path.display());
-                return persisted.fail(StorageError::caused_by(what, error));
-            }
+        if let Err(error) = append_durably(&mut file, write) {
+            // The file's content is now unknown, so the replica stops. It reads the file again when it restarts.
+            persisted.fail(StorageError::caused_by(format!("cannot write {}", path.display()), error));
+            return;
         }
+        persisted.advance(id);
     }
+}
+
+fn append_durably(file: &mut File, write: Write) -> io::Result<()> {
+    let line = Line::from_write(write)?.text()?;
+    file.write_all(line.as_bytes())?;
+    file.sync_data()
 }
 
 /// Atomically replaces the file with one that holds everything in a single line.
@@ -169,46 +184,50 @@ fn rewrite(path: &Path, restored: &Restored) -> io::Result<File> {
         trim_through: None,
         commit,
     };
-    let beside = path.with_extension("new");
-    let mut file = File::create(&beside)?;
-    file.write_all(Line::of(all)?.text()?.as_bytes())?;
+
+    let temporary = path.with_extension("new");
+    let mut file = File::create(&temporary)?;
+    file.write_all(Line::from_write(all)?.text()?.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&beside, path)?;
+
+    // A rename is durable only after an fsync of the directory.
+    fs::rename(&temporary, path)?;
     if let Some(directory) = path.parent() {
         File::open(directory)?.sync_all()?;
     }
+
     OpenOptions::new().append(true).open(path)
 }
 
+/// Starts three replicas from their files, sets a greeting, and stops them. Returns the previous greeting and the
+/// number of runs.
 async fn set_and_count(directory: &Path, value: &str) -> Result<(Reply, Reply), Box<dyn Error>> {
     let ids = [0, 1, 2].map(ReplicaId);
     let network = InProcessNetwork::default();
-    let (mut replicas, mut postmen) = (Vec::new(), JoinSet::new());
+    let mut replicas = Vec::new();
+    let mut deliveries = JoinSet::new();
+
     for id in ids {
         let log = LogOnDisk::new(directory.join(format!("replica-{}.log", id.0)));
         let (transport, mut arrivals) = network.connect(id, 1024);
         let replica =
             ReplicaBuilder::new(id, ids, Store::default()).transport(transport).storage(log).start().await?;
         replicas.push(replica.clone());
-        postmen.spawn(async move {
+
+        deliveries.spawn(async move {
             while let Some(message) = arrivals.recv().await {
                 replica.deliver(message);
             }
         });
     }
+
     let client = replicas[0].client();
     let key = Bytes::from_static(b"greeting");
     let value = Bytes::copy_from_slice(value.as_bytes());
-    let old = client
-        .request(Operation::Set {
-            key,
-            value,
-            condition: Condition::Always,
-            get: true,
-            expiry: Expiry::Clear,
-        })
-        .await?;
+    let set = Operation::Set { key, value, condition: Condition::Always, get: true, expiry: Expiry::Clear };
+    let old = client.request(set).await?;
     let count = client.request(Operation::Add { key: "runs".into(), delta: 1 }).await?;
+
     for replica in replicas {
         replica.shutdown().await?;
     }
@@ -220,17 +239,21 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let directory = std::env::temp_dir().join(format!("vsr-log-on-disk-{}", std::process::id()));
     fs::create_dir_all(&directory)?;
     assert_eq!(set_and_count(&directory, "hello").await?, (Reply::Nil, Reply::Int(1)));
+
     // All replicas have stopped. Only their three files remain.
     assert_eq!(set_and_count(&directory, "again").await?, (Reply::Bulk("hello".into()), Reply::Int(2)));
+
     // A crash during a write leaves half a line. That write was never acknowledged, so nothing is lost.
     let torn = directory.join("replica-0.log");
     OpenOptions::new().append(true).open(&torn)?.write_all(b"0123456789abcdef {\"rec")?;
     assert_eq!(set_and_count(&directory, "still").await?, (Reply::Bulk("again".into()), Reply::Int(3)));
+
     // Damage in the middle of the log is an error that says what to do.
     let text = fs::read_to_string(&torn)?.replacen("\"reset\":false", "\"reset\":true ", 1);
     fs::write(&torn, text)?;
     let error = set_and_count(&directory, "never").await.expect_err("the line does not match its checksum");
     println!("refused, as expected: {error}");
+
     fs::remove_dir_all(&directory)?;
     Ok(())
 }

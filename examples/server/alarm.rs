@@ -34,6 +34,7 @@ impl Actor for Alarm {
                 }
             }
         }
+
         format!("version {}, {} rings", cx.version(), self.rings)
     }
 }
@@ -57,6 +58,7 @@ async fn sound(Siren(work): Siren, _: Attempt) -> Result<(), EffectError> {
     if work == "abort" {
         std::process::abort();
     }
+
     while !std::fs::exists(&work)? {
         std::thread::sleep(Duration::from_millis(10));
     }

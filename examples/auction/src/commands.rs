@@ -26,7 +26,10 @@ pub fn run<T: ActorTypes, const VERSION: u32>(release: &'static str, routes: Rou
     Server::<Actors<T, VERSION>>::with_effects_from("auction", effects)
         .about("An auction site on durable actors")
         .version(release)
-        .demo(move |flags, cluster| demo(flags, routes().with_state(ActorSystem::new(cluster.client()))))
+        .demo(move |flags, cluster| {
+            let system = ActorSystem::new(cluster.client());
+            demo(flags, routes().with_state(system))
+        })
         .command("front", move |program, flags| {
             process::run(program, Level::WARN, front::<T, VERSION>(routes, flags))
         })
@@ -71,13 +74,17 @@ struct Front {
 
 async fn front<T: ActorTypes, const VERSION: u32>(routes: Routes, flags: Front) -> Outcome {
     let security = match flags.client_secret_file {
-        Some(path) => ClientSecurity::shared_secret(
-            std::fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?,
-        )?,
+        Some(path) => {
+            let secret =
+                std::fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+            ClientSecurity::shared_secret(secret)?
+        }
         None => ClientSecurity::none(),
     };
+
     let client = RemoteClient::<Actors<T, VERSION>>::connect(flags.servers, security).await?;
     let system = ActorSystem::remote(client.with_deadline(flags.deadline));
+
     let listener = bind(flags.listen).await?;
     let banner = site_banner(&listener)?;
     serve_until_signal(listener, routes().with_state(system), &banner).await
@@ -120,6 +127,7 @@ async fn serve(listener: TcpListener, routes: Router) -> io::Result<()> {
 async fn serve_until_signal(listener: TcpListener, routes: Router, banner: &str) -> Outcome {
     let mut stop = StopSignal::new()?;
     println!("{banner}");
+
     tokio::select! {
         result = serve(listener, routes) => Ok(result?),
         result = stop.received() => Ok(result?),

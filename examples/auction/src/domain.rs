@@ -42,37 +42,54 @@ impl Actor for Auction {
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: AuctionMessage) -> Self::Reply {
         let change = match message {
             AuctionMessage::Open { .. } if self.closes_at.is_some() => return Err("the id is taken".into()),
-            AuctionMessage::Open { title, seller, duration } => {
-                let closes_at = cx.now() + duration;
-                *self = Self { title, seller, closes_at: Some(closes_at), is_open: true, best: None };
-                cx.set_timer_at("close", closes_at, AuctionMessage::Close);
-                Change::Opened
-            }
-            AuctionMessage::Bid(bid) if self.accepts(&bid, cx.now()) => {
-                if let Some(outbid) = self.best.replace(bid.clone()) {
-                    cx.send::<Wallet>(outbid.bidder, WalletMessage::Credit(outbid.cents));
-                }
-                Change::Accepted(bid)
-            }
-            AuctionMessage::Bid(bid) => {
-                cx.send::<Wallet>(&bid.bidder, WalletMessage::Credit(bid.cents));
-                Change::Refunded(bid)
-            }
-            AuctionMessage::Close => {
-                self.is_open = false;
-                if let Some(best) = &self.best {
-                    cx.send::<Wallet>(&self.seller, WalletMessage::Credit(best.cents));
-                }
-                cx.effect(Webhook(self.clone()));
-                Change::Closed
-            }
+            AuctionMessage::Open { title, seller, duration } => self.open(cx, title, seller, duration),
+            AuctionMessage::Bid(bid) => self.bid(cx, bid),
+            AuctionMessage::Close => self.close(cx),
         };
+
         cx.publish((change, self.clone()));
         Ok(())
     }
 }
 
 impl Auction {
+    fn open(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        title: String,
+        seller: String,
+        duration: Duration,
+    ) -> Change {
+        let closes_at = cx.now() + duration;
+        *self = Self { title, seller, closes_at: Some(closes_at), is_open: true, best: None };
+
+        cx.set_timer_at("close", closes_at, AuctionMessage::Close);
+        Change::Opened
+    }
+
+    /// The money has already left the bidder's wallet, so each bid is either held or refunded.
+    fn bid(&mut self, cx: &mut ActorContext<Self>, bid: Bid) -> Change {
+        if !self.accepts(&bid, cx.now()) {
+            cx.send::<Wallet>(&bid.bidder, WalletMessage::Credit(bid.cents));
+            return Change::Refunded(bid);
+        }
+
+        if let Some(outbid) = self.best.replace(bid.clone()) {
+            cx.send::<Wallet>(outbid.bidder, WalletMessage::Credit(outbid.cents));
+        }
+        Change::Accepted(bid)
+    }
+
+    fn close(&mut self, cx: &mut ActorContext<Self>) -> Change {
+        self.is_open = false;
+        if let Some(best) = &self.best {
+            cx.send::<Wallet>(&self.seller, WalletMessage::Credit(best.cents));
+        }
+
+        cx.effect(Webhook(self.clone()));
+        Change::Closed
+    }
+
     /// After an outage, a late bid can arrive before the overdue timer fires, so the time is checked too.
     fn accepts(&self, bid: &Bid, now: SystemTime) -> bool {
         let is_highest = bid.cents > self.best.as_ref().map_or(0, |best| best.cents);
@@ -121,9 +138,13 @@ impl Actor for Wallet {
             WalletMessage::Credit(cents) => self.cents += u64::from(cents),
             WalletMessage::Bid { auction, cents } => {
                 self.cents = self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
-                cx.send::<Auction>(auction, AuctionMessage::Bid(Bid { bidder: cx.key().into(), cents }));
+
+                // The message is committed together with the debit, so the money cannot get lost.
+                let bid = Bid { bidder: cx.key().into(), cents };
+                cx.send::<Auction>(auction, AuctionMessage::Bid(bid));
             }
         }
+
         cx.publish(self.clone());
         Ok(())
     }
@@ -143,6 +164,7 @@ impl Effect for Charge {
     type Output = bool;
 
     fn into_message(self, result: Result<bool, GaveUp>) -> Option<WalletMessage> {
+        // Without an answer, the charge may or may not have happened, so the wallet stays as it is.
         let is_paid = result.ok()?;
         Some(if is_paid { WalletMessage::Credit(self.0) } else { WalletMessage::Declined })
     }

@@ -8,7 +8,7 @@ use crate::{
 use axum::{
     body::Bytes,
     http::{
-        Request, StatusCode, Uri,
+        HeaderMap, Request, StatusCode, Uri,
         header::{CONTENT_TYPE, RETRY_AFTER},
     },
 };
@@ -57,9 +57,11 @@ impl Receiver {
     fn new(program: &Program, flag: &str, url: Option<String>) -> Result<Self, EffectError> {
         refuse_empty_variable(program, flag, url.as_deref())?;
         let url = url.ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
-        let url = url.parse().ok().filter(|url: &Uri| url.scheme_str() == Some("http"));
-        let url =
-            url.ok_or_else(|| format!("--{flag} is invalid: it must be a URL that starts with http://"))?;
+        let url = match url.parse::<Uri>() {
+            Ok(url) if url.scheme_str() == Some("http") => url,
+            _ => return Err(format!("--{flag} is invalid: it must be a URL that starts with http://").into()),
+        };
+
         Ok(Self { client: Client::builder(TokioExecutor::new()).build_http(), url })
     }
 
@@ -69,15 +71,20 @@ impl Receiver {
             .header("Idempotency-Key", &attempt.key)
             .body(Full::from(body.to_string()))?;
         let response = self.client.request(request).await?;
-        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        match (response.status(), seconds) {
-            (status @ (StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE), Some(seconds)) => {
-                Err(Retry::after(Duration::from_secs(seconds), format!("the receiver answered {status}"))
-                    .into())
-            }
-            (status, _) => Ok(status),
+
+        let status = response.status();
+        let is_overloaded = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+        if is_overloaded && let Some(delay) = retry_after(response.headers()) {
+            return Err(Retry::after(delay, format!("the receiver answered {status}")).into());
         }
+        Ok(status)
     }
+}
+
+/// Returns the header `Retry-After`, if it is a number of seconds.
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
 pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects, EffectError> {
@@ -89,6 +96,7 @@ pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects,
             webhook_url: Some(format!("{mock}webhooks")),
         });
     }
+
     let payments = Receiver::new(program, "payment-url", urls.payment_url)?;
     let webhooks = Receiver::new(program, "webhook-url", urls.webhook_url)?;
     Ok(Effects::new()
@@ -96,16 +104,21 @@ pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects,
         .on(move |effect, attempt| notify(webhooks.clone(), effect, attempt)))
 }
 
-async fn charge(to: Receiver, Charge(cents): Charge, attempt: Attempt) -> Result<bool, EffectError> {
-    match to.post(&attempt, json!({ "wallet": attempt.actor.key(), "cents": cents })).await? {
+async fn charge(provider: Receiver, Charge(cents): Charge, attempt: Attempt) -> Result<bool, EffectError> {
+    let body = json!({ "wallet": attempt.actor.key(), "cents": cents });
+
+    // A declined charge is a result, because an error would be retried.
+    match provider.post(&attempt, body).await? {
         status if status.is_success() => Ok(true),
         StatusCode::PAYMENT_REQUIRED => Ok(false),
         status => Err(format!("the payment provider answered {status}").into()),
     }
 }
 
-async fn notify(to: Receiver, Webhook(auction): Webhook, attempt: Attempt) -> Result<(), EffectError> {
-    match to.post(&attempt, describe(attempt.actor.key(), &auction)).await? {
+async fn notify(receiver: Receiver, Webhook(auction): Webhook, attempt: Attempt) -> Result<(), EffectError> {
+    let body = describe(attempt.actor.key(), &auction);
+
+    match receiver.post(&attempt, body).await? {
         status if status.is_success() => Ok(()),
         status => Err(format!("the webhook receiver answered {status}").into()),
     }

@@ -31,11 +31,8 @@ pub(crate) async fn stream(
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, Error> {
     let wallet = wallet_in(query)?;
-    let invalid = || Error::bad_request("Last-Event-ID must be the id of an earlier event");
-    // Some clients and proxies send an empty header before the first event.
-    let last =
-        headers.get("last-event-id").filter(|id| !id.is_empty()).map(|id| id.to_str().ok()?.parse().ok());
-    let last = last.map(|position| position.ok_or_else(invalid)).transpose()?;
+    let last = last_position(&headers)?;
+
     let (sender, receiver) = mpsc::channel(16);
     // Any error ends the stream, and the browser resumes it. After an error status it would give up instead.
     tokio::spawn(async move {
@@ -45,9 +42,21 @@ pub(crate) async fn stream(
             () = sender.closed() => {}
         }
     });
+
     let events = Sse::new(ReceiverStream::new(receiver)).keep_alive(KeepAlive::default());
     // Otherwise nginx holds the events back until its buffer is full.
     Ok(([("x-accel-buffering", "no")], events))
+}
+
+/// Returns the position from which a browser resumes its stream.
+fn last_position(headers: &HeaderMap) -> Result<Option<Position>, Error> {
+    // Some clients and proxies send an empty header before the first event.
+    let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) else { return Ok(None) };
+
+    match id.to_str().map(str::parse) {
+        Ok(Ok(position)) => Ok(Some(position)),
+        _ => Err(Error::bad_request("Last-Event-ID must be the id of an earlier event")),
+    }
 }
 
 async fn follow_auctions(
@@ -59,15 +68,9 @@ async fn follow_auctions(
     loop {
         let position = match last.take() {
             Some(position) => position,
-            None => {
-                // The list may be newer than the position. That is harmless, because each event has the whole
-                // auction.
-                let position = system.position().await?;
-                let auctions = all_auctions(system).await?.into();
-                to.send(Ok(frame("reset", &auctions).id(position.to_string()))).await?;
-                position
-            }
+            None => send_reset(system, to).await?,
         };
+
         let mut watch = system.watch::<Auction>(position);
         while let Some(item) = watch.next().await {
             let event = match item? {
@@ -83,6 +86,16 @@ async fn follow_auctions(
     }
 }
 
+/// Sends all auctions, and returns the position from which to watch them.
+async fn send_reset(system: &ActorSystem, to: &Sender) -> Result<Position, BoxError> {
+    // The list may be newer than the position. That is harmless, because each event has the whole auction.
+    let position = system.position().await?;
+    let auctions = all_auctions(system).await?.into();
+
+    to.send(Ok(frame("reset", &auctions).id(position.to_string()))).await?;
+    Ok(position)
+}
+
 /// Only the latest balance matters, so these events have no id, and each connection starts with a read.
 async fn follow_wallet(system: &ActorSystem, name: Option<String>, to: &Sender) -> Result<(), BoxError> {
     let Some(name) = name else { return std::future::pending().await };
@@ -90,6 +103,7 @@ async fn follow_wallet(system: &ActorSystem, name: Option<String>, to: &Sender) 
     loop {
         let (state, position) = wallet.state().await?;
         to.send(Ok(frame("wallet", &json!(state)))).await?;
+
         let mut watch = wallet.watch(position);
         while let Some(item) = watch.next().await {
             if let Watched::Event { event, .. } = item? {

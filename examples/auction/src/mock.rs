@@ -40,13 +40,18 @@ pub(crate) fn routes(is_flaky: bool) -> Router {
     Router::new()
         .route("/charges", post(charge))
         .route("/webhooks", post(webhook))
-        .route("/", get(async |ledger: Shared| Json(json!(*ledger.lock().expect("no handler panics")))))
+        .route("/", get(show))
         .with_state(Arc::new(Mutex::new(Ledger { is_flaky, ..Ledger::default() })))
+}
+
+async fn show(ledger: Shared) -> Json<Value> {
+    Json(json!(*ledger.lock().expect("no handler panics")))
 }
 
 async fn charge(ledger: Shared, key: IdempotencyKey, Json(body): Json<Value>) -> StatusCode {
     let is_paid = body["cents"].as_u64().is_some_and(|cents| cents <= CENTS_MAX);
     let status = if is_paid { StatusCode::OK } else { StatusCode::PAYMENT_REQUIRED };
+
     let Ledger { charges, is_flaky, .. } = &mut *ledger.lock().expect("no handler panics");
     record(charges, *is_flaky, key, body, status)
 }
@@ -63,10 +68,16 @@ fn record(
     body: Value,
     status: StatusCode,
 ) -> StatusCode {
-    let (count, received_at) = (entries.len(), unix_millis(SystemTime::now()));
-    let new = || Entry { body: body.clone(), status: status.as_u16(), received_at, attempts: 0 };
-    let entry = entries.entry(key).or_insert_with(new);
+    let count = entries.len();
+    let received_at = unix_millis(SystemTime::now());
+    let entry = entries.entry(key).or_insert_with(|| Entry {
+        body: body.clone(),
+        status: status.as_u16(),
+        received_at,
+        attempts: 0,
+    });
     entry.attempts += 1;
+
     if entry.body != body {
         StatusCode::UNPROCESSABLE_ENTITY
     } else if is_flaky && entry.attempts == 1 && count.is_multiple_of(3) {

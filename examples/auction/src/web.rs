@@ -57,6 +57,7 @@ async fn open(
         seller: text("seller", new.seller, NAME_CHARS_MAX)?,
         duration: Duration::from_secs(number("seconds", &new.seconds, SECONDS_MAX)?.into()),
     };
+
     // Idempotency keys belong to one actor, so a retry must arrive at the same id.
     let id = &key.0;
     request::<Auction>(&system, id, &key, message).await?;
@@ -76,13 +77,15 @@ async fn bid(
     key: IdempotencyKey,
     Json(new): Json<NewBid>,
 ) -> Result<StatusCode, Error> {
-    let (wallet, cents) =
-        (text("wallet", new.wallet, NAME_CHARS_MAX)?, number("cents", &new.cents, u32::MAX)?);
+    let wallet = text("wallet", new.wallet, NAME_CHARS_MAX)?;
+    let cents = number("cents", &new.cents, u32::MAX)?;
     let auction = text("auction", new.auction, KEY_CHARS_MAX)?;
+
     // A message would create the actor. Auctions are never deleted, so this check cannot become stale.
     if !system.actor::<Auction>(&auction).exists().await? {
         return Err(Error(StatusCode::NOT_FOUND, "there is no auction with this id".into()));
     }
+
     request::<Wallet>(&system, &wallet, &key, WalletMessage::Bid { auction, cents }).await
 }
 
@@ -98,14 +101,16 @@ async fn top_up(
     key: IdempotencyKey,
     Json(new): Json<NewTopUp>,
 ) -> Result<StatusCode, Error> {
-    let (wallet, cents) =
-        (text("wallet", new.wallet, NAME_CHARS_MAX)?, number("cents", &new.cents, u32::MAX)?);
+    let wallet = text("wallet", new.wallet, NAME_CHARS_MAX)?;
+    let cents = number("cents", &new.cents, u32::MAX)?;
+
     request::<Wallet>(&system, &wallet, &key, WalletMessage::TopUp(cents)).await
 }
 
 async fn wallet(State(system): State<ActorSystem>, query: RawQuery) -> Result<Json<Wallet>, Error> {
     let name = wallet_in(query)?.ok_or_else(|| Error::bad_request("add ?wallet=NAME to the URL"))?;
-    Ok(Json(system.actor::<Wallet>(name).state().await?.0))
+    let (wallet, _position) = system.actor::<Wallet>(name).state().await?;
+    Ok(Json(wallet))
 }
 
 /// Sends a message at most once for this idempotency key.
@@ -116,14 +121,20 @@ pub async fn request<A: Actor<Reply = Result<(), String>>>(
     message: A::Message,
 ) -> Result<StatusCode, Error> {
     let reply = system.actor::<A>(actor).with_idempotency_key(&key.0).request(message).await?;
-    reply.map(|()| StatusCode::ACCEPTED).map_err(|refusal| Error(StatusCode::CONFLICT, refusal))
+    match reply {
+        Ok(()) => Ok(StatusCode::ACCEPTED),
+        Err(refusal) => Err(Error(StatusCode::CONFLICT, refusal)),
+    }
 }
 
 pub(crate) async fn all_auctions(system: &ActorSystem) -> Result<Vec<Value>, ActorError> {
-    let (mut auctions, mut after) = (Vec::new(), None);
+    let mut auctions = Vec::new();
+    let mut after = None;
+
     loop {
         let page = system.find_all::<Auction>().limit(PAGE_MAX).after(after).states().await?;
         auctions.extend(page.rows.iter().map(|(id, auction)| describe(id, auction)));
+
         let Some(next) = page.next else { return Ok(auctions) };
         after = Some(next);
     }
@@ -156,8 +167,10 @@ fn text(field: &str, text: String, max: usize) -> Result<String, Error> {
 }
 
 fn number(field: &str, value: &Value, max: u32) -> Result<u32, Error> {
-    let number = value.as_u64().and_then(|it| it.try_into().ok()).filter(|it| (1..=max).contains(it));
-    number.ok_or_else(|| Error::bad_request(format!("{field} must be a whole number from 1 to {max}")))
+    match value.as_u64().map(u32::try_from) {
+        Some(Ok(number)) if (1..=max).contains(&number) => Ok(number),
+        _ => Err(Error::bad_request(format!("{field} must be a whole number from 1 to {max}"))),
+    }
 }
 
 /// The header `Idempotency-Key`, which every POST request needs.
@@ -168,9 +181,9 @@ impl<S: Sync> FromRequestParts<S> for IdempotencyKey {
     type Rejection = Error;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Error> {
-        let key = parts.headers.get("idempotency-key").and_then(|key| key.to_str().ok());
-        let key =
-            key.ok_or_else(|| Error::bad_request("add the header Idempotency-Key, with unique ASCII text"))?;
+        let Some(key) = parts.headers.get("idempotency-key").and_then(|header| header.to_str().ok()) else {
+            return Err(Error::bad_request("add the header Idempotency-Key, with unique ASCII text"));
+        };
         text("Idempotency-Key", key.into(), KEY_CHARS_MAX).map(Self)
     }
 }
@@ -194,6 +207,7 @@ impl From<ActorError> for Error {
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        (self.0, self.1).into_response()
+        let Self(status, message) = self;
+        (status, message).into_response()
     }
 }

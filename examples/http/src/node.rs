@@ -22,6 +22,7 @@ pub struct Counter {
 impl StateMachine for Counter {
     type Operation = i64;
     type Reply = i64;
+
     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 {
         self.total += add;
         self.total
@@ -46,6 +47,7 @@ impl Node {
         let members = addresses.iter().map(|(id, _)| *id);
         let builder = ReplicaBuilder::new(id, members, Counter::default()).transport(Peers::new(addresses));
         let replica = builder.start().await?;
+
         let deliver = {
             let replica = replica.clone();
             move |message| replica.deliver(message)
@@ -78,8 +80,8 @@ async fn request(State(client): State<Client<Counter>>, Json(add): Json<i64>) ->
     match client.request(add).await {
         Ok(total) => Json(json!({ "total": total })).into_response(),
         Err(error) => {
-            let told = json!({ "error": error.to_string(), "outcome": format!("{:?}", error.outcome()) });
-            (StatusCode::SERVICE_UNAVAILABLE, Json(told)).into_response()
+            let body = json!({ "error": error.to_string(), "outcome": format!("{:?}", error.outcome()) });
+            (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
     }
 }
@@ -102,6 +104,7 @@ impl Server {
         let (stop, stopped) = oneshot::channel();
         // Dropping the sender also stops the server.
         let stopped = async move { drop(stopped.await) };
+
         let mut task = JoinSet::new();
         task.spawn(async { axum::serve(listener, routes).with_graceful_shutdown(stopped).await });
         Self { stop: Some(stop), task }
@@ -115,10 +118,7 @@ impl Server {
 
     /// Waits until the server stops.
     pub async fn join(mut self) -> io::Result<()> {
-        self.task
-            .join_next()
-            .await
-            .expect("it is joined once")
-            .unwrap_or_else(|error| Err(io::Error::other(error)))
+        let joined = self.task.join_next().await.expect("it is joined once");
+        joined.map_err(io::Error::other)?
     }
 }

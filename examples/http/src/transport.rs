@@ -17,10 +17,10 @@ use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use vsr_actor::{Message, ReplicaId, Transport};
 
 /// How many messages may wait for one peer. Further ones are dropped.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
 /// The timeout for one message. It allows for the largest messages, which have tens of megabytes.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends messages to the other replicas. Each peer has its own queue and task, so one that hangs does not
 /// delay the others. Dropping this aborts the tasks.
@@ -36,7 +36,7 @@ impl Peers {
         let mut tasks = JoinSet::new();
         let mut queues = BTreeMap::new();
         for (id, address) in addresses {
-            let (queue, waiting) = mpsc::channel(QUEUE);
+            let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
             queues.insert(*id, queue);
             tasks.spawn(post_all(*address, waiting));
         }
@@ -62,18 +62,20 @@ async fn post_all(address: SocketAddr, mut waiting: mpsc::Receiver<Message>) {
             .header(CONTENT_TYPE, "application/json")
             .body(Full::from(body))
             .expect("an address makes a valid URI");
+
         // Errors are ignored, because the protocol resends what it needs.
-        let _ = timeout(PATIENCE, client.request(request)).await;
+        let _ = timeout(SEND_TIMEOUT, client.request(request)).await;
     }
 }
 
 /// Returns the route that receives messages and passes them to `deliver`.
 pub fn route(deliver: impl Fn(Message) + Clone + Send + Sync + 'static) -> Router {
-    let take = move |Json(message): Json<Message>| async move {
+    let receive = move |Json(message): Json<Message>| async move {
         deliver(message);
         StatusCode::NO_CONTENT
     };
+
     // A message has up to `Limits::frame_bytes_max` bytes, and about twice that as JSON. axum's default limit
     // of 2 MB would reject the largest ones every time.
-    Router::new().route("/vsr", post(take)).layer(DefaultBodyLimit::max(80 << 20))
+    Router::new().route("/vsr", post(receive)).layer(DefaultBodyLimit::max(80 << 20))
 }

@@ -14,10 +14,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [addresses, name, deposits @ ..] = &arguments[..] else {
         return Err("usage: bank-client HOST:PORT[,HOST:PORT] NAME [CENTS]".into());
     };
+
     let bank = RemoteClient::<Bank>::connect(addresses.split(','), ClientSecurity::none()).await?;
     for cents in deposits {
         bank.request(deposit(name, cents.parse()?)).await?;
     }
-    println!("{name} has {}", bank.query(Balance(name.clone())).await?);
+
+    let balance = bank.query(Balance(name.clone())).await?;
+    println!("{name} has {balance}");
     Ok(())
 }
