@@ -33,10 +33,15 @@ impl Actor for Account {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
     let bank = ActorSystem::new(cluster.client());
+
     let ada = bank.actor::<Account>("ada"); // created by its first message
     ada.request(Message::Deposit(50)).await?;
     cluster.crash(cluster.primary().await?).await?; // fail over
-    println!("ada has {:?}", ada.request(Message::Pay { to: "bob".into(), cents: 20 }).await?);
-    println!("bob has {}", bank.actor::<Account>("bob").state().await?.0.cents);
+
+    let balance = ada.request(Message::Pay { to: "bob".into(), cents: 20 }).await?;
+    let (bob, _position) = bank.actor::<Account>("bob").state().await?;
+    println!("ada has {balance:?}");
+    println!("bob has {}", bob.cents);
+
     Ok(cluster.shutdown().await?)
 }
