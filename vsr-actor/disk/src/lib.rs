@@ -5,11 +5,13 @@
 //! checkpoint, and the caller decides where blocking calls run. [`Records`] adds a cache, [`Checkpoint`]s and a
 //! [`Stream`] to the engines of a [`Shelf`].
 
+mod error;
 #[cfg(feature = "lsm")]
 mod lsm;
 mod memory;
 mod records;
 
+pub use error::EngineError;
 #[cfg(feature = "lsm")]
 pub use lsm::{DirectoryShelf, LsmEngine};
 pub use memory::{MemoryEngine, MemoryShelf};
@@ -22,7 +24,7 @@ use std::{
     fmt, io,
     ops::Range,
     panic::RefUnwindSafe,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -214,65 +216,6 @@ impl fmt::Debug for Expired {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Expired").field("ranges", &self.ranges).finish_non_exhaustive()
     }
-}
-
-/// Why an [`Engine`] has failed.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum EngineError {
-    /// The disk or a quota is full. The engine has freed what the failed write had taken.
-    #[error("there is no space left for {directory}: free some, or enlarge the disk")]
-    Full {
-        /// The engine's directory.
-        directory: PathBuf,
-    },
-    /// A file is missing, or does not hold what was written.
-    #[error("the records in {directory} are damaged: {reason}")]
-    Damaged {
-        /// The engine's directory.
-        directory: PathBuf,
-        /// What was found.
-        reason: String,
-    },
-    /// The operating system has reported another error, which may pass.
-    #[error("cannot read or write the records in {directory}")]
-    Io {
-        /// The engine's directory.
-        directory: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
-    /// A checkpoint or a stream could not be read from its file, which may pass.
-    #[error("cannot read a checkpoint or a stream of records")]
-    Source(#[source] io::Error),
-    /// A checkpoint or a stream has an unknown format, or is incomplete.
-    #[error("cannot read the stored records: {0}")]
-    Unreadable(String),
-    /// A failed write, or the end of the engine, has closed the files that this read needs.
-    #[error(
-        "the records were closed during a read, after a failed write or to free their space: start it again"
-    )]
-    Closed,
-}
-
-impl EngineError {
-    /// Returns whether the same call may succeed later.
-    #[must_use]
-    pub fn may_pass(&self) -> bool {
-        !matches!(self, Self::Damaged { .. } | Self::Unreadable(_))
-    }
-
-    /// Tells wrong bytes in a checkpoint or a stream from a failed read.
-    fn of_source(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Self::Unreadable(error.to_string()),
-            _ => Self::Source(error),
-        }
-    }
-}
-
-fn invalid(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Enforces the rules for the keys of a commit, so that a test on any engine finds a violation.

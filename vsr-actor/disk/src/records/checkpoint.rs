@@ -2,9 +2,9 @@
 
 use super::{
     BUFFER_BYTES, CACHED_TABLE, Current, Home, Keep, Ledger, NUMBER_KEY, ReadError, Records,
-    stream::read_into, whole::Cursors,
+    cursors::Cursors, stream::read_into,
 };
-use crate::{Bytes, Change, Engine, EngineError, invalid, lock};
+use crate::{Bytes, Change, Engine, EngineError, error::invalid, lock};
 use bincode::config::standard;
 use serde::{Deserialize, Serialize};
 use std::{

@@ -6,7 +6,7 @@
 use super::{
     BUFFER_BYTES, Changes, Current, FIRST_KEY, Home, Keep, Ledger, Records, ledger::put_frame, number_record,
 };
-use crate::{Bytes, Change, EngineError, invalid};
+use crate::{Bytes, Change, EngineError, error::invalid};
 use bincode::config::standard;
 use std::{
     fmt,

@@ -1,19 +1,13 @@
 //! Serves the stream of a checkpoint in chunks, without a copy of it.
 
 use super::{
-    Changes, Checkpoint,
-    ledger::put_frame,
+    Checkpoint,
+    cursors::{CURSORS_MAX, Cursor},
     stream::{END, start},
 };
-use crate::{EngineError, lock};
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicUsize, Ordering::Relaxed},
-};
+use crate::lock;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 use vsr_core::{Blob, BlobError, State, StateDigest};
-
-/// The most readers of one checkpoint at a time.
-const CURSORS_MAX: usize = 8;
 
 /// All records of a durable checkpoint, as the bytes of a [`Stream`](super::Stream).
 ///
@@ -23,46 +17,6 @@ const CURSORS_MAX: usize = 8;
 pub struct Whole {
     checkpoint: Arc<Checkpoint>,
     bytes: u64,
-}
-
-#[derive(Default)]
-pub(super) struct Cursors {
-    /// The one that was used last comes last. One that is being read is not in the list.
-    open: Mutex<Vec<Cursor>>,
-    /// The readers that were announced, and have not begun.
-    expected: AtomicUsize,
-}
-
-impl Cursors {
-    /// Counts an announced reader as begun. Returns `false` if none was announced.
-    fn begin_expected(&self) -> bool {
-        self.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
-    }
-
-    /// Removes the cursor that is closest to `offset` and has not passed it.
-    fn take_nearest(&self, offset: u64) -> Option<Cursor> {
-        let mut open = lock(&self.open);
-        let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
-        let (index, _) = usable.max_by_key(|(_, cursor)| cursor.offset)?;
-        Some(open.remove(index))
-    }
-
-    /// Keeps a cursor for the next read, and closes the least recently used ones above the limit.
-    fn put_back(&self, cursor: Cursor) {
-        let mut open = lock(&self.open);
-        open.push(cursor);
-
-        let excess = open.len().saturating_sub(CURSORS_MAX);
-        open.drain(..excess);
-    }
-}
-
-/// The position of one reader in the stream.
-struct Cursor {
-    /// The offset of `bytes` in the stream.
-    offset: u64,
-    bytes: Vec<u8>,
-    records: Option<Changes<'static, Arc<EngineError>>>,
 }
 
 impl Checkpoint {
@@ -112,30 +66,6 @@ impl Whole {
     #[must_use]
     pub fn checkpoint(&self) -> &Arc<Checkpoint> {
         &self.checkpoint
-    }
-}
-
-impl Cursor {
-    /// Drops the bytes before `offset`, and reads beyond `end`. So the sum is verified before the last bytes leave.
-    fn advance(&mut self, offset: u64, end: u64) -> Result<(), BlobError> {
-        loop {
-            let passed = (offset - self.offset).min(self.bytes.len() as u64);
-            self.bytes.drain(..passed as usize);
-            self.offset += passed;
-
-            let Some(records) = &mut self.records else { return Ok(()) };
-            if self.offset + self.bytes.len() as u64 > end {
-                return Ok(());
-            }
-
-            match records.next().transpose().map_err(|error| BlobError::new(error.to_string()))? {
-                Some((key, value)) => put_frame(&key, value.as_deref().unwrap_or_default(), &mut self.bytes),
-                None => {
-                    self.bytes.extend(END);
-                    self.records = None;
-                }
-            }
-        }
     }
 }
 
