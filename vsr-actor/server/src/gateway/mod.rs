@@ -1,42 +1,32 @@
 //! Serves the application's HTTP gateway beside a replica.
 
 mod connections;
+mod origins;
 mod runtime;
 mod tokens;
 
 use crate::{
     Program, ServeError, Server,
-    http::{has_own_origin, is_called_by_address, looks_proxied},
     machine::{GatewayPort, HostedGateway},
     replica::handle,
     serve::listen,
     settings::{GatewaySettings, OptionsError},
     tls::{Tls, TlsFiles},
 };
-use axum::{
-    Router,
-    extract::Request,
-    http::{
-        HeaderValue, Method, Uri,
-        header::{ORIGIN, RETRY_AFTER},
-    },
-    middleware::map_request,
-};
+use origins::{guarded, origin, with_cors};
 use runtime::OwnRuntime;
-use std::{future::ready, sync::Arc, time::Duration};
+use std::{future::ready, sync::Arc};
 use tokens::Tokens;
 use tokio::task::JoinSet;
-use tower_http::cors::{AllowHeaders, CorsLayer};
 use tracing::warn;
 use vsr_actor::{
     Cluster,
     actors::{ActorSystem, ActorTypes, Actors},
 };
-use vsr_gateway::{Gateway, IGNORED_FIELDS, NULL_NUMBERS, Problem};
+use vsr_gateway::Gateway;
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 const CONNECTIONS_MAX: usize = 1024;
-const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
 
 const NO_TOKENS: &str = "the gateway has no tokens, so a proxy in front of it opens all routes to all its callers: set --http-tokens";
 
@@ -131,53 +121,5 @@ async fn open(
                 drop((runtime, reloads));
             })
         }),
-    })
-}
-
-/// Without tokens, localhost is no protection from pages in a browser, or from the callers of a proxy. Not every
-/// proxy can be noticed.
-fn guarded(router: Router, origins: Vec<HeaderValue>, is_open_to_all: bool) -> Router {
-    router.layer(map_request(move |request: Request| {
-        let headers = request.headers();
-        // A proxy replaces the host, but the browser knows which site it has called.
-        let is_vouched_for =
-            is_open_to_all && headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
-        let is_listed = headers.get(ORIGIN).is_some_and(|origin| origins.contains(origin));
-        ready(if !has_own_origin(headers) && !is_vouched_for && !is_listed {
-            Err(Problem::forbidden(
-                "the request is from a page of another site: allow that with --http-cors-origin",
-            ))
-        } else if !is_open_to_all && (!is_called_by_address(headers) || looks_proxied(&request)) {
-            Err(Problem::forbidden(
-                "the request came through a proxy or a host name: set --http-tokens or --http-no-auth",
-            ))
-        } else {
-            Ok(request)
-        })
-    }))
-}
-
-fn with_cors(router: Router, origins: Vec<HeaderValue>) -> Router {
-    if origins.is_empty() {
-        return router;
-    }
-    let cors = CorsLayer::new().allow_origin(origins).allow_methods([Method::GET, Method::POST]);
-    router.layer(
-        cors.allow_headers(AllowHeaders::mirror_request())
-            .expose_headers([RETRY_AFTER, IGNORED_FIELDS, NULL_NUMBERS])
-            .max_age(PREFLIGHT_AGE),
-    )
-}
-
-/// Returns an origin as browsers write it.
-fn origin(text: &str) -> Result<HeaderValue, String> {
-    let parse = || {
-        let uri: Uri = text.to_ascii_lowercase().parse().ok()?;
-        let (scheme, host) = (uri.scheme_str()?, uri.authority()?.as_str());
-        let host = host.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(host);
-        format!("{scheme}://{host}").parse().ok().filter(|_| uri.path() == "/" && !host.contains(['*', '@']))
-    };
-    parse().ok_or_else(|| {
-        format!("--http-cors-origin {text:?} is not one site: write it as https://shop.example")
     })
 }

@@ -1,20 +1,24 @@
 //! The admin route behind the actor commands. Requests travel as JSON in the body, so any key is safe.
 
+mod effects;
+mod limits;
+mod lists;
+
 use super::{
     effects::check_name,
     find, json,
-    monitor::{PAUSED, held, held_effects, stored_values},
-    protocol::{Answer, List, Outcome, Request, check_type},
+    monitor::{held, held_effects},
+    protocol::{Answer, Outcome, Request, check_type},
     send::SendJson,
-    table::{self, Row},
-    workflows,
+    table, workflows,
 };
 use crate::Program;
-use serde_json::Value;
-use tokio::task::JoinSet;
+use effects::{change_effects, joined};
+use limits::limits;
+use lists::page;
 use vsr_actor::{
     ErrorChain,
-    actors::{ActorLimits, ActorSystem, DiskLimits, EffectStatus, PendingEffect, Position, Stats},
+    actors::{ActorSystem, Stats},
 };
 
 /// What the route works on.
@@ -165,44 +169,6 @@ async fn show(system: &ActorSystem, stats: &Stats, type_name: &str, key: &str) -
     Err(format!("no actor has this key: {advice}").into())
 }
 
-/// Answers [`Request::ChangeEffects`].
-async fn change_effects(
-    group: &Group,
-    stats: &Stats,
-    name: String,
-    discards: bool,
-    after: Option<(Position, Position)>,
-    count: u64,
-) -> Outcome {
-    if after.is_none() {
-        group.check_effect_type(stats, &name)?;
-    }
-
-    let head = after.map_or(stats.position, |(_, head)| head);
-    let (effects, last) =
-        change_page(&group.system, &name, discards, (after.map(|(last, _)| last), head)).await?;
-    let steps = workflows::discards::note(stats, &effects).filter(|_| discards);
-    let count = count + effects.len() as u64;
-    let after = last.map(|last| (last, head));
-
-    // A discard cannot be undone, so the operator needs to know what it has hit.
-    let output: String = effects
-        .iter()
-        .filter(|_| discards)
-        .map(|effect| format!("discarded effect {}\n", effect.id))
-        .collect();
-    if after.is_some() {
-        let next = Some(Request::ChangeEffects { name, discards, after, count });
-        return Ok(Answer { output, note: steps, next });
-    }
-
-    let warning = "This includes effects that had not failed. An attempt in flight may still succeed.";
-    let note = (discards && count > 0).then(|| warning.into()).or(held(stats));
-    let verb = if discards { "discarded" } else { "queued" };
-    let total = changed(verb, "effect", None::<u64>, count, "")?;
-    Ok(Answer { output: output + &total, note: joined(steps, note), next: None })
-}
-
 /// Deletes the next actors of a type, after `before` others.
 async fn delete_page(system: &ActorSystem, stats: &Stats, type_name: String, before: u64) -> Outcome {
     /// A line shows the progress after this many.
@@ -221,39 +187,6 @@ async fn delete_page(system: &ActorSystem, stats: &Stats, type_name: String, bef
     Ok(Answer { output, note, next: (count > before).then_some(Request::DeleteType { type_name, count }) })
 }
 
-/// Changes the effects of one type on the page behind `after`. Returns them, and the end of the page unless
-/// it has reached `head`: a busy group always has another page.
-async fn change_page(
-    system: &ActorSystem,
-    name: &str,
-    discards: bool,
-    (after, head): (Option<Position>, Position),
-) -> Outcome<(Vec<PendingEffect>, Option<Position>)> {
-    let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
-    let chosen = page.iter().filter(|effect| {
-        effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head
-    });
-    let change = |id| {
-        let system = system.clone();
-        let one = Some(id);
-        async move {
-            let count =
-                if discards { system.discard_effects(one).await } else { system.retry_effects(one).await };
-            count.map(|count| (count > 0).then_some(id)).transpose()
-        }
-    };
-
-    let results = chosen.map(|effect| change(effect.id)).collect::<JoinSet<_>>().join_all().await;
-    let mut ids = results.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
-    ids.sort_unstable();
-    let changed = page.iter().filter(|effect| ids.binary_search(&effect.id).is_ok()).cloned().collect();
-    Ok((changed, page.last().map(|effect| effect.id).filter(|last| *last < head)))
-}
-
-fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
-    first.into_iter().chain(second).reduce(|first, second| format!("{first} {second}"))
-}
-
 /// Describes a change. An id that matched nothing is an error.
 fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &str) -> Outcome<String> {
     match (id.map(|id| id.to_string()), count) {
@@ -261,93 +194,4 @@ fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &
         (Some(id), _) => Ok(format!("{verb} {noun} {id}\n")),
         (None, _) => Ok(format!("{verb} {count} {noun}{}\n", if count == 1 { "" } else { "s" })),
     }
-}
-
-async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
-    let system = &group.system;
-    let (is_first, header, rows, next, warning): (_, _, Vec<Row>, _, _) = match list {
-        List::Types => (
-            true,
-            table::TYPE_HEADER,
-            stats.actors.iter().map(table::actor_type).collect(),
-            None,
-            stored_values(stats),
-        ),
-        List::Keys { type_name, after } => {
-            check_type(stats, &type_name)?;
-            let mut keys = system.list_by_name(&type_name, after.as_deref()).await?;
-            let rows = keys.iter().map(|key| table::key(key)).collect();
-            let next = keys.pop().map(|last| List::Keys { type_name, after: Some(last) });
-            (after.is_none(), &[][..], rows, next, None)
-        }
-        List::DeadLetters { after } => {
-            let letters = system.dead_letters(after).await?;
-            let rows = letters.iter().map(table::dead_letter).collect();
-            let next = letters.last().map(|last| List::DeadLetters { after: Some(last.id) });
-            (
-                after.is_none(),
-                table::DEAD_LETTER_HEADER,
-                rows,
-                next,
-                stats.deliveries_paused.then(|| PAUSED.into()),
-            )
-        }
-        List::Effects { after } => {
-            let effects = system.effects(after).await?;
-            let rows = effects.iter().map(|effect| table::effect(effect, stats)).collect();
-            let next = effects.last().map(|last| List::Effects { after: Some(last.id) });
-            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
-        }
-        List::SomeEffects { after, name, failing } => {
-            if let Some(name) = name.as_ref().filter(|_| after.is_none()) {
-                group.check_effect_type(stats, name)?;
-            }
-            let effects =
-                if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
-            let chosen =
-                effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
-            let rows = chosen.map(|effect| table::effect(effect, stats)).collect();
-            let next = effects.last().map(|last| List::SomeEffects { after: Some(last.id), name, failing });
-            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
-        }
-    };
-    let output = table::page_text(if is_first { header } else { &[] }, rows, json);
-    Ok(Answer { output, note: warning, next: next.map(|list| Request::List { list, json }) })
-}
-
-/// Applies the changes, if there are any, and returns the table of the limits.
-async fn limits(
-    system: &ActorSystem,
-    (limits, disk_limits): (ActorLimits, DiskLimits),
-    changes: Vec<(String, String)>,
-) -> Outcome<String> {
-    let mut groups = [serde_json::to_value(limits)?, serde_json::to_value(disk_limits)?];
-    for (name, text) in &changes {
-        let Some(field) = groups.iter_mut().find_map(|fields| fields.get_mut(name.replace('-', "_"))) else {
-            return Err(
-                format!("there is no limit {}: `actors limits` lists them", json::string(name)).into()
-            );
-        };
-        let invalid = |wanted| format!("{name} cannot be {}: give {wanted}", json::string(text));
-        *field = if field.is_number() {
-            text.parse::<u64>().map_err(|_| invalid("a whole number"))?.into()
-        } else {
-            let duration = humantime::parse_duration(text).map_err(|_| invalid("a duration such as 12h"))?;
-            humantime::format_duration(duration).to_string().into()
-        };
-    }
-
-    let new = serde_json::from_value(groups[0].clone())?;
-    let new_for_disk = serde_json::from_value(groups[1].clone())?;
-    if new != limits {
-        system.set_limits(new).await?;
-    }
-    if new_for_disk != disk_limits {
-        system.set_disk_limits(new_for_disk).await?;
-    }
-
-    let line = |(name, value): (&String, &Value)| {
-        vec![name.clone(), value.as_str().map_or_else(|| value.to_string(), Into::into)]
-    };
-    Ok(table::columns(&groups.iter().filter_map(Value::as_object).flatten().map(line).collect::<Vec<_>>()))
 }

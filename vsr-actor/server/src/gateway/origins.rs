@@ -1,0 +1,65 @@
+//! Decides which sites may call the gateway from a browser.
+
+use crate::http::{has_own_origin, is_called_by_address, looks_proxied};
+use axum::{
+    Router,
+    extract::Request,
+    http::{
+        HeaderValue, Method, Uri,
+        header::{ORIGIN, RETRY_AFTER},
+    },
+    middleware::map_request,
+};
+use std::{future::ready, time::Duration};
+use tower_http::cors::{AllowHeaders, CorsLayer};
+use vsr_gateway::{IGNORED_FIELDS, NULL_NUMBERS, Problem};
+
+const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
+
+/// Without tokens, localhost is no protection from pages in a browser, or from the callers of a proxy. Not every
+/// proxy can be noticed.
+pub(super) fn guarded(router: Router, origins: Vec<HeaderValue>, is_open_to_all: bool) -> Router {
+    router.layer(map_request(move |request: Request| {
+        let headers = request.headers();
+        // A proxy replaces the host, but the browser knows which site it has called.
+        let is_vouched_for =
+            is_open_to_all && headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+        let is_listed = headers.get(ORIGIN).is_some_and(|origin| origins.contains(origin));
+        ready(if !has_own_origin(headers) && !is_vouched_for && !is_listed {
+            Err(Problem::forbidden(
+                "the request is from a page of another site: allow that with --http-cors-origin",
+            ))
+        } else if !is_open_to_all && (!is_called_by_address(headers) || looks_proxied(&request)) {
+            Err(Problem::forbidden(
+                "the request came through a proxy or a host name: set --http-tokens or --http-no-auth",
+            ))
+        } else {
+            Ok(request)
+        })
+    }))
+}
+
+pub(super) fn with_cors(router: Router, origins: Vec<HeaderValue>) -> Router {
+    if origins.is_empty() {
+        return router;
+    }
+    let cors = CorsLayer::new().allow_origin(origins).allow_methods([Method::GET, Method::POST]);
+    router.layer(
+        cors.allow_headers(AllowHeaders::mirror_request())
+            .expose_headers([RETRY_AFTER, IGNORED_FIELDS, NULL_NUMBERS])
+            .max_age(PREFLIGHT_AGE),
+    )
+}
+
+/// Returns an origin as browsers write it.
+pub(super) fn origin(text: &str) -> Result<HeaderValue, String> {
+    let parse = || {
+        let uri: Uri = text.to_ascii_lowercase().parse().ok()?;
+        let (scheme, host) = (uri.scheme_str()?, uri.authority()?.as_str());
+        let host = host.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(host);
+        format!("{scheme}://{host}").parse().ok().filter(|_| uri.path() == "/" && !host.contains(['*', '@']))
+    };
+    parse().ok_or_else(|| {
+        format!("--http-cors-origin {text:?} is not one site: write it as https://shop.example")
+    })
+}
