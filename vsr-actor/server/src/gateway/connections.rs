@@ -1,6 +1,9 @@
 //! The connections of the gateway: their number, their timeouts and their end.
 
-use crate::tls::{Tls, refuse};
+use crate::{
+    http::{Pool, accept_until},
+    tls::{Tls, refuse},
+};
 use axum::{Extension, Router, http::StatusCode};
 use hyper::server::conn::http1;
 use hyper_util::{
@@ -12,11 +15,10 @@ use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink},
     net::{TcpListener, TcpStream},
     sync::watch,
-    task::JoinSet,
-    time::{sleep, timeout},
+    time::timeout,
 };
 use tokio_io_timeout::TimeoutWriter;
-use tracing::{debug, warn};
+use tracing::debug;
 use vsr_gateway::{Brief, Problem, Shutdown};
 
 /// How long a connection may be idle, or take for its headers. nginx reuses one for 60 seconds, and a request must not
@@ -35,7 +37,6 @@ const BRIEF_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How many connections beyond those are told so at once. Further ones wait to be accepted.
 const REFUSALS_MAX: usize = 32;
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How much of a refused request is still read, and for how long.
 const LINGER_BYTES_MAX: u64 = 64 << 20;
@@ -43,12 +44,18 @@ const LINGER: Duration = Duration::from_secs(2);
 
 type Stop = watch::Receiver<bool>;
 
+/// How long a connection may stay, which depends on how many others are open.
 #[derive(Clone, Copy, PartialEq)]
 enum Stay {
+    /// Any number of requests.
     Long,
+    /// One request that is no stream and no long poll.
     Brief,
+    /// No request: the client receives status 503.
+    Refused,
 }
 
+/// Serves requests until `stop` changes, and then gives those in flight time to finish.
 pub(super) async fn serve(
     listener: TcpListener,
     tls: Option<Tls>,
@@ -58,49 +65,25 @@ pub(super) async fn serve(
 ) {
     let router = router.layer(Extension(Shutdown::new(stop.clone())));
     let brief_router = router.clone().layer(Extension(Brief));
-    let mut open = JoinSet::new();
-    let mut brief = JoinSet::new();
-    let mut refused = JoinSet::new();
-    let mut is_failing = false;
+    let connection_stop = stop.clone();
+    let serve_one = |stream, stay| {
+        let router = if stay == Stay::Brief { &brief_router } else { &router };
+        connection(stream, tls.clone(), router.clone(), stay, connection_stop.clone())
+    };
 
-    loop {
-        let has_room = open.len() < places || brief.len() < BRIEF_MAX || refused.len() < REFUSALS_MAX;
-        let accepted = tokio::select! {
-            biased;
-            _ = stop.changed() => break,
-            Some(_) = open.join_next() => continue,
-            Some(_) = brief.join_next() => continue,
-            Some(_) = refused.join_next() => continue,
-            accepted = listener.accept(), if has_room => accepted,
-        };
-        let was_failing = std::mem::replace(&mut is_failing, accepted.is_err());
-        match accepted {
-            Ok((stream, _)) if open.len() < places => {
-                _ = open.spawn(connection(stream, tls.clone(), router.clone(), Stay::Long, stop.clone()))
-            }
-            Ok((stream, _)) if brief.len() < BRIEF_MAX => {
-                _ = brief.spawn(connection(
-                    stream,
-                    tls.clone(),
-                    brief_router.clone(),
-                    Stay::Brief,
-                    stop.clone(),
-                ))
-            }
-            Ok((stream, _)) => _ = refused.spawn(timeout(LINGER, turn_away(stream, tls.clone()))),
-            Err(error) => {
-                if !was_failing {
-                    warn!(%error, "cannot accept connections at the gateway; retrying");
-                }
-                sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
+    let mut long = Pool::new(Stay::Long, places);
+    let mut brief = Pool::new(Stay::Brief, BRIEF_MAX);
+    let mut refused = Pool::new(Stay::Refused, REFUSALS_MAX);
+    let pools = &mut [&mut long, &mut brief, &mut refused];
+    accept_until(&listener, "at the gateway", pools, stop.changed(), serve_one).await;
+
+    // Close the port first, so that new clients try another replica at once.
     drop(listener);
-    _ = timeout(SHUTDOWN_TIMEOUT, async {
-        while open.join_next().await.is_some() || brief.join_next().await.is_some() {}
-    })
-    .await;
+    let drain = async {
+        while long.tasks.join_next().await.is_some() {}
+        while brief.tasks.join_next().await.is_some() {}
+    };
+    _ = timeout(SHUTDOWN_TIMEOUT, drain).await;
 }
 
 async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
@@ -111,6 +94,11 @@ async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
 }
 
 async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stay: Stay, stop: Stop) {
+    if stay == Stay::Refused {
+        _ = timeout(LINGER, turn_away(stream, tls)).await;
+        return;
+    }
+
     // Nagle's algorithm would delay an event that closely follows another.
     _ = stream.set_nodelay(true);
     let Some(tls) = tls else { return answer_all(stream, router, stay, stop).await };

@@ -1,7 +1,9 @@
 //! The HTTP server behind the admin port, and the parts that the gateway shares with it.
 
+mod accept;
 mod origin;
 
+pub(crate) use accept::{Pool, accept_until};
 pub(crate) use origin::{has_own_origin, is_called_by_address, looks_proxied};
 
 use crate::tls::Tls;
@@ -18,17 +20,16 @@ use std::{
     convert::Infallible,
     fmt, io,
     net::IpAddr,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    task::JoinSet,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
-use tracing::{debug, warn};
+use tracing::debug;
 
 /// The header of a refusal after which a command should not try other replicas.
 pub(crate) const FINAL: &str = "vsr-final";
@@ -39,8 +40,6 @@ const CONNECTIONS_MAX: usize = 64;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a request's headers.
 const REQUEST_BYTES_MAX: usize = 16 << 10;
-/// The pause after `accept` fails, for example because the process is out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 pub(crate) const PROMETHEUS: HeaderValue =
@@ -115,37 +114,20 @@ pub(crate) async fn serve(
     site: Site,
     stop: impl Future<Output = ()>,
 ) {
-    let mut stop = pin!(stop);
-    let mut connections = JoinSet::new();
-    let mut is_short = false;
-    loop {
-        tokio::select! {
-            () = &mut stop => break,
-            // Reap finished tasks.
-            Some(_) = connections.join_next() => {}
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => {
-                    is_short = false;
-                    let timer = IdleTimer::new(CONNECTION_TIMEOUT);
-                    let connection = connection(stream, tls.clone(), site.clone(), timer.clone());
-                    connections.spawn(async move {
-                        tokio::select! {
-                            () = connection => {}
-                            () = timer.end() => {}
-                        }
-                    });
-                }
-                Err(error) => {
-                    if !is_short {
-                        warn!(%error, "cannot accept connections on the admin port; retrying");
-                    }
-                    is_short = true;
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            },
+    let serve_one = |stream, ()| {
+        let timer = IdleTimer::new(CONNECTION_TIMEOUT);
+        let connection = connection(stream, tls.clone(), site.clone(), timer.clone());
+        async move {
+            tokio::select! {
+                () = connection => {}
+                () = timer.end() => {}
+            }
         }
-    }
-    connections.shutdown().await;
+    };
+
+    let mut pool = Pool::new((), CONNECTIONS_MAX);
+    accept_until(&listener, "on the admin port", &mut [&mut pool], stop, serve_one).await;
+    pool.tasks.shutdown().await;
 }
 
 async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, timer: IdleTimer) {
