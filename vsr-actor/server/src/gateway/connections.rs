@@ -102,6 +102,7 @@ async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stay: S
     // Nagle's algorithm would delay an event that closely follows another.
     _ = stream.set_nodelay(true);
     let Some(tls) = tls else { return answer_all(stream, router, stay, stop).await };
+
     let needs_tls =
         whole_response(StatusCode::BAD_REQUEST, "bad-request", "this port requires TLS: use https://");
     match tls.accept(stream, &needs_tls).await {
@@ -120,6 +121,7 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, stay: S
         .keep_alive(stay == Stay::Long)
         .max_buf_size(HEADER_BYTES_MAX)
         .serve_connection(TokioIo::new(Box::pin(stream)), TowerToHyperService::new(router));
+
     let ended = tokio::select! {
         ended = &mut connection => ended,
         _ = stop.changed() => {
@@ -127,7 +129,10 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, stay: S
             return drop(connection.await);
         }
     };
-    let (parts, mut last_words) = (connection.into_parts(), Vec::new());
+
+    // An idle connection is closed silently. Only a client that has begun a request expects an answer.
+    let parts = connection.into_parts();
+    let mut last_words = Vec::new();
     if ended.is_err_and(|error| error.is_timeout()) && !parts.read_buf.is_empty() {
         let message = format!("the headers did not arrive within {header_timeout:?}: send the request again");
         last_words = whole_response(StatusCode::REQUEST_TIMEOUT, "timeout", &message);
@@ -157,7 +162,8 @@ mod tests {
 
     /// Sends bytes, and reads nothing until the server has given up.
     async fn answer_to(request: &str) -> String {
-        let ((mut client, server), (_running, stop)) = (duplex(4 * HEADER_BYTES_MAX), watch::channel(false));
+        let (mut client, server) = duplex(4 * HEADER_BYTES_MAX);
+        let (_running, stop) = watch::channel(false);
         client.write_all(request.as_bytes()).await.expect("it has room");
         let router = Router::new().fallback(async || "x".repeat(1 << 20));
         timeout(2 * TIMEOUT, answer_all(server, router, Stay::Long, stop))

@@ -13,11 +13,11 @@ use crate::{
     settings::{GatewaySettings, OptionsError},
     tls::{Tls, TlsFiles},
 };
-use origins::{guarded, origin, with_cors};
+use axum::{Router, http::HeaderValue};
 use runtime::OwnRuntime;
-use std::{future::ready, sync::Arc};
+use std::{future::ready, net::SocketAddr, path::PathBuf, sync::Arc};
 use tokens::Tokens;
-use tokio::task::JoinSet;
+use tokio::{net::TcpListener, task::JoinSet};
 use tracing::warn;
 use vsr_actor::{
     Cluster,
@@ -58,34 +58,19 @@ async fn open(
     program: Program,
     settings: GatewaySettings,
 ) -> Result<GatewayPort, ServeError> {
-    let invalid = |reason: String| ServeError::from(OptionsError::Gateway { reason });
     let gateway = if settings.http_strict == Some(true) { gateway.strict() } else { gateway };
     let is_open_to_all = settings.http_no_auth == Some(true);
     if is_open_to_all && settings.http_tokens.is_some() {
         return Err(invalid("--http-no-auth contradicts --http-tokens: remove one".into()));
     }
+
     let tokens =
         settings.http_tokens.map(|path| Tokens::read(path, &gateway)).transpose().map_err(invalid)?;
-    let origins = settings
-        .http_cors_origin
-        .iter()
-        .map(|it| origin(it))
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(invalid)?;
-    let tls = match (settings.http_tls_cert, settings.http_tls_key) {
-        (None, None) => None,
-        (Some(certificate), Some(key)) => Some(
-            Tls::new(TlsFiles { certificate, key, authorities: None })
-                .map_err(|error| invalid(format!("the gateway cannot use TLS: {error}")))?,
-        ),
-        _ => return Err(invalid("give both --http-tls-cert and --http-tls-key, or neither".into())),
-    };
-    let wanted = settings.http_listen.as_deref().unwrap_or(DEFAULT_ADDRESS);
-    let bind = |address| listen(address, "HTTP requests", "http-listen");
-    let (listener, address) = match bind(wanted).await {
-        Err(_) if program.is_dev() && settings.http_listen.is_none() => bind("127.0.0.1:0").await?,
-        bound => bound?,
-    };
+    let origins = origins::parse(&settings.http_cors_origin).map_err(invalid)?;
+    let tls = read_tls(settings.http_tls_cert, settings.http_tls_key).map_err(invalid)?;
+
+    // The setting may be a host name, so only the bound address shows whether the port is local.
+    let (listener, address) = bind(&program, settings.http_listen.as_deref()).await?;
     let is_local = address.ip().to_canonical().is_loopback();
     if !is_local && tokens.is_none() && !is_open_to_all {
         return Err(invalid(format!(
@@ -105,21 +90,62 @@ async fn open(
         scheme: if tls.is_some() { "https" } else { "http" },
         connections: settings.http_connections.map_or(CONNECTIONS_MAX, usize::from),
         serve: Box::new(move |system, id, places, stop| {
-            let mut reloads = JoinSet::from_iter(tokens.clone().map(|tokens| tokens.keep_reloaded(id)));
-            reloads.extend(tls.clone().map(|tls| tls.keep_renewed(format!("{}_http", program.prefix()), id)));
-            let router = match tokens {
-                Some(tokens) => gateway.router(system, move |access| ready(tokens.authorize(&access))),
-                None => guarded(
-                    gateway.router(system, |_| ready(Ok(String::new()))),
-                    origins.clone(),
-                    is_open_to_all,
-                ),
-            };
+            let mut reloads = JoinSet::new();
+            if let Some(tokens) = &tokens {
+                reloads.spawn(tokens.clone().keep_reloaded(id));
+            }
+            if let Some(tls) = &tls {
+                reloads.spawn(tls.clone().keep_renewed(format!("{}_http", program.prefix()), id));
+            }
+
+            let router = router(gateway, system, tokens, origins, is_open_to_all);
             Box::pin(async move {
-                let serving = connections::serve(listener, tls, with_cors(router, origins), places, stop);
-                _ = runtime.handle.spawn(serving).await;
-                drop((runtime, reloads));
+                _ = runtime.handle.spawn(connections::serve(listener, tls, router, places, stop)).await;
+
+                // The future owns both, so that they also end if it is dropped.
+                drop(runtime);
+                drop(reloads);
             })
         }),
     })
+}
+
+fn invalid(reason: String) -> ServeError {
+    OptionsError::Gateway { reason }.into()
+}
+
+fn read_tls(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option<Tls>, String> {
+    let files = match (certificate, key) {
+        (None, None) => return Ok(None),
+        (Some(certificate), Some(key)) => TlsFiles { certificate, key, authorities: None },
+        _ => return Err("give both --http-tls-cert and --http-tls-key, or neither".into()),
+    };
+    Tls::new(files).map(Some).map_err(|error| format!("the gateway cannot use TLS: {error}"))
+}
+
+async fn bind(program: &Program, wanted: Option<&str>) -> Result<(TcpListener, SocketAddr), ServeError> {
+    let listen_at = |address| listen(address, "HTTP requests", "http-listen");
+    match listen_at(wanted.unwrap_or(DEFAULT_ADDRESS)).await {
+        // `dev` must start without flags, even if another program has the default port.
+        Err(_) if program.is_dev() && wanted.is_none() => listen_at("127.0.0.1:0").await,
+        bound => bound,
+    }
+}
+
+/// Returns the application's routes behind a check of the token or, without tokens, of the origin.
+fn router(
+    gateway: Gateway,
+    system: ActorSystem,
+    tokens: Option<Arc<Tokens>>,
+    origins: Vec<HeaderValue>,
+    is_open_to_all: bool,
+) -> Router {
+    let router = match tokens {
+        Some(tokens) => gateway.router(system, move |access| ready(tokens.authorize(&access))),
+        None => {
+            let anonymous = gateway.router(system, |_| ready(Ok(String::new())));
+            origins::guarded(anonymous, origins.clone(), is_open_to_all)
+        }
+    };
+    origins::with_cors(router, origins)
 }

@@ -48,8 +48,15 @@ type Grants = HashMap<String, Vec<Grant>>;
 pub(super) struct Tokens {
     path: PathBuf,
     gateway: Gateway,
-    /// The text that was last accepted, and its grants.
-    current: RwLock<(Option<String>, Grants)>,
+    current: RwLock<Accepted>,
+}
+
+/// The last version of the file that was valid.
+#[derive(Default)]
+struct Accepted {
+    /// `None` before the first read.
+    text: Option<String>,
+    grants: Grants,
 }
 
 impl Tokens {
@@ -62,11 +69,12 @@ impl Tokens {
     fn reload(&self) -> Result<bool, String> {
         let invalid = |reason| format!("cannot use the --http-tokens file {}: {reason}", self.path.display());
         let text = fs::read_to_string(&self.path).map_err(|error| invalid(error.to_string()))?;
-        if self.current.read().unwrap_or_else(PoisonError::into_inner).0.as_ref() == Some(&text) {
+        if self.current.read().unwrap_or_else(PoisonError::into_inner).text.as_ref() == Some(&text) {
             return Ok(false);
         }
+
         let grants = parse(&text, &self.gateway).map_err(invalid)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (Some(text), grants);
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Accepted { text: Some(text), grants };
         Ok(true)
     }
 
@@ -92,25 +100,25 @@ impl Tokens {
     /// Returns the caller's name.
     pub(super) fn authorize(&self, access: &Access) -> Result<String, Problem> {
         // The time of the lookup depends only on the hash, which reveals nothing about a valid token.
-        let hash = digest(&SHA256, access.bearer_token()?.as_bytes());
-        let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
-        let hash: String = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
+        let hash = sha256_hex(access.bearer_token()?);
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
-        let grants = current
-            .1
-            .get(&hash)
-            .ok_or_else(|| Problem::unauthenticated("the token is unknown or was revoked"))?;
-        let has_route = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &access.route));
-        let allows = |grant: &&Grant| match &access.key {
-            Some(key) => has_route(&grant.routes) && grant.key_prefixes.iter().any(|it| key.starts_with(it)),
-            None => has_route(&grant.listings),
+        let Some(grants) = current.grants.get(&hash) else {
+            return Err(Problem::unauthenticated("the token is unknown or was revoked"));
         };
-        grants.iter().find(allows).map(|grant| grant.name.clone()).ok_or_else(|| {
-            let (route, what) =
-                (&access.route, access.key.as_ref().map_or("as a listing", |_| "with this key"));
-            Problem::forbidden(format!("the token has no grant for {route} {what}"))
-        })
+
+        if let Some(grant) = grants.iter().find(|grant| grant.allows(access)) {
+            return Ok(grant.name.clone());
+        }
+
+        let scope = if access.key.is_some() { "with this key" } else { "as a listing" };
+        Err(Problem::forbidden(format!("the token has no grant for {} {scope}", access.route)))
     }
+}
+
+fn sha256_hex(token: &str) -> String {
+    let hash = digest(&SHA256, token.as_bytes());
+    let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
 fn matches(pattern: &str, route: &str) -> bool {
@@ -123,6 +131,7 @@ fn parse(text: &str, gateway: &Gateway) -> Result<Grants, String> {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
         format!("line {}: {}", before.filter(|byte| *byte == b'\n').count() + 1, error.message())
     })?;
+
     let mut grants = Grants::new();
     for grant in token {
         grant.check(gateway).map_err(|reason| format!("the token {:?}: {reason}", grant.name))?;
@@ -139,6 +148,16 @@ fn parse(text: &str, gateway: &Gateway) -> Result<Grants, String> {
 }
 
 impl Grant {
+    fn allows(&self, access: &Access) -> bool {
+        let has_route = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &access.route));
+        match &access.key {
+            Some(key) => {
+                has_route(&self.routes) && self.key_prefixes.iter().any(|prefix| key.starts_with(prefix))
+            }
+            None => has_route(&self.listings),
+        }
+    }
+
     fn check(&self, gateway: &Gateway) -> Result<(), String> {
         if !(1..=NAME_BYTES_MAX).contains(&self.name.len()) {
             return Err(format!("its name must have 1 to {NAME_BYTES_MAX} bytes"));
@@ -146,6 +165,7 @@ impl Grant {
         if self.sha256.len() != 64 || !self.sha256.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err("sha256 must be the 64 digits that `printf %s TOKEN | sha256sum` prints".into());
         }
+
         if !self.routes.is_empty() && self.key_prefixes.is_empty() {
             return Err(
                 r#"it has routes but no keys: add key-prefixes, or `key-prefixes = [""]` for all"#.into()
@@ -158,24 +178,23 @@ impl Grant {
                     .into(),
             );
         }
-        for (field, patterns, takes_key) in
-            [("routes", &self.routes, true), ("listings", &self.listings, false)]
-        {
-            let known =
-                Vec::from_iter(gateway.routes().filter(|it| it.1 == takes_key).map(|(route, _)| route));
-            // Only a warning, so that a rollback can start with the file of a later release.
-            for pattern in
-                patterns.iter().filter(|pattern| !known.iter().any(|route| matches(pattern, route)))
-            {
-                warn!(
-                    token = self.name,
-                    pattern,
-                    "a grant matches none of the gateway's {field}: {}",
-                    known.join(", ")
-                );
+
+        let keyed = gateway.routes().filter_map(|(route, takes_key)| takes_key.then_some(route));
+        self.warn_of_unmatched("routes", &self.routes, &Vec::from_iter(keyed));
+
+        let listings = gateway.routes().filter_map(|(route, takes_key)| (!takes_key).then_some(route));
+        self.warn_of_unmatched("listings", &self.listings, &Vec::from_iter(listings));
+        Ok(())
+    }
+
+    /// Only warns, so that a rollback can start with the file of a later release.
+    fn warn_of_unmatched(&self, field: &str, patterns: &[String], known: &[&str]) {
+        for pattern in patterns {
+            if !known.iter().any(|route| matches(pattern, route)) {
+                let known = known.join(", ");
+                warn!(token = self.name, pattern, "a grant matches none of the gateway's {field}: {known}");
             }
         }
-        Ok(())
     }
 }
 

@@ -25,7 +25,9 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
     const NAMES: [&str; 6] =
         ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip"];
     const PREFIXES: [&str; 3] = ["x-forwarded-", "x-original-", "x-envoy-"];
-    let is_of_proxy = |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|it| name.starts_with(it));
+    let is_of_proxy =
+        |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+
     // With nothing but `proxy_pass`, nginx adds no header. Before 1.29.7, it at least uses HTTP/1.0.
     request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
@@ -36,6 +38,7 @@ pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
     if headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") {
         return false;
     }
+
     match (value(headers, ORIGIN), value(headers, HOST)) {
         // Browsers never send an `Origin` header that is not text.
         (None, _) => !headers.contains_key(ORIGIN),
