@@ -25,11 +25,15 @@ pub(super) struct Format {
 
 /// Prints an error if a key is not the JSON string that it should be.
 pub(super) fn unquoted(key: String, is_quoted: bool) -> Option<String> {
-    let key = if is_quoted { serde_json::from_str(&key) } else { Ok(key) };
-    key.inspect_err(|_| {
-        eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted")
-    })
-    .ok()
+    if !is_quoted {
+        return Some(key);
+    }
+
+    let parsed = serde_json::from_str(&key).ok();
+    if parsed.is_none() {
+        eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted");
+    }
+    parsed
 }
 
 /// Sends the requests in order, and prints all pages of their answers.
@@ -40,7 +44,11 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
             let mut page = Some(request);
             while let Some(request) = page {
                 let Answer { output, note, next } = ask(program, client, &request).await?;
-                notes.extend(note.filter(|note| !notes.contains(note)));
+                if let Some(note) = note
+                    && !notes.contains(&note)
+                {
+                    notes.push(note);
+                }
 
                 let is_value = matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
                 let output = if is_value { json::indented(&output) + "\n" } else { output };

@@ -135,6 +135,7 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
         ActorsAction::Query(question) => Request::Query(question),
         ActorsAction::Limits { changes } => Request::Limits(changes),
     };
+
     send(program, &client, vec![request])
 }
 
@@ -255,7 +256,7 @@ fn effect_id(text: &str) -> Result<Position, &'static str> {
 
 pub(super) fn effects(program: &Program, EffectsCommand { action, client }: EffectsCommand) -> ExitCode {
     let requests = match action {
-        // A replica of release 34a88bf understands only the first of these two.
+        // A replica of the first release understands only the first of these two.
         EffectsAction::List { name: None, failing: false, format: Format { json } } => {
             vec![Request::List { list: List::Effects { after: None }, json }]
         }
@@ -276,6 +277,7 @@ pub(super) fn effects(program: &Program, EffectsCommand { action, client }: Effe
         EffectsAction::Discard(EffectIds { ids, all, .. }) => each(ids, all, Request::DiscardEffects),
         EffectsAction::Delete { ids } => ids.into_iter().map(Request::DeleteEffect).collect(),
     };
+
     send(program, &client, requests)
 }
 

@@ -36,6 +36,7 @@ pub(crate) fn check_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -
     if known.contains(name) {
         return Ok(());
     }
+
     let known: Vec<_> = known.into_iter().map(super::json::word).collect();
     let advice = if known.is_empty() {
         "this binary has none".into()
@@ -52,16 +53,19 @@ fn run<T: ActorTypes, const VERSION: u32>(
 ) -> BoxFuture<'static, ()> {
     let replica = handle::<Actors<T, VERSION>>(replica).clone();
     Box::pin(async move {
+        // The holds are committed first, because a held effect must not start even once.
         if !holds.is_empty() {
             tokio::select! {
                 () = hold(ActorSystem::new(replica.client()), holds) => {}
                 () = stopped(&mut stop) => return,
             }
         }
+
         effects.run_until(replica, stopped(&mut stop)).await;
     })
 }
 
+/// Waits for the signal to stop. A dropped sender is not such a signal.
 async fn stopped(stop: &mut Stop) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         pending::<()>().await;
@@ -79,6 +83,7 @@ async fn hold(system: ActorSystem, holds: Vec<Option<String>>) {
             sleep(RETRY_DELAY).await;
         }
     }
+
     warn!(
         "this start has held effects in the whole group: remove the setting, and resume them once the cause is fixed"
     );

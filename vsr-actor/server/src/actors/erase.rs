@@ -60,16 +60,13 @@ pub(super) async fn answer(
         return Err("this replica does not keep its actors on disk, so it erases nothing".into());
     }
 
+    let stall = replica.status().storage_stalled.map(|error| ErrorChain(&error).to_string());
     let progress = Progress {
         begun,
         finished: own.disk.erased_through,
         rewritten_bytes: own.disk.rewritten_bytes,
         stored_bytes: own.stored_bytes,
-        obstacle: replica
-            .status()
-            .storage_stalled
-            .map(|error| ErrorChain(&error).to_string())
-            .or(own.disk.obstacle),
+        obstacle: stall.or(own.disk.obstacle),
     };
     serde_json::to_string(&progress).map_err(|error| error.to_string())
 }
@@ -94,6 +91,7 @@ pub(super) fn run(program: &Program, client: &AdminClient, only_follows: bool) -
             if let Some(bytes) = latest.rewritten_bytes {
                 report(bytes.min(latest.stored_bytes), latest.stored_bytes);
             }
+
             tokio::time::sleep(POLL).await;
             latest = ask(Request::Follow)
                 .await
@@ -104,11 +102,8 @@ pub(super) fn run(program: &Program, client: &AdminClient, only_follows: bool) -
         let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(erasure));
         print(&format!("this replica has erased what was deleted before {time}\n"));
         if !only_follows {
-            eprintln!(
-                "{}",
-                program
-                    .message("All replicas do the same. `actors erase --follow` at each one waits for it.")
-            );
+            let advice = "All replicas do the same. `actors erase --follow` at each one waits for it.";
+            eprintln!("{}", program.message(advice));
         }
         Ok(())
     })

@@ -13,35 +13,33 @@ use vsr_actor::actors::{
 };
 
 pub(super) fn indexes(stats: &Stats, as_json: bool) -> String {
-    let row = |index: &IndexStats| {
-        let key = Vec::from_iter(index.key.iter().map(KeyPart::to_string)).join(", ");
-        let queries = stats.queries.get(&index.actor_type).cloned().unwrap_or_default();
-        let type_name = &index.actor_type;
-        let status = status(index, stats);
+    let rows = stats.indexes.iter().map(|index| index_row(index, stats)).collect();
+    table::page_text(&["type", "index", "key", "entries", "status", "queries"], rows, as_json)
+}
 
-        let json = serde_json::json!({
-            "type": type_name,
-            "index": index.name,
-            "key": key,
-            "entries": index.entries,
-            "status": status,
-            "queries": queries,
-        });
-        let cells = vec![
-            json::word(type_name),
-            json::word(&index.name),
-            key,
-            index.entries.to_string(),
-            status,
-            queries.join(", "),
-        ];
-        Row { cells, json: json.to_string() }
-    };
-    table::page_text(
-        &["type", "index", "key", "entries", "status", "queries"],
-        stats.indexes.iter().map(row).collect(),
-        as_json,
-    )
+fn index_row(index: &IndexStats, stats: &Stats) -> Row {
+    let key = Vec::from_iter(index.key.iter().map(KeyPart::to_string)).join(", ");
+    let queries = stats.queries.get(&index.actor_type).cloned().unwrap_or_default();
+    let type_name = &index.actor_type;
+    let status = status(index, stats);
+
+    let json = serde_json::json!({
+        "type": type_name,
+        "index": index.name,
+        "key": key,
+        "entries": index.entries,
+        "status": status,
+        "queries": queries,
+    });
+    let cells = vec![
+        json::word(type_name),
+        json::word(&index.name),
+        key,
+        index.entries.to_string(),
+        status,
+        queries.join(", "),
+    ];
+    Row { cells, json: json.to_string() }
 }
 
 fn status(index: &IndexStats, stats: &Stats) -> String {
@@ -92,9 +90,10 @@ pub(super) async fn page(system: &ActorSystem, stats: &Stats, search: Search) ->
 pub(super) async fn query(system: &ActorSystem, stats: &Stats, question: Question) -> Outcome<String> {
     check_type(stats, &question.type_name)?;
     let argument = argument(question.argument.as_deref())?;
-    Ok(json::value(
-        &system.query_by_name(&question.type_name, &question.key, &question.query, Plain(&argument)).await?,
-    ))
+
+    let answer =
+        system.query_by_name(&question.type_name, &question.key, &question.query, Plain(&argument)).await?;
+    Ok(json::value(&answer))
 }
 
 fn argument(text: Option<&str>) -> Result<Value, String> {

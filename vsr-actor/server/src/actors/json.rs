@@ -61,14 +61,18 @@ fn joined(open: char, items: impl IntoIterator<Item = String>, close: char) -> S
 
 /// Spreads JSON without white space over indented lines.
 pub(super) fn indented(json: &str) -> String {
-    let (mut text, mut depth, mut is_in_string) = (String::new(), 0_usize, false);
+    let mut text = String::new();
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
     let line = |depth| format!("\n{}", "  ".repeat(depth));
+
     let mut letters = json.chars().peekable();
     while let Some(letter) = letters.next() {
         if !is_in_string && matches!(letter, '}' | ']') {
             depth = depth.saturating_sub(1);
             text += &line(depth);
         }
+
         text.push(letter);
         match letter {
             '"' => is_in_string = !is_in_string,
@@ -147,9 +151,12 @@ impl<'de> Visitor<'de> for ToJson {
         while let Some((Json(key), Json(value))) = map.next_entry()? {
             entries.push((key, value));
         }
+
+        // The keys of a JSON object are strings, so a map with compound keys becomes a list of pairs.
         if entries.iter().any(|(key, _)| key.starts_with(['[', '{'])) {
             return Ok(array(entries.into_iter().map(|(key, value)| array([key, value]))));
         }
+
         let name = |key: String| if key.starts_with('"') { key } else { string(&key) };
         Ok(joined('{', entries.into_iter().map(|(key, value)| format!("{}:{value}", name(key))), '}'))
     }

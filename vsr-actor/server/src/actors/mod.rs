@@ -51,16 +51,14 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         });
         server.machine.verify = Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
+
         server.routes.push((
             protocol::PATH,
             Arc::new(|app, replica, body| {
                 let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
-                Box::pin(route::answer(
-                    app.program.clone(),
-                    route::Group { system, names, send: send::send::<T> },
-                    body,
-                ))
+                let group = route::Group { system, names, send: send::send::<T> };
+                Box::pin(route::answer(app.program.clone(), group, body))
             }),
         ));
         server.routes.push((
@@ -70,6 +68,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
                 Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
             }),
         ));
+
         server.commands.extend(workflows::command::<T, VERSION, NoSettings>(None));
         server
             .command("actors", commands::actors)

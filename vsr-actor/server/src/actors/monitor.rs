@@ -9,7 +9,7 @@ use vsr_actor::actors::{Stats, workflows::WorkflowCounts};
 /// A paused or busy replica must not hold up the other figures of the page.
 const READ_TIMEOUT: Duration = Duration::from_millis(200);
 
-pub(super) const PAUSED: &str = "There are more than dead_letters_max dead letters of a type, so no queued \
+const PAUSED: &str = "There are more than dead_letters_max dead letters of a type, so no queued \
     message is delivered and no timer fires for the actors of that type that have many. Check `dead-letters list`, \
     then retry or discard them.";
 
@@ -25,9 +25,11 @@ impl Monitor {
     pub(crate) async fn sample(&mut self, program: &Program, group: Option<Group>) {
         let Some(read) = program.actors else { return };
         let Some(roster) = group.and_then(|group| group.roster()) else { return };
+
         // A replica that is catching up passes through conditions that have long ended.
         let is_current = roster.replica.status().is_ready();
         let Ok(Some(stats)) = timeout(READ_TIMEOUT, read(&roster.replica)).await else { return };
+
         if is_current {
             let warnings: Vec<_> =
                 [paused(&stats), held(&stats), never_rewritten(&stats)].into_iter().flatten().collect();
@@ -45,45 +47,68 @@ impl Monitor {
 
     pub(crate) fn panels(&self, program: &Program) -> Vec<PanelInfo> {
         let Some(stats) = &self.stats else { return Vec::new() };
-        let panel = |title, figures: &[(&str, u64)], warning: Option<String>| PanelInfo {
-            title,
-            figures: figures.iter().map(|(label, count)| (label.to_string(), count.to_string())).collect(),
-            warning: warning.map(|warning| program.message(&warning)),
-        };
-        let types: Vec<_> = stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
-        let messages = [
-            ("queued", stats.queued_messages),
-            ("waiting actors", stats.waiting_actors),
-            ("timers", stats.timers),
-            ("dead letters", stats.dead_letters),
-        ];
-        let names: Vec<_> =
-            stats.effect_types.iter().map(|it| format!("{} of {}", it.name, it.actor_type)).collect();
-        let mut effects = vec![("pending", stats.pending_effects), ("failed", stats.failed_effects)];
-        effects.extend(names.iter().zip(&stats.effect_types).map(|(name, it)| (name.as_str(), it.pending)));
-        let dead = (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
-        let failed = (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
-        let sum = |count: fn(&WorkflowCounts) -> u64| stats.workflows.values().map(count).sum();
-        let workflows = [
-            ("running", sum(|it| it.running)),
-            ("stuck", sum(|it| it.stuck)),
-            ("undo failed", sum(|it| it.undo_failed)),
-            ("completed", sum(|it| it.completed)),
-            ("failed or cancelled", sum(|it| it.failed + it.cancelled)),
-        ];
-        let stuck = (sum(|it| it.stuck + it.undo_failed) > 0)
-            .then(|| "`workflows list` shows which need an operator.".into());
-        let mut panels = vec![
-            panel("Actors", &types, disk(stats).or(stored_values(stats))),
-            panel("Messages", &messages, paused(stats).or(dead)),
-            panel("Effects", &effects, held(stats).or(failed)),
-        ];
-        panels.extend((!stats.workflows.is_empty()).then(|| panel("Workflows", &workflows, stuck)));
+
+        let mut panels = vec![actors_panel(stats), messages_panel(stats), effects_panel(stats)];
+        if !stats.workflows.is_empty() {
+            panels.push(workflows_panel(stats));
+        }
+
+        for warning in panels.iter_mut().filter_map(|panel| panel.warning.as_mut()) {
+            *warning = program.message(warning);
+        }
         panels
     }
 }
 
-fn paused(stats: &Stats) -> Option<String> {
+fn panel(title: &'static str, figures: &[(&str, u64)], warning: Option<String>) -> PanelInfo {
+    let figures = figures.iter().map(|(label, count)| (label.to_string(), count.to_string())).collect();
+    PanelInfo { title, figures, warning }
+}
+
+fn actors_panel(stats: &Stats) -> PanelInfo {
+    let figures: Vec<_> = stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
+    panel("Actors", &figures, disk(stats).or(stored_values(stats)))
+}
+
+fn messages_panel(stats: &Stats) -> PanelInfo {
+    let figures = [
+        ("queued", stats.queued_messages),
+        ("waiting actors", stats.waiting_actors),
+        ("timers", stats.timers),
+        ("dead letters", stats.dead_letters),
+    ];
+    let advice = (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
+    panel("Messages", &figures, paused(stats).or(advice))
+}
+
+fn effects_panel(stats: &Stats) -> PanelInfo {
+    let totals = [("pending", stats.pending_effects), ("failed", stats.failed_effects)];
+    let advice = (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
+    let mut panel = panel("Effects", &totals, held(stats).or(advice));
+
+    for effect_type in &stats.effect_types {
+        let label = format!("{} of {}", effect_type.name, effect_type.actor_type);
+        panel.figures.push((label, effect_type.pending.to_string()));
+    }
+    panel
+}
+
+fn workflows_panel(stats: &Stats) -> PanelInfo {
+    let sum = |count: fn(&WorkflowCounts) -> u64| stats.workflows.values().map(count).sum();
+    let figures = [
+        ("running", sum(|counts| counts.running)),
+        ("stuck", sum(|counts| counts.stuck)),
+        ("undo failed", sum(|counts| counts.undo_failed)),
+        ("completed", sum(|counts| counts.completed)),
+        ("failed or cancelled", sum(|counts| counts.failed + counts.cancelled)),
+    ];
+
+    let needs_operator = sum(|counts| counts.stuck + counts.undo_failed) > 0;
+    let advice = needs_operator.then(|| "`workflows list` shows which need an operator.".into());
+    panel("Workflows", &figures, advice)
+}
+
+pub(super) fn paused(stats: &Stats) -> Option<String> {
     stats.deliveries_paused.then(|| PAUSED.into())
 }
 

@@ -41,8 +41,12 @@ impl VisitActor for Sender<'_> {
         if type_name != A::NAME {
             return;
         }
-        let actor = self.system.actor::<A>(key);
-        let actor = idempotency_key.iter().fold(actor, |actor, key| actor.with_idempotency_key(key));
+
+        let mut actor = self.system.actor::<A>(key);
+        if let Some(idempotency_key) = idempotency_key {
+            actor = actor.with_idempotency_key(idempotency_key);
+        }
+
         let message = serde_json::from_str::<A::Message>(message).map_err(invalid);
         self.sending = Some(Box::pin(async move {
             let reply = actor.request(message?).await.map_err(|error| failed(&error, error.outcome()))?;
@@ -59,6 +63,7 @@ fn invalid(error: serde_json::Error) -> String {
     )
 }
 
+/// Describes a failed call, and tells the operator whether it is safe to repeat.
 pub(super) fn failed(error: &dyn std::error::Error, outcome: Outcome) -> String {
     let advice = match outcome {
         Outcome::NotExecuted => "The message was not handled",

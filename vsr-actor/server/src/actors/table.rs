@@ -22,13 +22,17 @@ pub(super) fn columns(lines: &[Vec<String>]) -> String {
             *width = console::measure_text_width(cell).min(CELL_CHARS_MAX + 1).max(*width);
         }
     }
-    let line = |cells: &Vec<String>| {
-        let pad = |(cell, width): (&String, &usize)| {
-            console::pad_str(cell, *width, console::Alignment::Left, None).into_owned()
-        };
-        format!("{}\n", cells.iter().zip(&widths).map(pad).collect::<Vec<_>>().join("  ").trim_end())
-    };
-    lines.iter().map(line).collect()
+
+    lines.iter().map(|cells| padded_line(cells, &widths)).collect()
+}
+
+fn padded_line(cells: &[String], widths: &[usize]) -> String {
+    let padded: Vec<_> = cells
+        .iter()
+        .zip(widths)
+        .map(|(cell, width)| console::pad_str(cell, *width, console::Alignment::Left, None))
+        .collect();
+    format!("{}\n", padded.join("  ").trim_end())
 }
 
 /// Returns the rows as JSON lines, or as a table below the header, which is empty for later pages.
@@ -36,13 +40,18 @@ pub(super) fn page_text(header: &[&str], rows: Vec<Row>, as_json: bool) -> Strin
     if as_json {
         return rows.into_iter().map(|row| row.json + "\n").collect();
     }
-    let header = (!header.is_empty()).then(|| header.iter().map(|it| it.to_string()).collect());
-    columns(&header.into_iter().chain(rows.into_iter().map(|row| row.cells)).collect::<Vec<_>>())
+
+    let mut lines = Vec::new();
+    if !header.is_empty() {
+        lines.push(header.iter().map(ToString::to_string).collect());
+    }
+    lines.extend(rows.into_iter().map(|row| row.cells));
+    columns(&lines)
 }
 
 pub(super) const TYPE_HEADER: &[&str] = &["type", "actors"];
 
-pub(super) fn actor_type((name, count): (&String, &u64)) -> Row {
+pub(super) fn actor_type(name: &str, count: u64) -> Row {
     let json = json::object(&[("type", json::string(name)), ("actors", count.to_string())]);
     Row { cells: vec![json::word(name), count.to_string()], json }
 }
@@ -54,13 +63,16 @@ pub(super) fn key(key: &str) -> Row {
 pub(super) const DEAD_LETTER_HEADER: &[&str] = &["id", "failed at", "to", "from", "message", "reason"];
 
 pub(super) fn dead_letter(DeadLetter { id, to, from, message, reason, timestamp, .. }: &DeadLetter) -> Row {
-    let (at, message, reason) = (time(*timestamp), json::value(message), json::string(reason));
+    let failed_at = time(*timestamp);
+    let message = json::value(message);
+    let reason = json::string(reason);
     let sender = from.as_ref().map_or("-".into(), name);
+
     Row {
-        cells: vec![id.to_string(), at.clone(), name(to), sender, short(&message), short(&reason)],
+        cells: vec![id.to_string(), failed_at.clone(), name(to), sender, short(&message), short(&reason)],
         json: json::object(&[
             ("id", id.to_string()),
-            ("failed_at", json::string(&at)),
+            ("failed_at", json::string(&failed_at)),
             ("to", id_object(to)),
             ("from", from.as_ref().map_or("null".into(), id_object)),
             ("message", message),
@@ -73,21 +85,16 @@ pub(super) const EFFECT_HEADER: &[&str] =
     &["id", "status", "name", "actor", "age", "attempts", "retry in", "effect", "reason"];
 
 pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
-    let is_held = stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
-    let (progress, actor) = (&effect.progress, &effect.actor);
-    let (status, reason) = match &effect.status {
-        EffectStatus::Failed(reason) => ("failed", Some(reason)),
-        EffectStatus::Discarded => ("discarded", progress.last_error.as_ref()),
-        _ => (if is_held { "held" } else { "active" }, progress.last_error.as_ref()),
+    let PendingEffect { progress, actor, .. } = effect;
+    let id = effect.id.to_string();
+    let status = effect_status(effect, stats);
+    let value = json::value(&effect.effect);
+    let age = progress.requested_at.map(seconds_since);
+    let reason = match &effect.status {
+        EffectStatus::Failed(reason) => Some(json::string(reason)),
+        _ => progress.last_error.as_deref().map(json::string),
     };
-    let (id, value, reason) =
-        (effect.id.to_string(), json::value(&effect.effect), reason.map(|it| json::string(it)));
-    let since =
-        |at| SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_nanos(at)).unwrap_or_default();
-    let age = progress.requested_at.map(|at| since(at).as_secs());
-    // Once the backoff has ended, an attempt is in flight or waits for a place.
-    let until = |at| (UNIX_EPOCH + Duration::from_nanos(at)).duration_since(SystemTime::now());
-    let retry_in = |at| until(at).map_or("now".into(), |left| rounded(left.as_secs() + 1));
+
     Row {
         cells: vec![
             id.clone(),
@@ -115,9 +122,32 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
     }
 }
 
+fn effect_status(effect: &PendingEffect, stats: &Stats) -> &'static str {
+    let is_held = stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
+    match effect.status {
+        EffectStatus::Failed(_) => "failed",
+        EffectStatus::Discarded => "discarded",
+        _ if is_held => "held",
+        _ => "active",
+    }
+}
+
+fn seconds_since(timestamp: u64) -> u64 {
+    (UNIX_EPOCH + Duration::from_nanos(timestamp)).elapsed().unwrap_or_default().as_secs()
+}
+
+fn retry_in(due: u64) -> String {
+    match (UNIX_EPOCH + Duration::from_nanos(due)).duration_since(SystemTime::now()) {
+        Ok(left) => rounded(left.as_secs() + 1),
+        // Once the backoff has ended, an attempt is in flight or waits for capacity.
+        Err(_) => "now".into(),
+    }
+}
+
 /// Returns an actor with all its pending work as JSON.
 pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats: &Stats) -> String {
     let ActorOverview { actor, waits_for, messages, dead_letters, effects, events, .. } = overview;
+
     let timers = actor.iter().flat_map(|actor| &actor.timers).map(|timer| {
         let period = timer.period.map(|period| json::string(&humantime::format_duration(period).to_string()));
         json::object(&[
@@ -127,18 +157,19 @@ pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats:
             ("message", json::value(&timer.message)),
         ])
     });
-    let messages = excerpt(messages, |it| {
+    let messages = excerpt(messages, |queued| {
         json::object(&[
-            ("from", or_null(it.from.as_ref().map(id_object))),
-            ("message", json::value(&it.message)),
+            ("from", or_null(queued.from.as_ref().map(id_object))),
+            ("message", json::value(&queued.message)),
         ])
     });
-    let events = events.iter().map(|it| {
+    let events = events.iter().map(|emitted| {
         json::object(&[
-            ("position", json::string(&it.position.to_string())),
-            ("event", json::value(&it.event)),
+            ("position", json::string(&emitted.position.to_string())),
+            ("event", json::value(&emitted.event)),
         ])
     });
+
     json::object(&[
         ("type", json::string(type_name)),
         ("key", json::string(key)),
@@ -148,7 +179,7 @@ pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats:
         ("waits_for", or_null(waits_for.as_deref().map(json::string))),
         ("messages", messages),
         ("dead_letters", excerpt(dead_letters, |letter| dead_letter(letter).json)),
-        ("effects", excerpt(effects, |it| effect(it, stats).json)),
+        ("effects", excerpt(effects, |pending| effect(pending, stats).json)),
         ("events", json::array(events)),
     ])
 }

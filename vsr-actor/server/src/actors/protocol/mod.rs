@@ -65,9 +65,10 @@ impl Request {
         let is_logged = match self {
             Self::Workflows(request) => request.is_logged(),
             Self::Indexes { .. } | Self::Find(_) | Self::Query(_) => false,
-            _ => !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_)),
+            Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_) => false,
+            _ => true,
         };
-        serde_json::to_string(self).ok().filter(|_| is_logged)
+        if is_logged { serde_json::to_string(self).ok() } else { None }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The requests about workflows. A field that `7e24123` lacks is sent only if it is set, because that release refuses it.
+//! The requests about workflows. Newer fields are sent only if they are set, because a replica of an earlier
+//! release refuses unknown fields.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

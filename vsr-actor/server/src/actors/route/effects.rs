@@ -1,16 +1,80 @@
 //! Carries out an operator's changes to effects.
 
-use super::{Group, changed};
+use super::{Group, changed, total};
 use crate::actors::{
-    monitor::held,
+    json,
+    monitor::{held, held_effects},
     protocol::{Answer, Outcome, Request},
     workflows,
 };
+use std::collections::BTreeSet;
 use tokio::task::JoinSet;
-use vsr_actor::actors::{ActorSystem, EffectStatus, PendingEffect, Position, Stats};
+use vsr_actor::actors::{ActorError, ActorSystem, EffectStatus, PendingEffect, Position, Stats};
+
+const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
+const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
+
+pub(super) async fn hold_all(system: &ActorSystem) -> Outcome {
+    system.hold_effects(None).await?;
+
+    let note = "Attempts in flight continue. `effects resume` ends the hold.";
+    Ok(Answer { output: "held all effects\n".into(), note: Some(note.into()), next: None })
+}
+
+pub(super) async fn hold_type(group: &Group, stats: &Stats, name: &str) -> Outcome {
+    group.check_effect_type(stats, name)?;
+    group.system.hold_effects(Some(name)).await?;
+
+    let name = json::word(name);
+    let note = format!("Attempts in flight continue. `effects resume --type {name}` ends the hold.");
+    Ok(Answer { output: format!("held the effects of type {name}\n"), note: Some(note), next: None })
+}
+
+pub(super) async fn resume_all(system: &ActorSystem, stats: &Stats) -> Outcome {
+    system.resume_effects().await?;
+    let output = if held(stats).is_some() { "resumed the effects\n" } else { "effects are not held\n" };
+
+    // The operator may not expect that the holds of single types end too.
+    let ended = if stats.held_effect_types.is_empty() { None } else { held_effects(stats) };
+    let note = ended.map(|effects| format!("This has ended the hold of {effects}."));
+    Ok(Answer { output: output.into(), note, next: None })
+}
+
+pub(super) async fn resume_type(group: &Group, stats: &Stats, name: String) -> Outcome {
+    group.check_effect_type(stats, &name)?;
+    if stats.effects_held {
+        return Err("all effects are held: `effects resume` without a type ends that".into());
+    }
+
+    group.system.resume_effect_type(&name).await?;
+
+    let was_held = stats.held_effect_types.contains(&name);
+    let output = if was_held { "resumed the effects\n" } else { "these effects are not held\n" };
+    Ok(output.to_owned().into())
+}
+
+pub(super) async fn retry(system: &ActorSystem, stats: &Stats, id: Option<Position>) -> Outcome {
+    let count = system.retry_effects(id).await?;
+    let output = changed("queued", "effect", id, count, NOT_FAILED)?;
+    Ok(Answer { output, note: held(stats), next: None })
+}
+
+pub(super) async fn discard(system: &ActorSystem, stats: &Stats, id: Option<Position>) -> Outcome {
+    // Find the affected workflows first, because the discard removes their steps from the list.
+    let workflow_note = workflows::discards::before_discard(system, stats, id).await?;
+    let count = system.discard_effects(id).await?;
+
+    let output = changed("discarded", "effect", id, count, NOT_PENDING)?;
+    Ok(Answer { output, note: joined(workflow_note, held(stats)), next: None })
+}
+
+pub(super) async fn delete(system: &ActorSystem, id: Position) -> Outcome {
+    let count = u64::from(system.delete_effect(id).await?);
+    Ok(changed("deleted", "effect", Some(id), count, NOT_PENDING)?.into())
+}
 
 /// Answers [`Request::ChangeEffects`].
-pub(super) async fn change_effects(
+pub(super) async fn change_type(
     group: &Group,
     stats: &Stats,
     name: String,
@@ -22,60 +86,86 @@ pub(super) async fn change_effects(
         group.check_effect_type(stats, &name)?;
     }
 
+    // A busy group always has another page, so the command ends at the position at which it began.
     let head = after.map_or(stats.position, |(_, head)| head);
-    let (effects, last) =
-        change_page(&group.system, &name, discards, (after.map(|(last, _)| last), head)).await?;
-    let steps = workflows::discards::note(stats, &effects).filter(|_| discards);
-    let count = count + effects.len() as u64;
-    let after = last.map(|last| (last, head));
+    let page = change_page(&group.system, &name, discards, after.map(|(last, _)| last), head).await?;
+    let count = count + page.changed.len() as u64;
 
     // A discard cannot be undone, so the operator needs to know what it has hit.
-    let output: String = effects
-        .iter()
-        .filter(|_| discards)
-        .map(|effect| format!("discarded effect {}\n", effect.id))
-        .collect();
-    if after.is_some() {
-        let next = Some(Request::ChangeEffects { name, discards, after, count });
-        return Ok(Answer { output, note: steps, next });
+    let mut answer = Answer::default();
+    if discards {
+        answer.note = workflows::discards::note(stats, &page.changed);
+        for effect in &page.changed {
+            answer.output += &format!("discarded effect {}\n", effect.id);
+        }
     }
 
-    let warning = "This includes effects that had not failed. An attempt in flight may still succeed.";
-    let note = (discards && count > 0).then(|| warning.into()).or(held(stats));
-    let verb = if discards { "discarded" } else { "queued" };
-    let total = changed(verb, "effect", None::<u64>, count, "")?;
-    Ok(Answer { output: output + &total, note: joined(steps, note), next: None })
+    if let Some(last) = page.continues_after {
+        answer.next = Some(Request::ChangeEffects { name, discards, after: Some((last, head)), count });
+        return Ok(answer);
+    }
+
+    let warning = if discards && count > 0 {
+        Some("This includes effects that had not failed. An attempt in flight may still succeed.".into())
+    } else {
+        held(stats)
+    };
+    answer.note = joined(answer.note, warning);
+    answer.output += &total(if discards { "discarded" } else { "queued" }, "effect", count);
+    Ok(answer)
 }
 
-/// Changes the effects of one type on the page behind `after`. Returns them, and the end of the page unless
-/// it has reached `head`: a busy group always has another page.
+struct ChangedPage {
+    changed: Vec<PendingEffect>,
+    /// `None` on the last page.
+    continues_after: Option<Position>,
+}
+
+/// Changes the effects of one type on the page behind `after`, up to `head`.
 async fn change_page(
     system: &ActorSystem,
     name: &str,
     discards: bool,
-    (after, head): (Option<Position>, Position),
-) -> Outcome<(Vec<PendingEffect>, Option<Position>)> {
-    let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
-    let chosen = page.iter().filter(|effect| {
-        effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head
-    });
-    let change = |id| {
-        let system = system.clone();
-        let one = Some(id);
-        async move {
-            let count =
-                if discards { system.discard_effects(one).await } else { system.retry_effects(one).await };
-            count.map(|count| (count > 0).then_some(id)).transpose()
-        }
-    };
+    after: Option<Position>,
+    head: Position,
+) -> Outcome<ChangedPage> {
+    let mut page =
+        if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
+    let continues_after = page.last().map(|effect| effect.id).filter(|last| *last < head);
 
-    let results = chosen.map(|effect| change(effect.id)).collect::<JoinSet<_>>().join_all().await;
-    let mut ids = results.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
-    ids.sort_unstable();
-    let changed = page.iter().filter(|effect| ids.binary_search(&effect.id).is_ok()).cloned().collect();
-    Ok((changed, page.last().map(|effect| effect.id).filter(|last| *last < head)))
+    // Each change is an operation of its own. Concurrent ones can be committed in one batch.
+    let mut changes = JoinSet::new();
+    for effect in &page {
+        if effect.name() == name && effect.status != EffectStatus::Discarded && effect.id <= head {
+            changes.spawn(change_one(system.clone(), effect.id, discards));
+        }
+    }
+
+    let mut changed_ids = BTreeSet::new();
+    for result in changes.join_all().await {
+        if let Some(id) = result? {
+            changed_ids.insert(id);
+        }
+    }
+
+    page.retain(|effect| changed_ids.contains(&effect.id));
+    Ok(ChangedPage { changed: page, continues_after })
 }
 
-pub(super) fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+/// Returns the id if the effect was changed. It may have ended since it was listed.
+async fn change_one(
+    system: ActorSystem,
+    id: Position,
+    discards: bool,
+) -> Result<Option<Position>, ActorError> {
+    let count = if discards {
+        system.discard_effects(Some(id)).await?
+    } else {
+        system.retry_effects(Some(id)).await?
+    };
+    Ok((count > 0).then_some(id))
+}
+
+fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
     first.into_iter().chain(second).reduce(|first, second| format!("{first} {second}"))
 }

@@ -2,60 +2,104 @@
 
 use super::Group;
 use crate::actors::{
-    monitor::{PAUSED, held, stored_values},
+    monitor::{held, paused, stored_values},
     protocol::{Answer, List, Outcome, Request, check_type},
     table::{self, Row},
 };
-use vsr_actor::actors::Stats;
+use vsr_actor::actors::{ActorSystem, Position, Stats};
+
+struct Page {
+    /// Only the first page of a table has a header.
+    header: Option<&'static [&'static str]>,
+    rows: Vec<Row>,
+    warning: Option<String>,
+    next: Option<List>,
+}
 
 pub(super) async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
     let system = &group.system;
-    let (is_first, header, rows, next, warning): (_, _, Vec<Row>, _, _) = match list {
-        List::Types => (
-            true,
-            table::TYPE_HEADER,
-            stats.actors.iter().map(table::actor_type).collect(),
-            None,
-            stored_values(stats),
-        ),
-        List::Keys { type_name, after } => {
-            check_type(stats, &type_name)?;
-            let mut keys = system.list_by_name(&type_name, after.as_deref()).await?;
-            let rows = keys.iter().map(|key| table::key(key)).collect();
-            let next = keys.pop().map(|last| List::Keys { type_name, after: Some(last) });
-            (after.is_none(), &[][..], rows, next, None)
-        }
-        List::DeadLetters { after } => {
-            let letters = system.dead_letters(after).await?;
-            let rows = letters.iter().map(table::dead_letter).collect();
-            let next = letters.last().map(|last| List::DeadLetters { after: Some(last.id) });
-            (
-                after.is_none(),
-                table::DEAD_LETTER_HEADER,
-                rows,
-                next,
-                stats.deliveries_paused.then(|| PAUSED.into()),
-            )
-        }
-        List::Effects { after } => {
-            let effects = system.effects(after).await?;
-            let rows = effects.iter().map(|effect| table::effect(effect, stats)).collect();
-            let next = effects.last().map(|last| List::Effects { after: Some(last.id) });
-            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
-        }
+    let page = match list {
+        List::Types => types(stats),
+        List::Keys { type_name, after } => keys(system, stats, type_name, after).await?,
+        List::DeadLetters { after } => dead_letters(system, stats, after).await?,
+        List::Effects { after } => effects(system, stats, after).await?,
         List::SomeEffects { after, name, failing } => {
-            if let Some(name) = name.as_ref().filter(|_| after.is_none()) {
-                group.check_effect_type(stats, name)?;
-            }
-            let effects =
-                if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
-            let chosen =
-                effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
-            let rows = chosen.map(|effect| table::effect(effect, stats)).collect();
-            let next = effects.last().map(|last| List::SomeEffects { after: Some(last.id), name, failing });
-            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
+            some_effects(group, stats, after, name, failing).await?
         }
     };
-    let output = table::page_text(if is_first { header } else { &[] }, rows, json);
-    Ok(Answer { output, note: warning, next: next.map(|list| Request::List { list, json }) })
+
+    Ok(Answer {
+        output: table::page_text(page.header.unwrap_or_default(), page.rows, json),
+        note: page.warning,
+        next: page.next.map(|list| Request::List { list, json }),
+    })
+}
+
+fn types(stats: &Stats) -> Page {
+    Page {
+        header: Some(table::TYPE_HEADER),
+        rows: stats.actors.iter().map(|(name, count)| table::actor_type(name, *count)).collect(),
+        warning: stored_values(stats),
+        next: None,
+    }
+}
+
+async fn keys(
+    system: &ActorSystem,
+    stats: &Stats,
+    type_name: String,
+    after: Option<String>,
+) -> Outcome<Page> {
+    check_type(stats, &type_name)?;
+    let mut keys = system.list_by_name(&type_name, after.as_deref()).await?;
+
+    let rows = keys.iter().map(|key| table::key(key)).collect();
+    let next = keys.pop().map(|last| List::Keys { type_name, after: Some(last) });
+    Ok(Page { header: None, rows, warning: None, next })
+}
+
+async fn dead_letters(system: &ActorSystem, stats: &Stats, after: Option<u64>) -> Outcome<Page> {
+    let letters = system.dead_letters(after).await?;
+    Ok(Page {
+        header: after.is_none().then_some(table::DEAD_LETTER_HEADER),
+        rows: letters.iter().map(table::dead_letter).collect(),
+        warning: paused(stats),
+        next: letters.last().map(|last| List::DeadLetters { after: Some(last.id) }),
+    })
+}
+
+async fn effects(system: &ActorSystem, stats: &Stats, after: Option<Position>) -> Outcome<Page> {
+    let effects = system.effects(after).await?;
+    Ok(Page {
+        header: after.is_none().then_some(table::EFFECT_HEADER),
+        rows: effects.iter().map(|effect| table::effect(effect, stats)).collect(),
+        warning: held(stats),
+        next: effects.last().map(|last| List::Effects { after: Some(last.id) }),
+    })
+}
+
+async fn some_effects(
+    group: &Group,
+    stats: &Stats,
+    after: Option<Position>,
+    name: Option<String>,
+    failing: bool,
+) -> Outcome<Page> {
+    // A type may be known only by its pending effects, which can end between two pages.
+    if let Some(name) = &name
+        && after.is_none()
+    {
+        group.check_effect_type(stats, name)?;
+    }
+
+    let system = &group.system;
+    let effects = if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
+    let chosen = effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
+
+    Ok(Page {
+        header: after.is_none().then_some(table::EFFECT_HEADER),
+        rows: chosen.map(|effect| table::effect(effect, stats)).collect(),
+        warning: held(stats),
+        next: effects.last().map(|last| List::SomeEffects { after: Some(last.id), name, failing }),
+    })
 }

@@ -7,19 +7,18 @@ mod lists;
 use super::{
     effects::check_name,
     find, json,
-    monitor::{held, held_effects},
     protocol::{Answer, Outcome, Request, check_type},
-    send::SendJson,
+    send::{Call, SendJson},
     table, workflows,
 };
 use crate::Program;
-use effects::{change_effects, joined};
-use limits::limits;
-use lists::page;
 use vsr_actor::{
     ErrorChain,
     actors::{ActorSystem, Stats},
 };
+
+const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id, and \
+    one for which a workflow waits is delivered again instead of being discarded";
 
 /// What the route works on.
 pub(super) struct Group {
@@ -51,106 +50,61 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
     };
 
     let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
-    if let Some(command) = audit.filter(|_| answer.next.is_none()) {
+
+    // A change of several pages is logged once, with the total on its last page.
+    if let Some(command) = audit
+        && answer.next.is_none()
+    {
         tracing::info!(command, outcome = answer.output.lines().last(), "an operator has changed {subject}");
     }
+
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
 }
 
 async fn execute(group: &Group, request: Request) -> Outcome {
-    const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id, and \
-        one for which a workflow waits is delivered again instead of being discarded";
-    const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
-    const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
-
     let system = &group.system;
-    let stats = system.stats().await?;
-    let held = held(&stats);
+    let stats = &system.stats().await?;
 
-    let (output, note) = match request {
-        Request::List { list, json } => return page(group, &stats, list, json).await,
-        Request::Workflows(request) => {
-            return workflows::route::answer(system, group.send, &stats, request).await;
-        }
-        Request::Indexes { json } => (find::indexes(&stats, json), None),
-        Request::Find(search) => return find::page(system, &stats, search).await,
-        Request::Query(question) => (find::query(system, &stats, question).await?, None),
-        Request::Show { type_name, key } => (show(system, &stats, &type_name, &key).await?, None),
-        Request::Send(call) => {
-            check_type(&stats, &call.type_name)?;
-            let sending = (group.send)(system, &call).ok_or("this binary does not have that actor type")?;
-            (json::harmless(&sending.await?), None)
-        }
-        Request::DeleteActor { type_name, key } => {
-            let count = system.delete_actor(&type_name, &key).await?.into();
-            (
-                changed(
-                    "deleted",
-                    "actor",
-                    Some(json::word(&key)),
-                    count,
-                    "does not exist: see `actors list`",
-                )?,
-                None,
-            )
-        }
-        Request::DeleteType { type_name, count } => {
-            return delete_page(system, &stats, type_name, count).await;
-        }
-        Request::Limits(changes) => (limits(system, (stats.limits, stats.disk_limits), changes).await?, None),
+    match request {
+        Request::List { list, json } => lists::page(group, stats, list, json).await,
+        Request::Workflows(request) => workflows::route::answer(system, group.send, stats, request).await,
+
+        Request::Indexes { json } => Ok(find::indexes(stats, json).into()),
+        Request::Find(search) => find::page(system, stats, search).await,
+        Request::Query(question) => Ok(find::query(system, stats, question).await?.into()),
+        Request::Show { type_name, key } => Ok(show(system, stats, &type_name, &key).await?.into()),
+        Request::Send(call) => send(group, stats, &call).await,
+        Request::DeleteActor { type_name, key } => delete_actor(system, &type_name, &key).await,
+        Request::DeleteType { type_name, count } => delete_page(system, stats, type_name, count).await,
+        Request::Limits(changes) => limits::change(system, stats, &changes).await,
+
         Request::RetryDeadLetters(id) => {
-            (changed("queued", "dead letter", id, system.retry_dead_letters(id).await?, NO_LETTER)?, None)
+            let count = system.retry_dead_letters(id).await?;
+            Ok(changed("queued", "dead letter", id, count, NO_LETTER)?.into())
         }
         Request::DiscardDeadLetters(id) => {
             let count = system.discard_dead_letters(id).await?;
-            (changed("discarded", "dead letter", id, count, NO_LETTER)?, None)
+            Ok(changed("discarded", "dead letter", id, count, NO_LETTER)?.into())
         }
-        Request::ResumeEffects => {
-            system.resume_effects().await?;
-            let output = if held.is_some() { "resumed the effects\n" } else { "effects are not held\n" };
-            let which = held_effects(&stats).filter(|_| !stats.held_effect_types.is_empty());
-            (output.into(), which.map(|which| format!("This has ended the hold of {which}.")))
-        }
-        Request::HoldEffects(name) => {
-            name.iter().try_for_each(|name| group.check_effect_type(&stats, name))?;
-            system.hold_effects(name.as_deref()).await?;
-            let flag = name.as_ref().map(|name| format!(" --type {}", json::word(name))).unwrap_or_default();
-            let which = name
-                .map_or("all effects".into(), |name| format!("the effects of type {}", json::word(&name)));
-            (
-                format!("held {which}\n"),
-                Some(format!("Attempts in flight continue. `effects resume{flag}` ends the hold.")),
-            )
-        }
-        Request::ResumeEffectType(name) => {
-            group.check_effect_type(&stats, &name)?;
-            if stats.effects_held {
-                return Err("all effects are held: `effects resume` without a type ends that".into());
-            }
-            system.resume_effect_type(&name).await?;
-            let was_held = stats.held_effect_types.contains(&name);
-            (if was_held { "resumed the effects\n" } else { "these effects are not held\n" }.into(), None)
-        }
-        Request::DeleteEffect(id) => (
-            changed("deleted", "effect", Some(id), system.delete_effect(id).await?.into(), NOT_PENDING)?,
-            None,
-        ),
+
+        Request::HoldEffects(None) => effects::hold_all(system).await,
+        Request::HoldEffects(Some(name)) => effects::hold_type(group, stats, &name).await,
+        Request::ResumeEffects => effects::resume_all(system, stats).await,
+        Request::ResumeEffectType(name) => effects::resume_type(group, stats, name).await,
+        Request::RetryEffects(id) => effects::retry(system, stats, id).await,
+        Request::DiscardEffects(id) => effects::discard(system, stats, id).await,
+        Request::DeleteEffect(id) => effects::delete(system, id).await,
         Request::ChangeEffects { name, discards, after, count } => {
-            return change_effects(group, &stats, name, discards, after, count).await;
+            effects::change_type(group, stats, name, discards, after, count).await
         }
-        Request::RetryEffects(id) => {
-            (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
-        }
-        Request::DiscardEffects(id) => {
-            let steps = workflows::discards::before_discard(system, &stats, id).await?;
-            (
-                changed("discarded", "effect", id, system.discard_effects(id).await?, NOT_PENDING)?,
-                joined(steps, held),
-            )
-        }
-    };
-    Ok(Answer { output, note, next: None })
+    }
+}
+
+async fn send(group: &Group, stats: &Stats, call: &Call) -> Outcome {
+    check_type(stats, &call.type_name)?;
+    let sending = (group.send)(&group.system, call).ok_or("this binary does not have that actor type")?;
+    Ok(json::harmless(&sending.await?).into())
 }
 
 async fn show(system: &ActorSystem, stats: &Stats, type_name: &str, key: &str) -> Outcome<String> {
@@ -167,6 +121,11 @@ async fn show(system: &ActorSystem, stats: &Stats, type_name: &str, key: &str) -
         format!("`actors list {type_name}` lists the keys")
     };
     Err(format!("no actor has this key: {advice}").into())
+}
+
+async fn delete_actor(system: &ActorSystem, type_name: &str, key: &str) -> Outcome {
+    let count = u64::from(system.delete_actor(type_name, key).await?);
+    Ok(changed("deleted", "actor", Some(json::word(key)), count, "does not exist: see `actors list`")?.into())
 }
 
 /// Deletes the next actors of a type, after `before` others.
@@ -192,6 +151,11 @@ fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &
     match (id.map(|id| id.to_string()), count) {
         (Some(id), 0) => Err(format!("{noun} {id} {why}").into()),
         (Some(id), _) => Ok(format!("{verb} {noun} {id}\n")),
-        (None, _) => Ok(format!("{verb} {count} {noun}{}\n", if count == 1 { "" } else { "s" })),
+        (None, _) => Ok(total(verb, noun, count)),
     }
+}
+
+fn total(verb: &str, noun: &str, count: u64) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{verb} {count} {noun}{plural}\n")
 }

@@ -73,30 +73,20 @@ impl Failing {
     }
 
     fn headline(&self, stats: &Stats) -> String {
+        let stuck = stats.workflows.values().map(|counts| counts.stuck).sum();
+        let undo_failed = stats.workflows.values().map(|counts| counts.undo_failed).sum();
+        let steps = self.steps.values().map(|steps| steps.len() as u64).sum();
         let more = if self.is_partial { "+" } else { "" };
-        let counts = [
-            (stats.workflows.values().map(|counts| counts.stuck).sum(), "", "stuck", "stuck"),
-            (
-                stats.workflows.values().map(|counts| counts.undo_failed).sum(),
-                "",
-                "undo failed",
-                "undo failed",
-            ),
-            (
-                self.steps.values().map(|steps| steps.len() as u64).sum(),
-                more,
-                "step failing",
-                "steps failing",
-            ),
-            (self.others.len() as u64, more, "effect failing", "effects failing"),
-            (stats.dead_letters, "", "dead letter", "dead letters"),
-        ];
 
-        let parts =
-            counts.into_iter().filter(|(count, ..)| *count > 0).map(|(count, more, singular, plural)| {
-                format!("{count}{more} {}", if count == 1 { singular } else { plural })
-            });
-        parts.chain(held_effects(stats).map(|_| "effects held".into())).collect::<Vec<_>>().join(", ")
+        let parts = [
+            counted(stuck, "", "stuck", "stuck"),
+            counted(undo_failed, "", "undo failed", "undo failed"),
+            counted(steps, more, "step failing", "steps failing"),
+            counted(self.others.len() as u64, more, "effect failing", "effects failing"),
+            counted(stats.dead_letters, "", "dead letter", "dead letters"),
+            held_effects(stats).map(|_| "effects held".into()),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 
     /// Returns a row for each group, the largest first.
@@ -105,6 +95,12 @@ impl Failing {
         groups.sort_by_key(|(_, effects)| Reverse(effects.len()));
         groups.into_iter().map(|(failure, effects)| step_row(failure, effects)).collect()
     }
+}
+
+/// Returns a part of the headline, unless the count is zero.
+fn counted(count: u64, suffix: &str, singular: &str, plural: &str) -> Option<String> {
+    let label = if count == 1 { singular } else { plural };
+    (count > 0).then(|| format!("{count}{suffix} {label}"))
 }
 
 pub(super) async fn headline(system: &ActorSystem, stats: &Stats) -> Outcome {

@@ -40,16 +40,16 @@ pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
             print(&format!("stuck already, and not resumed by this binary: {}\n", check.still_stuck));
         }
 
-        match (check.stuck.len(), check.replayed - check.still_stuck) {
-            (0, all) => {
-                print(&format!("this binary continues all {all} unfinished workflows\n"));
-                Ok(())
-            }
-            (stuck, all) => Err(format!(
-                "{stuck} of {all} unfinished workflows would be stuck: do not deploy this binary"
-            )
-            .into()),
+        let stuck = check.stuck.len();
+        let all = check.replayed - check.still_stuck;
+        if stuck > 0 {
+            let verdict =
+                format!("{stuck} of {all} unfinished workflows would be stuck: do not deploy this binary");
+            return Err(verdict.into());
         }
+
+        print(&format!("this binary continues all {all} unfinished workflows\n"));
+        Ok(())
     })
 }
 

@@ -16,7 +16,8 @@ use vsr_actor::actors::{
 
 pub(super) fn counts(stats: &Stats, as_json: bool) -> String {
     let header = [&["type"][..], &STATUSES].concat();
-    page_text(&header, stats.workflows.iter().map(rows::counts).collect(), as_json)
+    let rows = stats.workflows.iter().map(|(name, counts)| rows::counts(name, counts)).collect();
+    page_text(&header, rows, as_json)
 }
 
 pub(super) async fn page(

@@ -12,7 +12,7 @@ pub(super) const WORKFLOW_HEADER: &[&str] = &["key", "status", "version", "start
 pub(super) const ENTRY_HEADER: &[&str] =
     &["started", "operation", "status", "took or due", "attempts", "value", "last error", "effect"];
 
-pub(super) fn counts((name, counts): (&String, &WorkflowCounts)) -> Row {
+pub(super) fn counts(name: &str, counts: &WorkflowCounts) -> Row {
     let WorkflowCounts { running, stuck, undo_failed, completed, failed, cancelled, .. } = *counts;
     let numbers = [running, stuck, undo_failed, completed, failed, cancelled].map(|count| count.to_string());
     let fields: Vec<_> =

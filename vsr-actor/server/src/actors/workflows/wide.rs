@@ -129,7 +129,7 @@ pub(super) fn show(program: &Program, client: &AdminClient, name: &str, key: &st
 
     process::run(program, Level::WARN, async {
         let answer = match ask(program, client, &request(true)).await {
-            // A replica of release 7e24123 has only the narrow table.
+            // A replica of an earlier release has only the narrow table.
             Err(error) if error.to_string().contains("unknown field `wide`") => {
                 ask(program, client, &request(false)).await?
             }
