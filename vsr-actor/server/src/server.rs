@@ -84,18 +84,17 @@ impl<M: StateMachine> Server<M> {
     }
 
     fn of(name: &'static str, machine: Typed<M>) -> Self {
-        let (tasks, effects, demo, routes, commands) = Default::default();
         Self {
             program: Program::new(name),
             config: Config::default(),
             port_config: PortConfig::default(),
             machine,
-            tasks,
-            effects,
-            demo,
+            tasks: Vec::new(),
+            effects: None,
+            demo: None,
             gateway: None,
-            routes,
-            commands,
+            routes: Vec::new(),
+            commands: Vec::new(),
         }
     }
 

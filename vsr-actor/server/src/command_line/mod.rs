@@ -55,6 +55,23 @@ impl Command {
 
 /// Parses the arguments of this process, runs the command, and returns the exit code.
 pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
+    let mut words: Vec<_> = env::args_os().collect();
+    if app.demo.is_some() && words.len() == 1 {
+        words.push("dev".into());
+    }
+
+    let commands = commands(app, own);
+    let matches = parser(app, &commands).get_matches_from(words);
+    for command in &commands {
+        if let Some(flags) = matches.subcommand_matches(command.name) {
+            return (command.run)(app, flags);
+        }
+    }
+    unreachable!("clap requires a subcommand")
+}
+
+/// Returns the built-in commands and the application's own, which replace those of the same name.
+fn commands(app: &App, own: &[Command]) -> Vec<Command> {
     let mut commands = vec![
         Command::dev::<NoSettings>(None),
         match app.program.actors {
@@ -69,35 +86,36 @@ pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
         Command::quiet("inspect", inspect),
         Command::quiet("force", force),
     ];
+
     for command in own.iter().cloned() {
         match commands.iter_mut().find(|known| known.name == command.name) {
             Some(known) => *known = command,
             None => commands.push(command),
         }
     }
+    commands
+}
+
+fn parser(app: &App, commands: &[Command]) -> clap::Command {
     let Program { name, about, version, .. } = app.program;
     let mut line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
-    line = line.subcommands(commands.iter().map(|it| (it.flags)(clap::Command::new(it.name))));
+    line = line.subcommands(commands.iter().map(|command| (command.flags)(clap::Command::new(command.name))));
     line = line.about(about.unwrap_or("A replicated service"));
     if let Some(version) = version {
         line = line.version(version);
     }
-    let mut words: Vec<_> = env::args_os().collect();
+
     if app.gateway.is_some() {
         for name in ["dev", "serve"] {
-            line = line.mut_subcommand(name, |it| {
-                it.args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
+            line = line.mut_subcommand(name, |command| {
+                command.args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
             });
         }
     }
     if let Some(demo) = &app.demo {
         line = line.mut_subcommand("dev", |dev| demo.flags(dev));
-        words.extend((words.len() == 1).then(|| "dev".into()));
     }
-    let matches = line.get_matches_from(words);
-    let chosen = commands.iter().find_map(|it| Some((it, matches.subcommand_matches(it.name)?)));
-    let (command, flags) = chosen.expect("clap requires a subcommand");
-    (command.run)(app, flags)
+    line
 }
 
 /// Lists or changes the members of a running group, or activates a version.
