@@ -102,6 +102,9 @@ pub(crate) struct PortLaunch {
 
 #[async_trait]
 pub(crate) trait Machine: Send + Sync {
+    /// Returns [`StateMachine::VERSION`].
+    fn version(&self) -> u32;
+
     fn serve_clients(&self, launch: PortLaunch) -> io::Result<ClientListener>;
 
     async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError>;
@@ -184,6 +187,10 @@ impl<M: StateMachine> Clone for Typed<M> {
 
 #[async_trait]
 impl<M: StateMachine> Machine for Typed<M> {
+    fn version(&self) -> u32 {
+        M::VERSION
+    }
+
     fn serve_clients(&self, launch: PortLaunch) -> io::Result<ClientListener> {
         let PortLaunch { id, replica, addresses, listener, security, config } = launch;
         let mut port = ClientPort::with_replica(id, move || Some(handle::<M>(&replica()?).clone()));

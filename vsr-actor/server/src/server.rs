@@ -129,7 +129,9 @@ impl<M: StateMachine> Server<M> {
         self
     }
 
-    /// Sets the version that `--version` and `/status` report, such as `env!("CARGO_PKG_VERSION")`.
+    /// Sets the program's own version, such as `env!("CARGO_PKG_VERSION")`, which `/status` and `-V` report.
+    ///
+    /// `--version` prints it too, followed by [`StateMachine::VERSION`] and the version of this library.
     pub fn version(mut self, version: &'static str) -> Self {
         self.program.version = Some(version);
         self

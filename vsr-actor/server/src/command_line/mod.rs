@@ -1,6 +1,7 @@
 //! The command line: a table of commands, of which the application can add or replace any.
 
 mod run_replicas;
+mod version;
 
 pub(crate) use run_replicas::{MakeEffects, with_effects};
 
@@ -97,13 +98,11 @@ fn commands(app: &App, own: &[Command]) -> Vec<Command> {
 }
 
 fn parser(app: &App, commands: &[Command]) -> clap::Command {
-    let Program { name, about, version, .. } = app.program;
+    let Program { name, about, .. } = app.program;
     let mut line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
     line = line.subcommands(commands.iter().map(|command| (command.flags)(clap::Command::new(command.name))));
     line = line.about(about.unwrap_or("A replicated service"));
-    if let Some(version) = version {
-        line = line.version(version);
-    }
+    line = version::with_flags(line, app);
 
     if app.gateway.is_some() {
         for name in ["dev", "serve"] {
