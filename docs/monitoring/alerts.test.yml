@@ -286,6 +286,24 @@ tests:
         eval_time: 4m
         exp_samples: []
 
+  - name: the certificates of any binary and of its gateway are reported separately
+    interval: 1m
+    input_series:
+      - { series: 'bank_certificate_renewal_failing{job="bank", instance="a", replica="0"}', values: 1x5 }
+      - { series: 'bank_certificate_seconds_until_expiry{job="bank", instance="a", replica="0", certificate="leaf"}', values: 80000x5 }
+      - { series: 'bank_http_certificate_renewal_failing{job="bank", instance="a", replica="0"}', values: 1x5 }
+      - { series: 'bank_http_certificate_seconds_until_expiry{job="bank", instance="a", replica="0", certificate="leaf"}', values: 80000x5 }
+    promql_expr_test:
+      - expr: group by (alertname, source) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="VsrClientPortCertificateUnusable", source="bank"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateUnusable", source="bank_http"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiresSoon", source="bank"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiresSoon", source="bank_http"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiring", source="bank"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiring", source="bank_http"}', value: 1 }
+
   - name: actors need an operator until the primary reports that they are repaired
     interval: 1m
     input_series:

@@ -155,27 +155,40 @@ groups:
           summary: The peer certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
           description: With an expired certificate, a replica cannot reconnect to its peers. Renew it as described in docs/security.md.
 
-      # The same for the client and admin ports of vsr-kv.
+      # The same for the client port, the admin port and the gateway. Their metrics start with the binary's name,
+      # and the label `source` keeps that start: `bank`, or `bank_http` for the gateway.
       - alert: VsrClientPortCertificateUnusable
-        expr: vsr_kv_certificate_renewal_failing == 1
+        expr: >-
+          label_replace(
+            {__name__=~".+_certificate_renewal_failing", __name__!="vsr_transport_certificate_renewal_failing", replica!=""},
+            "source", "$1", "__name__", "(.+)_certificate_.+"
+          ) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Replica {{ $labels.replica }} refuses the new certificate files of its client and admin ports
+          summary: Replica {{ $labels.replica }} refuses the new certificate files of its client port, admin port or gateway
           description: The current certificate stays in use until it expires. The replica's log gives the cause.
 
       - alert: VsrClientPortCertificateExpiresSoon
-        expr: vsr_kv_certificate_seconds_until_expiry < 14 * 86400
+        expr: >-
+          label_replace(
+            {__name__=~".+_certificate_seconds_until_expiry", __name__!="vsr_transport_certificate_seconds_until_expiry", replica!=""},
+            "source", "$1", "__name__", "(.+)_certificate_.+"
+          ) < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The client port certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days
+          summary: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within 14 days
           description: Renew it as described in docs/security.md. Remove a CA that is no longer used from the CA file.
 
       - alert: VsrClientPortCertificateExpiring
-        expr: vsr_kv_certificate_seconds_until_expiry < 86400
+        expr: >-
+          label_replace(
+            {__name__=~".+_certificate_seconds_until_expiry", __name__!="vsr_transport_certificate_seconds_until_expiry", replica!=""},
+            "source", "$1", "__name__", "(.+)_certificate_.+"
+          ) < 86400
         labels: { severity: critical }
         annotations:
-          summary: The client port certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
+          summary: The certificate for clients ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
           description: Clients reject an expired certificate. Renew it as described in docs/security.md.
 
       # Durable actors. Only the primary counts, because a replica that is cut off reports an old state.

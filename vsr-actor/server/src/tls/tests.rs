@@ -200,8 +200,10 @@ fn the_time_until_expiry_is_that_of_the_leaf_and_of_the_ca() {
 
 #[test]
 fn the_alert_rules_use_these_metrics() {
-    let words = include_str!("../../../../docs/monitoring/alerts.yml")
-        .split(|it: char| !it.is_alphanumeric() && it != '_');
-    let used: std::collections::BTreeSet<_> = words.filter_map(|word| word.strip_prefix("vsr_kv_")).collect();
+    let rules = include_str!("../../../../docs/monitoring/alerts.yml");
+
+    // The rules match the names by their ends, because each binary has its own prefix.
+    let used: std::collections::BTreeSet<_> =
+        rules.split('"').filter_map(|pattern| pattern.strip_prefix(".+_")).collect();
     assert_eq!(used, [EXPIRY, FAILING].into());
 }
