@@ -1,6 +1,9 @@
 //! The configuration of a replica, including all its limits.
 
-use crate::id::{ClusterId, GroupId, ReplicaId};
+use crate::{
+    id::{ClusterId, GroupId, ReplicaId},
+    membership_extras::Extras,
+};
 use alloc::vec::Vec;
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
@@ -349,7 +352,7 @@ pub struct ReplicatedLimits {
     /// Not limits, and ignored by comparisons. They belong to the [`Membership`](crate::Membership), which
     /// encodes them, but that struct is exhaustive and cannot gain a field.
     #[serde(skip)]
-    pub(crate) extras: crate::membership::Extras,
+    pub(crate) extras: Extras,
 }
 
 impl ReplicatedLimits {
@@ -388,7 +391,7 @@ impl Default for ReplicatedLimits {
             window: 1024,
             session_reply_bytes_max: 256 << 10,
             digest_interval_ops: 1024,
-            extras: crate::membership::Extras::NONE,
+            extras: Extras::NONE,
             lease_ms: 0,
         }
     }

@@ -160,6 +160,7 @@ mod input;
 mod kept_replies;
 mod log;
 mod membership;
+mod membership_extras;
 mod message;
 mod mutation;
 mod names;

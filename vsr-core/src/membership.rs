@@ -67,33 +67,6 @@ impl From<String> for Place {
     }
 }
 
-/// The parts of a membership that are kept in its limits.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Extras {
-    /// With an `Option`, the errors that contain limits would be so large that Clippy warns their users.
-    history: History,
-    has_history: bool,
-    pub(crate) logs_results: bool,
-}
-
-impl Extras {
-    pub(crate) const NONE: Self = Self { history: History::new(0), has_history: false, logs_results: false };
-
-    fn history(&self) -> Option<History> {
-        self.has_history.then_some(self.history)
-    }
-
-    pub(crate) fn set_history(&mut self, history: Option<History>) {
-        (self.history, self.has_history) = (history.unwrap_or(Self::NONE.history), history.is_some());
-    }
-}
-
-impl Default for Extras {
-    fn default() -> Self {
-        Self::NONE
-    }
-}
-
 impl Membership {
     /// Returns the identity of a group that began with a seed, a restore or a force. Returns `None` for a
     /// founded group, and for one that a release without histories created.

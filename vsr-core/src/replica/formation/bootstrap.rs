@@ -13,6 +13,7 @@ use crate::{
     event::{Event, Ignored},
     id::{EpochNumber, Incarnation},
     membership::{Member, Membership},
+    membership_extras::Extras,
     message::Bootstrap,
     mutation::Mutation,
     quorum::ReplicaSet,
@@ -154,10 +155,7 @@ impl Replica {
             epoch: EpochNumber(0),
             members: members.map(|(id, incarnation)| Member { id: *id, incarnation: *incarnation }).collect(),
             // The limits may have been copied from another group's membership.
-            limits: crate::ReplicatedLimits {
-                extras: crate::membership::Extras::NONE,
-                ..self.config.replicated
-            },
+            limits: crate::ReplicatedLimits { extras: Extras::NONE, ..self.config.replicated },
             ..Membership::default()
         });
         self.durability.set_formation(Formation::Bound);

@@ -14,14 +14,19 @@ use crate::{
     id::{EpochNumber, Hash, Incarnation, OpNumber, ReplicaId, ViewNumber, WriteId},
     input::{LogState, Restored},
     log::Point,
-    membership::{Extras, Member, Membership, Record},
+    membership::{Member, Membership, Record},
+    membership_extras::Extras,
     mutation::{Mutation, RuleSwitch},
     rng::Rng,
     session::{Begin, Sessions},
     snapshot::{Replicated, Snapshot},
     stop::StartError,
 };
-use alloc::{boxed::Box, sync::Arc, vec, vec::IntoIter, vec::Vec};
+use alloc::{
+    boxed::Box,
+    sync::Arc,
+    vec::{self, IntoIter, Vec},
+};
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
