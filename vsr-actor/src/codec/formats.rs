@@ -2,9 +2,10 @@
 
 use super::{
     bulk::Bulk,
-    deserializer::{Guarded, ReadObserver},
+    deserializer::Guarded,
     in_place::Decoder,
     nesting::{DepthLimit, READ_MAX},
+    read_observer::ReadObserver,
     strings::{Borrowed, Forwarded, Stream, TRUNCATED, describe_io},
 };
 use bincode::{

@@ -1,6 +1,6 @@
 //! Notices while a value is decoded whether its type may have ignored a part of it.
 
-use super::{deserializer::ReadObserver, layout::Kind};
+use super::{layout::Kind, read_observer::ReadObserver};
 use serde::de::{DeserializeSeed, Deserializer, Error, IntoDeserializer, Visitor};
 use std::{cell::Cell, fmt};
 

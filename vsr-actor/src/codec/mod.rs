@@ -19,6 +19,7 @@ mod layout;
 mod lost_fields;
 mod named;
 mod nesting;
+mod read_observer;
 mod read_trace;
 mod round_trip;
 mod serializer;

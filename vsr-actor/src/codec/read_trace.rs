@@ -1,8 +1,8 @@
 //! Records what a type asks the decoder for: for a round trip, or to fill in its [`Layout`].
 
 use super::{
-    deserializer::{Names, ReadObserver},
     layout::{Kind, Layout, Slot},
+    read_observer::{Names, ReadObserver},
     type_number::number_of,
 };
 use std::{

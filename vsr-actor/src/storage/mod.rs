@@ -1,18 +1,18 @@
 //! The interface to a replica's durable storage, and its implementations.
 
+mod error;
 mod file_log;
 mod memory;
 mod stage;
 pub(crate) mod types_file;
 
+pub use error::StorageError;
 pub use file_log::{BackupReader, Durability, FileLog, Inspection, remove_large_file};
 pub(crate) use file_log::{Pinned, failed_at, read_whole, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 
 use std::{
-    error::Error,
-    fmt,
     path::PathBuf,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
@@ -283,56 +283,5 @@ impl Persisted {
     /// Intended for tests of a storage. Cancel-safe.
     pub async fn changed(&self) {
         self.0.notify.notified().await;
-    }
-}
-
-/// An error of a [`LogStorage`].
-#[derive(Clone)]
-pub struct StorageError {
-    what: String,
-    source: Option<Arc<dyn Error + Send + Sync>>,
-    needs_a_person: bool,
-}
-
-impl StorageError {
-    /// Creates an error with a message that describes what failed.
-    pub fn new(what: impl Into<String>) -> Self {
-        Self { what: what.into(), source: None, needs_a_person: false }
-    }
-
-    /// Creates an error with a message and its cause.
-    pub fn caused_by(what: impl Into<String>, source: impl Error + Send + Sync + 'static) -> Self {
-        Self { what: what.into(), source: Some(Arc::new(source)), needs_a_person: false }
-    }
-
-    /// Marks the error as one that needs an operator: a restart would fail in the same way.
-    #[must_use]
-    pub fn for_a_person(self) -> Self {
-        Self { needs_a_person: true, ..self }
-    }
-
-    /// Returns whether an operator must fix the cause before a restart can succeed. A supervisor can use this
-    /// to stop retrying.
-    #[must_use]
-    pub fn needs_a_person(&self) -> bool {
-        self.needs_a_person
-    }
-}
-
-impl fmt::Debug for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StorageError").field("what", &self.what).field("source", &self.source).finish()
-    }
-}
-
-impl fmt::Display for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)
-    }
-}
-
-impl Error for StorageError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.source.as_deref().map(|source| source as &(dyn Error + 'static))
     }
 }

@@ -7,7 +7,7 @@ mod parts;
 #[cfg(test)]
 mod tests;
 
-use super::{deserializer::Names, nesting::READ_MAX};
+use super::{nesting::READ_MAX, read_observer::Names};
 use parts::{Extension, Parts, Variant};
 use rmp::Marker;
 use rmp_serde::decode::Error as Reason;

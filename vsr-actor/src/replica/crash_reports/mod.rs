@@ -1,15 +1,17 @@
 //! Shares what the [guard](crate::guard) knows of crashes. Each replica would otherwise have to find a culprit by
 //! crashing several times itself.
 
-use super::{background::Job, replay::program_id, task::ReplicaTask};
+mod on_task;
+
+use super::{background::Job, replay::program_id};
 use crate::{
-    Config, ReplicaError,
+    Config,
     guard::{Culprits, Guard},
     storage::{RUNNING_FILE, types_file},
     util::clock::is_paused,
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
-use vsr_core::{Body, Message, ReplicaId, Time};
+use vsr_core::{Message, ReplicaId, Time};
 
 /// A report is repeated, because messages can be lost.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,30 +54,5 @@ impl CrashReports {
 impl Drop for CrashReports {
     fn drop(&mut self) {
         self.culprits.close();
-    }
-}
-
-impl ReplicaTask {
-    /// Sends a report ahead of `message` if one is due. A new primary has it before its view begins.
-    #[inline]
-    pub(super) fn report_crashes(&mut self, to: ReplicaId, message: &Message) -> Result<(), ReplicaError> {
-        let CrashReports { culprits, due } = &mut self.crash_reports;
-        if !culprits.is_alert() {
-            return Ok(());
-        }
-
-        let now = self.clock.now().monotonic;
-        let is_view_change =
-            matches!(message.body, Body::StartViewChange | Body::DoViewChange(_) | Body::StartView(_));
-        if !is_view_change && due.get(&to).is_some_and(|due| now < *due) {
-            return Ok(());
-        }
-        due.insert(to, now.after(REPORT_INTERVAL));
-        if is_view_change {
-            culprits.stay_careful();
-        }
-
-        let Some(report) = culprits.report() else { return Ok(()) };
-        self.user.send_vsr(to, self.core.crash_report_message(report.into()))
     }
 }
