@@ -18,16 +18,21 @@
 //! ```
 
 use super::{
-    ActorError, ActorSystem, PAGE_MAX, Position, Publish,
-    connection::{Commits, READ_INTERVAL, is_temporary},
-    operation::Command,
-    read::Read,
-    reads::{Cursor, InvalidCursor, Page},
+    client::{
+        ActorSystem,
+        connection::{Commits, READ_INTERVAL, is_temporary},
+        watch::feed::read_events,
+    },
+    model::{ActorError, Position, Publish, command::Command, limits::PAGE_MAX},
+    reads::Page,
     state::{
         events::{Batch, Event, Filter},
         keys,
     },
-    watch::read_events,
+    wire::{
+        range::{Cursor, InvalidCursor},
+        read::Read,
+    },
 };
 use std::{
     fmt,

@@ -72,73 +72,52 @@
 //! # }
 //! ```
 
-mod actor;
-mod actor_ref;
-mod ask;
-mod backups;
-mod bugs;
-mod connection;
-mod context;
+// The modules are layers. docs/architecture.md has their order, and tests/docs/imports checks it.
+mod client;
 #[doc(hidden)]
 pub mod doc_example;
 mod effects;
-mod error;
 mod execution;
 pub mod feed;
 mod format_1;
+mod handler;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod inject;
-mod limits;
-mod loading;
 mod machine;
 mod metrics;
-mod on_disk;
-mod operation;
-mod outputs;
-mod overview;
-mod position;
-mod read;
-mod read_result;
+mod model;
 pub mod reads;
 mod results;
-mod sites;
 mod state;
-mod summary;
-mod survey;
-mod system;
 mod test_actor;
-mod type_list;
-mod types;
-mod value;
-mod watch;
+mod wire;
 pub mod workflows;
 
 pub use crate::encoding::on_disk::DiskStatus;
-pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
-pub use actor_ref::ActorRef;
-pub use context::ActorContext;
+pub use client::ActorSystem;
+pub use client::actor_ref::ActorRef;
+pub use client::watch::{Watch, Watched};
 pub use effects::{Attempt, EffectConfig, EffectError, Effects, Retry};
-pub use error::{ActorError, Failure};
-pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
+pub use handler::context::ActorContext;
+pub use handler::type_list::ActorTypes;
+#[doc(hidden)]
+pub use handler::type_list::VisitActor;
+#[doc(hidden)]
+pub use handler::types::ActorType;
 pub use machine::Actors;
-pub use operation::{ActorOperation, ActorReply};
-pub use overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer};
-pub use position::{InvalidPosition, Position};
-pub use read::{EffectStats, MigrationStats, PAGE_MAX, Stats};
+pub use model::{
+    Actor, ActorError, ActorId, ActorLimits, DiskLimits, Effect, Encoded, Failure, GaveUp, InvalidPosition,
+    KEY_BYTES_MAX, Position, Publish, limits::PAGE_MAX,
+};
 pub use state::{
     DeadLetter,
     effects::{EffectProgress, EffectStatus, PendingEffect},
 };
-pub use system::ActorSystem;
 pub use test_actor::TestActor;
-pub use type_list::ActorTypes;
-#[doc(hidden)]
-pub use type_list::VisitActor;
-#[doc(hidden)]
-pub use types::ActorType;
-pub use value::Encoded;
-pub use watch::{Watch, Watched};
+pub use wire::operation::{ActorOperation, ActorReply};
+pub use wire::overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer};
+pub use wire::stats::{EffectStats, MigrationStats, Stats};
 
 /// The items that most programs with actors need.
 pub mod prelude {

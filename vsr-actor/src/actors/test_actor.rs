@@ -1,16 +1,20 @@
 //! Runs one actor in a unit test.
 
 use super::{
-    Actor, ActorId, ActorLimits, Attempt, Effect, Encoded, Failure, GaveUp, Position, Publish,
-    ask::Extra,
-    execution::handler::handle,
-    limits::{at_most, check_key, nanoseconds},
-    loading::Versions,
-    operation::Caller,
-    outputs::{Fired, Output, Outputs},
-    state::{head::shortened, record::ActorRecord},
-    types::{Call, Delivery, Source, check_active, load},
-    value::{decode, encode, encode_checked, encoded_checked},
+    effects::Attempt,
+    handler::{
+        run::handle,
+        types::{Call, Delivery, Source, check_active, load},
+    },
+    model::{
+        Actor, ActorId, ActorLimits, Effect, Encoded, Failure, GaveUp, Position, Publish,
+        ask::Extra,
+        caller::Caller,
+        limits::{at_most, check_key, nanoseconds},
+        outputs::{Fired, Output, Outputs},
+        value::{decode, encode, encode_checked, encoded_checked},
+    },
+    state::{head::shortened, record::ActorRecord, versions::Versions},
 };
 use crate::{
     Commit,

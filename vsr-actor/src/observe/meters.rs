@@ -49,7 +49,7 @@ impl MetricKind {
 pub(super) type Labels = Arc<[(&'static str, String)]>;
 
 /// A kind of handle.
-pub(super) trait Handle {
+pub(crate) trait Handle {
     const KIND: MetricKind;
     fn register(name: &'static str, labels: &[(&'static str, String)]) -> Self;
     fn describe(name: &'static str, meaning: &'static str);
@@ -74,10 +74,10 @@ impl Handle for Counter {
     }
 }
 
-pub(super) struct Gauge(metrics::Gauge);
+pub(crate) struct Gauge(metrics::Gauge);
 
 impl Gauge {
-    pub(super) fn take(&self, value: impl IntoF64) {
+    pub(crate) fn take(&self, value: impl IntoF64) {
         self.0.set(value);
     }
 }
@@ -93,7 +93,7 @@ impl Handle for Gauge {
 }
 
 #[derive(Clone)]
-pub(super) struct Histogram(metrics::Histogram);
+pub(crate) struct Histogram(metrics::Histogram);
 
 impl Histogram {
     pub(super) fn take(&self, duration: impl Into<Option<Duration>>) {
@@ -119,7 +119,7 @@ impl Handle for Histogram {
 }
 
 /// Handles that differ in one more label; each is registered when it is first needed.
-pub(super) struct By<K, H> {
+pub(crate) struct By<K, H> {
     name: &'static str,
     label: &'static str,
     labels: Labels,
@@ -151,13 +151,13 @@ impl<K: Copy + PartialEq + Label, H: Handle + Clone> By<K, H> {
 }
 
 impl<K: Copy + PartialEq + Label> By<K, Counter> {
-    pub(super) fn take(&mut self, key: K, count: u64) {
+    pub(crate) fn take(&mut self, key: K, count: u64) {
         self.of(key).take(count);
     }
 }
 
 impl<K: Copy + PartialEq + Label> By<K, Gauge> {
-    pub(super) fn take(&mut self, key: K, value: impl IntoF64) {
+    pub(crate) fn take(&mut self, key: K, value: impl IntoF64) {
         self.of(key).take(value);
     }
 
@@ -183,7 +183,7 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
 }
 
 /// The value of a label. There must be few possible values, because each costs memory in the recorder.
-pub(super) trait Label {
+pub(crate) trait Label {
     fn label(self) -> String;
 }
 
@@ -245,12 +245,12 @@ macro_rules! meters {
         $($(#[doc = $meaning:literal])+ $name:ident: $handle:ident $(by $label:literal: $key:ty)?;)+
     ) => {
         $(#[doc = $about])+
-        pub(super) struct $struct {
-            $($(#[doc = $meaning])+ pub(super) $name: handle_type!($handle $(, $key)?),)+
+        pub(crate) struct $struct {
+            $($(#[doc = $meaning])+ pub(crate) $name: handle_type!($handle $(, $key)?),)+
         }
 
         impl $struct {
-            pub(super) fn register(labels: &Labels) -> Self {
+            pub(crate) fn register(labels: &Labels) -> Self {
                 $($handle::describe(concat!("vsr_", stringify!($name)), concat!($($meaning),+).trim_ascii());)+
                 Self {
                     $($name: handle!($handle, concat!("vsr_", stringify!($name)), labels $(, $label, $key)?),)+

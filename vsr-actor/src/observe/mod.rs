@@ -24,7 +24,7 @@ mod transport;
 mod value;
 
 pub use actors::{ACTOR_METRICS, ACTOR_PROCESS_METRICS};
-pub(crate) use actors::{ActorGauges, AttemptCounters, count_unread_signals, count_watch_reset};
+pub(crate) use actors::{AttemptCounters, StateMeters, count_unread_signals, count_watch_reset};
 pub use client::{CLIENT_EVENTS, CLIENT_METRICS, ClientEvent};
 pub(crate) use client::{ClientTelemetry, RequestTimer};
 pub use common::{COMMON_FIELDS, Common};

@@ -1,6 +1,6 @@
 //! A runner's estimate of the replicated time.
 
-use crate::actors::limits::nanoseconds;
+use crate::actors::model::limits::nanoseconds;
 use std::sync::{Mutex, PoisonError};
 use tokio::time::Instant;
 

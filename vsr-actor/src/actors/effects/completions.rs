@@ -1,8 +1,8 @@
 //! Commits the results of many attempts with one request.
 
 use super::job::{Ending, Message, Worker, commit};
-use crate::actors::{
-    operation::{Command, Completion},
+use crate::actors::model::{
+    command::{Command, Completion},
     value::append,
 };
 use std::collections::VecDeque;

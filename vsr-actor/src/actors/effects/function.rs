@@ -1,10 +1,14 @@
 //! The application's function for one type of effect, without its types.
 
-use super::{Attempt, EffectError, job::Shared, scheduler::Job};
+use super::{Attempt, EffectError, scheduler::Job, shared::Shared};
 use crate::{
     actors::{
-        Effect, Failure, GaveUp, PendingEffect, sites,
-        value::{decode_whole, decode_written, encode_checked},
+        handler::sites,
+        model::{
+            Effect, Failure, GaveUp,
+            value::{decode_whole, decode_written, encode_checked},
+        },
+        state::effects::PendingEffect,
     },
     guard::{self, Code, Fault},
 };

@@ -2,34 +2,27 @@
 
 use super::{
     Attempt,
-    clock::ReplicatedClock,
     config::Advice,
     function::{Function, Outcome, Unfinished, outcome_failed},
     scheduler::{Job, Setback, Work},
+    shared::Shared,
     threads::runtime_for,
 };
 use crate::{
     ErrorChain,
     actors::{
-        Failure, GaveUp, PendingEffect,
-        connection::{GroupClient, RETRY_DELAY, is_temporary},
-        limits::nanoseconds,
-        operation::{CheckedCommand, Command},
-        sites,
-        state::head::shortened,
-        types::{Find, guarded},
-        value::decode,
-        workflows::Replays,
+        client::connection::{GroupClient, RETRY_DELAY, is_temporary},
+        handler::{failed::guarded, sites, types::Find},
+        model::{Failure, GaveUp, command::Command, limits::nanoseconds, value::decode},
+        state::{effects::PendingEffect, head::shortened},
+        wire::operation::CheckedCommand,
     },
     guard::{Code, Fault, Guard, Site, Stopped},
-    observe::{AttemptCounters, effect_span},
+    observe::effect_span,
     util::tasks::Boxed,
 };
 use bytes::Bytes;
-use std::{
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     select,
     sync::{oneshot, watch},
@@ -44,16 +37,6 @@ const SET_ASIDE: &str = "it is set aside, because the primary has crashed severa
     which may be the cause: look for a stack overflow or a lack of memory, and then retry it";
 
 const CUT_OFF: &str = "its only attempt was cut off, so it may or may not have reached its receiver";
-
-/// What the jobs of one runner share.
-pub(in crate::actors) struct Shared {
-    pub(in crate::actors) connection: Arc<dyn GroupClient>,
-    pub(in crate::actors) replays: Replays,
-    pub(in crate::actors) clock: ReplicatedClock,
-    pub(in crate::actors) are_turns_held: AtomicBool,
-    pub(super) counters: AttemptCounters,
-    pub(super) find: Find,
-}
 
 pub(super) struct Worker {
     pub(super) job: Arc<Job>,

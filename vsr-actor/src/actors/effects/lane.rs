@@ -1,7 +1,7 @@
 //! The effects of one kind that wait for an attempt. Actors share the attempts fairly.
 
 use super::EffectConfig;
-use crate::actors::{ActorId, Position};
+use crate::actors::model::{ActorId, Position};
 use foldhash::HashMap;
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -4,21 +4,22 @@ mod clock;
 mod completions;
 mod config;
 pub(super) mod function;
-pub(super) mod job;
+mod job;
 mod lane;
-mod listeners;
 mod runner;
 pub(super) mod scheduler;
 mod shape;
+pub(super) mod shared;
 mod threads;
 
 pub use config::{EffectConfig, Retry};
-pub(super) use listeners::Listeners;
 
 use super::{
-    Actor, ActorId, ActorTypes, Actors, Effect,
+    handler::type_list::ActorTypes,
+    machine::Actors,
+    model::{Actor, ActorId, Effect, workflow::TURN},
     state::effects::Kind,
-    workflows::{Code, MissingCode, TURN, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
+    workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
 };
 use crate::{Cluster, Handle, Status, TraceContext, util::timers::after};
 use function::{Function, Typed};

@@ -10,11 +10,10 @@ use super::{
 };
 use crate::{
     actors::{
-        EffectStatus, Encoded, PendingEffect, Position,
-        bugs::Bug,
+        model::{Encoded, Position, bugs::Bug},
         state::{
             State,
-            effects::{EffectTable, Kind},
+            effects::{EffectStatus, EffectTable, Kind, PendingEffect},
         },
     },
     util::random::mix,

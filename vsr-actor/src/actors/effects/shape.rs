@@ -2,7 +2,7 @@
 //! only add a message.
 
 use super::Attempt;
-use crate::actors::Effect;
+use crate::actors::model::Effect;
 
 #[diagnostic::on_unimplemented(
     message = "this function cannot run the effect `{E}`",

@@ -3,12 +3,19 @@
 //! New work is refused before accepted work waits, and accepted work fails only if messages keep multiplying.
 
 use crate::actors::{
-    ActorId, EffectStatus, Failure,
-    limits::{OVERFLOW_FACTOR, is_full},
-    outputs::{Output, Outputs},
-    state::{Head, effects::Kind, record::ActorRecord, waiting::Cause},
-    types::Failed,
-    workflows::TURN,
+    handler::failed::Failed,
+    model::{
+        ActorId, Failure,
+        limits::{OVERFLOW_FACTOR, is_full},
+        outputs::{Output, Outputs},
+        workflow::TURN,
+    },
+    state::{
+        Head,
+        effects::{EffectStatus, Kind},
+        record::ActorRecord,
+        waiting::Cause,
+    },
 };
 
 /// No call may send a message once the queued ones, and those parked for its type, fill the queue this many times over.

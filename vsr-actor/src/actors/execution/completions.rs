@@ -6,12 +6,13 @@ use super::{
 };
 use crate::{
     actors::{
-        ActorId, Failure,
-        limits::at_most,
-        operation::{Command, Completion},
+        handler::{failed::guarded, sites},
+        model::{
+            ActorId, Failure,
+            command::{Command, Completion},
+            limits::at_most,
+        },
         results::{Step, wire::take},
-        sites,
-        types::guarded,
     },
     guard::Code,
 };

@@ -3,10 +3,9 @@
 use super::engine::Engine;
 use crate::{
     actors::{
-        ActorId,
-        operation::Command,
+        handler::sites,
+        model::{ActorId, command::Command},
         results::Step,
-        sites,
         state::{record::ActorRecord, waiting::Cause},
         workflows,
     },

@@ -9,16 +9,19 @@ use super::{
 use crate::actors::inject;
 use crate::{
     actors::{
-        ActorId, DeadLetter, Encoded,
-        ask::Extra,
-        bugs::Bug,
-        limits::is_full,
-        operation::Command,
-        outputs::{Fired, Output},
+        handler::{sites, types::Source},
+        model::{
+            ActorId, Encoded,
+            ask::Extra,
+            bugs::Bug,
+            command::Command,
+            limits::is_full,
+            outputs::{Fired, Output},
+        },
         results::Step,
-        sites,
-        state::{Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause},
-        types::Source,
+        state::{
+            DeadLetter, Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause,
+        },
         workflows,
     },
     guard::{self, Code},

@@ -1,7 +1,7 @@
 //! Records what a feed needs beside the events: whether a type had actors before its first one, and its deletions.
 
 use super::engine::Engine;
-use crate::actors::{ActorId, results::Step};
+use crate::actors::{model::ActorId, results::Step};
 
 impl Engine<'_> {
     /// Makes a type record its deletions, because a feed asks for them.

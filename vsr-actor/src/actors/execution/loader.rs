@@ -3,10 +3,7 @@
 
 use super::Committed;
 use crate::{
-    actors::{
-        operation::{Command, split_request},
-        state::idempotency::scoped,
-    },
+    actors::{model::command::Command, state::idempotency::scoped, wire::operation::split_request},
     encoding::{on_disk::Reading, results::Slice},
 };
 use std::{collections::HashSet, sync::Arc, time::Duration};

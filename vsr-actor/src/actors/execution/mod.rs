@@ -9,22 +9,17 @@ mod deletion;
 mod deliveries;
 mod engine;
 mod following;
-pub(super) mod handler;
 mod loader;
 mod overlay;
 mod pass;
-pub(super) mod repeats;
 
 pub(super) use overlay::Committed;
 
 use super::{
-    ActorId,
-    loading::Versions,
-    outputs::Outputs,
-    reads::catalog::Catalog,
+    handler::{catalog::Catalog, types::Binary},
+    model::{ActorId, outputs::Outputs},
     results,
-    state::{Head, State},
-    types::Binary,
+    state::{Head, State, versions::Versions},
 };
 use crate::{
     Commit, TraceContext,

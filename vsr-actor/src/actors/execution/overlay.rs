@@ -2,8 +2,7 @@
 
 use crate::{
     actors::{
-        ActorId, Encoded,
-        operation::split_receiver,
+        model::{ActorId, Encoded},
         state::{
             State,
             idempotency::{IdempotencyKeys, Stored},
@@ -13,6 +12,7 @@ use crate::{
             store::{Due, Store, first_at},
             waiting::Waiting,
         },
+        wire::operation::split_receiver,
     },
     encoding::{
         on_disk::Reading,

@@ -5,13 +5,10 @@
 use super::{RESULT_BYTES, engine::Engine};
 use crate::{
     actors::{
-        ActorId,
-        bugs::Bug,
-        reads::catalog::DeclaredIndex,
+        handler::{declared::DeclaredIndex, failed::guarded, sites, types::ActorType},
+        model::{ActorId, bugs::Bug},
         results::Step,
-        sites,
         state::{PASS_INTERVAL, indexes::Migration, record::ActorRecord},
-        types::{ActorType, guarded},
         workflows::wake_for_retention,
     },
     guard,

@@ -6,11 +6,17 @@ use crate::actors::inject;
 use crate::{
     Commit,
     actors::{
-        ActorId, Encoded, Failure,
-        bugs::Bug,
-        limits::{OVERFLOW_FACTOR, at_most, check_key, nanoseconds},
-        operation::{CheckedCommand, Command, CommandResult, Idempotency},
-        outputs::{Output, Outputs},
+        handler::{
+            failed::Failed,
+            types::{AnyMessage, Call, Find, Format1Reply, check_active},
+        },
+        model::{
+            ActorId, Encoded, Failure,
+            bugs::Bug,
+            command::{Command, Idempotency},
+            limits::{OVERFLOW_FACTOR, at_most, check_key, nanoseconds},
+            outputs::{Output, Outputs},
+        },
         state::{
             Envelope, Head, State,
             events::Event,
@@ -19,7 +25,7 @@ use crate::{
             record::ActorRecord,
             store::Timers,
         },
-        types::{AnyMessage, Call, Failed, Find, Format1Reply, check_active},
+        wire::operation::{CheckedCommand, CommandResult},
     },
     util::random::mix,
 };
@@ -97,7 +103,7 @@ impl<'a> Engine<'a> {
             _ => {}
         }
         let (count, mut reply) = (self.state.head.command(&command, &bytes, None), Vec::new());
-        super::encode(&count, &mut reply)?;
+        crate::actors::handler::format_1::encoding::encode(&count, &mut reply)?;
         Ok(CommandResult::replied(&reply, mix(count) as u32))
     }
 

@@ -2,16 +2,19 @@
 
 use crate::{
     actors::{
-        ActorId, ActorTypes, Actors,
-        reads::catalog::list_entries,
-        sites,
+        handler::{
+            declared::list_entries,
+            failed::guarded,
+            sites,
+            type_list::{ActorTypes, find},
+        },
+        machine::Actors,
+        model::ActorId,
         state::{
             indexes::{FAILED, entries_in},
             keys,
             record::ActorRecord,
         },
-        type_list::find,
-        types::guarded,
     },
     guard::Code,
 };

@@ -3,15 +3,21 @@
 use crate::{
     Commit, Payload,
     actors::{
-        Actor, ActorId, ActorLimits, ActorOperation, ActorReply, ActorTypes, Actors, DeadLetter, Encoded,
-        Failure, GaveUp, PendingEffect, Position, Stats,
         doc_example::Account,
         execution::{self, Committed},
-        operation::{CheckedCommand, Command, Idempotency},
-        state::{State, record::ActorRecord},
-        summary::Summary,
-        type_list::find,
-        value::encode,
+        handler::type_list::{ActorTypes, find},
+        machine::Actors,
+        model::{
+            Actor, ActorId, ActorLimits, Encoded, Failure, GaveUp, Position,
+            command::{Command, Idempotency},
+            summary::Summary,
+            value::encode,
+        },
+        state::{DeadLetter, State, effects::PendingEffect, record::ActorRecord},
+        wire::{
+            operation::{ActorOperation, ActorReply, CheckedCommand},
+            stats::Stats,
+        },
     },
     encoding::{
         on_disk::ReadError,

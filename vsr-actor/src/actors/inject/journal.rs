@@ -2,9 +2,11 @@
 
 use crate::{
     actors::{
-        ActorId, Encoded, Position,
-        outputs::{Output, Outputs},
-        types::Failed,
+        handler::failed::Failed,
+        model::{
+            ActorId, Encoded, Position,
+            outputs::{Output, Outputs},
+        },
     },
     guard::Fault,
     util::random::mix,

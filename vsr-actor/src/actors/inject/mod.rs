@@ -12,8 +12,8 @@ mod tasks;
 mod twin;
 
 pub use super::{
-    bugs::{Bug, with_bug},
     effects::scheduler::Work,
+    model::bugs::{Bug, with_bug},
     workflows::simulated::{TURN, WorkflowCode, evict_workflows},
 };
 pub use indexes::check_indexes;

@@ -2,14 +2,21 @@
 
 use super::View;
 use crate::actors::{
-    ActorId, EffectConfig, Encoded, PendingEffect, Position, Watched,
-    effects::scheduler::{self, Pending, Scheduler, Setback, Work},
-    read::Read,
-    state::events::{Batch, Filter},
-    watch::{
+    client::watch::{
+        Watched,
         fanout::{Fanout, NOTICES_MAX, Notice},
         follower::{Follower, Item, Phase},
     },
+    effects::{
+        EffectConfig,
+        scheduler::{self, Pending, Scheduler, Setback, Work},
+    },
+    model::{ActorId, Encoded, Position},
+    state::{
+        effects::PendingEffect,
+        events::{Batch, Filter},
+    },
+    wire::read::Read,
 };
 use std::time::Duration;
 use tokio::sync::mpsc::{self, error::TryRecvError};

@@ -8,8 +8,9 @@ use super::faulty_disk::{Faults, FaultyShelf};
 use crate::{
     Commit, Snapshot,
     actors::{
-        ActorId, ActorTypes, Actors,
-        limits::nanoseconds,
+        handler::type_list::ActorTypes,
+        machine::Actors,
+        model::{ActorId, limits::nanoseconds},
         state::{State, keys::INDEXES, layers::idempotency_key},
     },
     encoding::on_disk::{Failed, OnDisk, Plan, ReadError},

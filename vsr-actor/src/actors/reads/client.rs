@@ -1,17 +1,17 @@
 //! Reads indexes and runs queries, from any process.
 
-use super::{
-    ActorQuery, Cursor, Index, IndexKey, TextRange,
-    answer::{Rows, Search, Select, Source},
-    range::Range,
-};
 use crate::actors::{
-    Actor, ActorError, ActorRef, ActorSystem, Encoded, Failure, Position,
-    connection::wrong_answer,
-    limits::check_key,
-    operation::Command,
-    read::{Read, ReadAnswer},
-    value::encode,
+    client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer},
+    handler::declared::{ActorQuery, Index},
+    model::{
+        Actor, ActorError, Encoded, Failure, Position, command::Command, limits::check_key, value::encode,
+    },
+    state::index_key::IndexKey,
+    wire::{
+        range::{Cursor, Range, TextRange},
+        read::{Read, ReadAnswer},
+        search::{Rows, Search, Select, Source},
+    },
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{

@@ -1,17 +1,15 @@
 //! Applies committed results to the state.
 
-use super::{Before, Change, Frame, Header, Id, Parts, Step, wire};
+use super::{Before, Change, Frame, Header, Id, Step, wire};
 use crate::{
     Commit, OpNumber, TraceContext,
     actors::{
-        ActorId, Encoded, Failure, Position,
-        limits::nanoseconds,
-        operation::CommandResult,
+        model::{ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode},
         state::{
-            Envelope, Head, State, events::Event, fields::Fields, idempotency::Stored, keys,
+            Envelope, Head, Parts, State, events::Event, fields::Fields, idempotency::Stored, keys,
             record::ActorRecord, store::Timers,
         },
-        value::decode,
+        wire::operation::CommandResult,
     },
     encoding::results::{Applied, PREFETCH_RESULTS},
     util::random::mix,

@@ -4,18 +4,15 @@
 //! follows one byte, its [`Frame`]. Applying a result runs no code of the application.
 
 mod apply;
-pub(super) mod patch;
 pub(super) mod wire;
 
 pub(super) use apply::Cursor;
 
 use super::{
-    ActorId, Encoded, Position,
-    operation::Command,
-    state::{indexes::Definitions, record::as_bytes, store::Timers, waiting::Cause},
-    workflows::WorkflowStatus,
+    model::{ActorId, Position, command::Command, workflow::WorkflowStatus},
+    state::{indexes::Definitions, store::Timers, waiting::Cause},
 };
-use crate::TraceContext;
+use crate::{TraceContext, actors::model::value::as_bytes};
 use serde::{Deserialize, Serialize};
 
 /// The first byte of a logged operation. That of a request is 1.
@@ -39,14 +36,6 @@ pub(super) fn split(result: &mut [u8], bytes_max: usize, mut push: impl FnMut(&[
     }
     result[start] = if start == 0 { Frame::Whole } else { Frame::LastPart } as u8;
     push(&result[start..], true);
-}
-
-/// The parts of a result whose last part has not arrived.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Parts {
-    /// The op-number, time and seed of the first part, with which the handler has run.
-    first: (u64, u64, u64),
-    bytes: Vec<Encoded>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -107,7 +96,7 @@ pub(super) enum Step<'a> {
     Command(Command, #[serde(serialize_with = "as_bytes")] &'a [u8]),
     /// The encoded reply.
     Reply(#[serde(serialize_with = "as_bytes")] &'a [u8]),
-    /// The encoded [`Failure`](super::Failure).
+    /// The encoded [`Failure`](crate::actors::Failure).
     Refusal(#[serde(serialize_with = "as_bytes")] &'a [u8]),
     /// The first step of a primary's first result.
     BeginEra(u64),

@@ -3,8 +3,7 @@
 
 use super::{Before, Change, Header, Id, Step};
 use crate::actors::{
-    Position,
-    operation::Command,
+    model::{Position, command::Command},
     state::{fields::Fields, store::Timers},
 };
 use serde::Deserialize;
@@ -85,7 +84,7 @@ fn change<'a>(fields: &mut Fields<'a>) -> Option<Change<'a>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actors::value::append;
+    use crate::actors::model::value::append;
 
     fn encoded(step: &Step<'_>) -> Vec<u8> {
         let mut bytes = Vec::new();

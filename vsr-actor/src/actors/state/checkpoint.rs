@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Frozen,
-    actors::{ActorId, Encoded, limits::nanoseconds},
+    actors::model::{ActorId, Encoded, limits::nanoseconds},
     encoding::on_disk::{Failed, Plan},
 };
 use std::{io, iter, sync::Arc};

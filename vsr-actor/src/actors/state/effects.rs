@@ -3,7 +3,7 @@
 use super::sorted::SortedMap;
 use crate::{
     TraceContext,
-    actors::{
+    actors::model::{
         ActorId, Encoded, Position,
         limits::{OVERFLOW_FACTOR, is_full, usage},
     },

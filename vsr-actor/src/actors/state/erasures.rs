@@ -1,6 +1,6 @@
 //! When the replicas erase what was deleted. The schedule is replicated, so a replica that was away does it on its return.
 
-use crate::actors::Position;
+use crate::actors::model::Position;
 use serde::{Deserialize, Serialize};
 
 const SECOND: u64 = 1_000_000_000;

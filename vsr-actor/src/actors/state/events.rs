@@ -4,7 +4,7 @@
 //! Nothing that a handler or a caller sees depends on that.
 
 use super::sorted::SortedMap;
-use crate::actors::{ActorId, Encoded, Position, value::append};
+use crate::actors::model::{ActorId, Encoded, Position, value::append};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{

@@ -7,13 +7,14 @@ use super::{
     history::History,
     indexes::{Indexes, Migration},
     sorted::SortedMap,
+    versions::Versions,
     waiting::{Cause, Waiting},
 };
 use crate::{
     Commit, TraceContext,
-    actors::{
-        ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug, limits::OVERFLOW_FACTOR,
-        loading::Versions, operation::Command, workflows::WorkflowCounts,
+    actors::model::{
+        ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug, command::Command,
+        limits::OVERFLOW_FACTOR, workflow::WorkflowCounts,
     },
 };
 use smol_str::SmolStr;

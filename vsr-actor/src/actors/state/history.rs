@@ -1,6 +1,6 @@
 //! Remembers the eras of the group's history, to tell which positions it contains.
 
-use crate::{Commit, actors::Position};
+use crate::{Commit, actors::model::Position};
 use serde::{Deserialize, Serialize};
 
 /// A restored or forced group skips 2^40 op numbers. Registrations and reconfigurations, which a state

@@ -3,7 +3,7 @@
 use super::sorted::SortedMap;
 use crate::{
     CowMap,
-    actors::{ActorId, Encoded},
+    actors::model::{ActorId, Encoded},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::{SmolStr, format_smolstr};

@@ -4,7 +4,7 @@
 //! whichever code has computed them. After the definitions have changed, one *pass* over the actors of a type fills new
 //! indexes, corrects changed ones and empties removed ones. The same pass carries out a [`Migration`].
 
-use crate::actors::reads::{IndexStats, KeyPart};
+use super::index_key::KeyPart;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{
@@ -191,4 +191,24 @@ pub(in crate::actors) fn difference<'a>(list: &'a [u8], other: &'a [u8]) -> impl
         while others.next_if(|other| other < entry).is_some() {}
         others.peek() != Some(entry)
     })
+}
+
+/// Describes an index of the group's primary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IndexStats {
+    /// The name of the actor type.
+    pub actor_type: String,
+    /// The name of the index.
+    pub name: String,
+    /// The parts of its key.
+    pub key: Vec<KeyPart>,
+    /// Whether it is filled.
+    pub is_ready: bool,
+    /// How many actors the pass in the background has visited, while there is one.
+    pub visited: Option<u64>,
+    /// The number of its entries.
+    pub entries: u64,
+    /// The number of actors for which [`Index::keys`](crate::actors::reads::Index::keys) has failed.
+    pub failed_actors: u64,
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     CowMap,
-    actors::{ActorId, Position},
+    actors::model::{ActorId, Position},
 };
 use smallvec::SmallVec;
 use smol_str::SmolStr;

@@ -7,12 +7,12 @@ use super::{
     State,
     events::{Event, Events},
     idempotency::{IdempotencyKeys, Stored},
-    keys,
+    keys, patch,
     patched::Patched,
     store::{Due, Found, Slot, Store},
 };
 use crate::{
-    actors::{ActorId, Encoded, Position, bugs::Bug, results::patch},
+    actors::model::{ActorId, Encoded, Position, bugs::Bug},
     encoding::on_disk::{Reading, Unsaved},
 };
 use std::{iter, sync::Arc};

@@ -8,21 +8,24 @@ pub(super) mod fields;
 pub(super) mod head;
 mod history;
 pub(super) mod idempotency;
+pub(super) mod index_key;
 pub(super) mod indexes;
 pub(super) mod keys;
 pub(super) mod layers;
+pub(super) mod patch;
 mod patched;
 pub(super) mod record;
 pub(super) mod scans;
 mod snapshot;
 mod sorted;
 pub(super) mod store;
+pub(super) mod versions;
 pub(super) mod waiting;
 
 pub(super) use head::Head;
 
-use super::{ActorId, Encoded, limits::nanoseconds, results::Parts};
-use crate::{TraceContext, actors::bugs::Bug};
+use super::model::{ActorId, Encoded, bugs::Bug, limits::nanoseconds};
+use crate::TraceContext;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -154,4 +157,12 @@ impl State {
             letters.map(|DeadLetter { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer)),
         )
     }
+}
+
+/// The parts of a result whose last part has not arrived.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Parts {
+    /// The op-number, time and seed of the first part, with which the handler has run.
+    pub(super) first: (u64, u64, u64),
+    pub(super) bytes: Vec<Encoded>,
 }

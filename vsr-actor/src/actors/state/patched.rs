@@ -1,7 +1,8 @@
 //! Patches for an actor that is not in memory. Applying a result never reads the disk, so they wait for the next
 //! reader or checkpoint.
 
-use crate::actors::{Encoded, results::patch};
+use super::patch;
+use crate::actors::model::Encoded;
 use std::{
     iter,
     sync::{Arc, OnceLock},

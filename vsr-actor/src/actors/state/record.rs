@@ -1,8 +1,11 @@
 //! The stored form of one actor.
 
 use super::fields::Fields;
-use crate::actors::{outputs::Output, value::append};
-use serde::{Deserialize, Serialize, Serializer};
+use crate::actors::model::{
+    outputs::Output,
+    value::{append, as_bytes},
+};
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::borrow::Cow;
 
@@ -40,10 +43,6 @@ pub(in crate::actors) struct Timer<'a> {
     /// In nanoseconds, or 0 if it fires once.
     #[serde(skip)]
     pub(in crate::actors) period: u64,
-}
-
-pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_bytes(bytes)
 }
 
 impl<'a> ActorRecord<'a> {

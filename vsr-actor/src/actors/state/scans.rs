@@ -8,7 +8,7 @@ use super::{
     store::{Due, Store},
 };
 use crate::{
-    actors::{ActorId, Encoded, Position, bugs::Bug, limits::PAGE_BYTES},
+    actors::model::{ActorId, Encoded, Position, bugs::Bug, limits::PAGE_BYTES},
     encoding::on_disk::Reading,
 };
 use smol_str::SmolStr;

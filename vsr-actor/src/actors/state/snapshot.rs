@@ -6,13 +6,13 @@
 //! release `34a88bf` can still read it.
 
 use super::{
-    DeadLetter, Envelope, Head, State,
+    DeadLetter, Envelope, Head, Parts, State,
     effects::{EffectProgress, EffectStatus, EffectTable, Holds, PendingEffect},
     waiting::Waiting,
 };
 use crate::{
     TraceContext,
-    actors::{ActorId, Encoded, Position, results::Parts},
+    actors::model::{ActorId, Encoded, Position},
 };
 use bincode::{config::standard, serde::decode_from_std_read};
 use serde::{Serialize, Serializer, ser::SerializeSeq};

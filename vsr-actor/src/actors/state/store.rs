@@ -5,13 +5,14 @@ use super::{
     fields::Fields,
     indexes::entries_in,
     keys::{self, EntryKey},
+    patch,
     patched::Patched,
     record::ActorRecord,
     sorted::SortedMap,
 };
 use crate::{
     CowMap, MapKey,
-    actors::{ActorId, Encoded, bugs::Bug, results::patch},
+    actors::model::{ActorId, Encoded, bugs::Bug},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;

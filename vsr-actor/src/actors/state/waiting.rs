@@ -4,7 +4,7 @@
 //! Its later messages are parked behind that one to keep their order, and its timers leave the index.
 
 use super::{Envelope, effects::Kind, sorted::SortedMap};
-use crate::actors::ActorId;
+use crate::actors::model::ActorId;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;

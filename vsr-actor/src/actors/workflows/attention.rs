@@ -1,25 +1,13 @@
 //! Finds the workflows that need an operator, and describes the steps among the effects.
 
-use super::{Run, Workflow, WorkflowInfo, WorkflowStatus, messages::Step, stored::Stored};
+use super::{WorkflowInfo, messages::Step, stored::Stored};
 use crate::actors::{
-    ActorError, ActorSystem, PendingEffect,
-    reads::{Cursor, Index, Page, TextRange},
-    state::indexes::NEEDS_OPERATOR,
+    client::ActorSystem,
+    model::{ActorError, workflow::WorkflowStatus},
+    reads::Page,
+    state::{effects::PendingEffect, indexes::NEEDS_OPERATOR},
+    wire::range::{Cursor, TextRange},
 };
-use std::marker::PhantomData;
-
-/// The index that every type of workflow has. Its key is the time since which a workflow has needed an operator.
-pub(super) struct NeedsOperator<W>(PhantomData<W>);
-
-impl<W: Workflow> Index for NeedsOperator<W> {
-    const NAME: &str = NEEDS_OPERATOR;
-    type Actor = Run<W>;
-    type Key = u64;
-
-    fn keys(_: &str, run: &Run<W>) -> impl IntoIterator<Item = u64> {
-        run.stored.needs_operator_since()
-    }
-}
 
 impl Stored {
     /// In milliseconds since the Unix epoch.

@@ -3,7 +3,12 @@
 use super::{replay::Replay, runner::NO_CODE, stored::Stored};
 use crate::{
     ReplicaError,
-    actors::{ActorId, ActorTypes, Actors, Effects, Encoded},
+    actors::{
+        effects::Effects,
+        handler::type_list::ActorTypes,
+        machine::Actors,
+        model::{ActorId, Encoded},
+    },
 };
 use std::path::Path;
 

@@ -5,12 +5,9 @@ use super::{
     messages::{Untyped, encoded},
 };
 use crate::actors::{
-    ActorError, ActorId, ActorRef, ActorSystem, Failure, Position, Watched,
-    connection::wrong_answer,
-    limits::check_key,
-    operation::Command,
-    read::{Read, ReadAnswer},
-    value::decode,
+    client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer, watch::Watched},
+    model::{ActorError, ActorId, Failure, Position, command::Command, limits::check_key, value::decode},
+    wire::read::{Read, ReadAnswer},
 };
 use bytes::Bytes;
 use std::fmt;

@@ -3,15 +3,19 @@
 use super::{
     Pending, Run, Workflow, WorkflowError, WorkflowMessage, WorkflowState,
     journal::{Kind, MILLISECOND},
-    messages::{Command, Parent, TURN, Waiter, encoded},
+    messages::{Command, Parent, Waiter, encoded},
     pending::{Convert, decoded},
-    replay::{LoadedWorkflow, Signature, StepCode, Ticket, UndoCode},
-    state::{StateType, StoredState},
+    replay::{LoadedWorkflow, Signature, StepCode, Ticket, operations::UndoCode},
+    state::StateType,
+    state_change::StoredState,
 };
 use crate::{
     actors::{
-        Actor, ActorId, Attempt, EffectError, Encoded, Failure, limits::check_key, summary::content_hash,
-        value::encoded_checked,
+        effects::{Attempt, EffectError},
+        model::{
+            Actor, ActorId, Encoded, Failure, limits::check_key, summary::content_hash,
+            value::encoded_checked, workflow::TURN,
+        },
     },
     codec,
     util::random::mix,
@@ -358,5 +362,44 @@ impl<W> Clone for WorkflowContext<W> {
 impl<W> fmt::Debug for WorkflowContext<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("WorkflowContext").field(&self.workflow.origin.actor).finish()
+    }
+}
+
+impl<T> Pending<T> {
+    /// Ties an [undo action](WorkflowContext::undo) to this step, message or child. If the workflow fails, the action
+    /// runs if the operation may have taken effect, even if the code has dropped it.
+    ///
+    /// The action receives the operation's value. That is `None` for a step that was given up or dropped without a
+    /// result, which may or may not have reached its receiver. The action does not run if the operation never began, if
+    /// a step was [rejected](crate::actors::workflows::Retry::reject), if
+    /// an actor has failed or replied with `Err`, or if a child has failed. A `send` has no reply, and counts as a success.
+    ///
+    /// ```
+    /// # use vsr_actor::actors::{prelude::*, workflows::*};
+    /// # async fn charge(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
+    /// # async fn refund(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
+    /// # async fn pay<W: Workflow>(cx: WorkflowContext<W>, cents: u64) -> Result<(), WorkflowError> {
+    /// cx.step_with("charge", cents, charge).undo(&cx, move |cx, _| cx.step_with("refund", cents, refund)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Panics
+    /// Inside an undo action.
+    pub fn undo<W: Workflow, U, F>(
+        self,
+        cx: &WorkflowContext<W>,
+        action: impl FnOnce(WorkflowContext<W>, Option<T>) -> F + Clone + Send + 'static,
+    ) -> Self
+    where
+        T: 'static,
+        F: Future<Output = Result<U, WorkflowError>> + Send + 'static,
+    {
+        let convert = self.convert;
+        cx.register(Some(self.id), move |cx, value| {
+            let value = value.map(|value| convert(value, cx.workflow()));
+            action(cx, value)
+        });
+        self
     }
 }

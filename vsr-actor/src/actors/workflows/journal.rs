@@ -2,7 +2,7 @@
 //! the start. The order of the variants is part of the format.
 
 use super::{WorkflowError, state_change::StateChange};
-use crate::actors::Encoded;
+use crate::actors::model::Encoded;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{fmt, iter};

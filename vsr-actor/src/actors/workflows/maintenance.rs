@@ -1,11 +1,16 @@
 //! Keeps the commands and passes of the actor layer from leaving a workflow waiting for nothing.
 
 use super::{
-    WorkflowStatus,
-    messages::{Control, LibraryMessage, Obstacle, Step, TURN, TURN_ID, Turn, Waiter},
-    stored::{Retention, Stored},
+    messages::{Control, LibraryMessage, Obstacle, Step, TURN_ID, Turn, Waiter},
+    stored::Stored,
 };
-use crate::actors::{ActorId, DeadLetter, Encoded, PendingEffect};
+use crate::actors::{
+    model::{
+        ActorId, Encoded,
+        workflow::{Retention, TURN, WorkflowStatus},
+    },
+    state::{DeadLetter, effects::PendingEffect},
+};
 
 /// Returns the message that makes a workflow stuck, because this effect of it will not run.
 pub(in crate::actors) fn parking_message(effect: &PendingEffect, reason: &str) -> Option<Encoded> {

@@ -5,16 +5,13 @@
 use super::{
     Workflow, WorkflowError,
     journal::{Attempts, Details, Label, Outcome},
-    state::StoredState,
+    state_change::StoredState,
 };
-use crate::actors::{ActorId, Encoded, Failure, value::encode};
+use crate::actors::model::{ActorId, Encoded, Failure, value::encode};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
-/// The name of the effect that polls a workflow's future. Each step is an effect with its own name.
-pub(in crate::actors) const TURN: &str = "workflow-turn";
-
-/// The messages of a [`Run`](super::Run), for actors and simulations. Callers use a
-/// [`WorkflowRef`](super::WorkflowRef), whose methods describe them. The reply says whether anything has changed.
+/// The messages of a [`Run`](crate::actors::workflows::Run), for actors and simulations. Callers use a
+/// [`WorkflowRef`](crate::actors::workflows::WorkflowRef), whose methods describe them. The reply says whether anything has changed.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
 #[non_exhaustive]

@@ -53,6 +53,7 @@ mod client;
 mod context;
 mod journal;
 mod keeper;
+pub(super) mod listing;
 mod maintenance;
 mod messages;
 mod pending;
@@ -63,13 +64,15 @@ mod runner;
 mod state;
 mod state_change;
 mod status;
-mod stored;
+pub(super) mod stored;
 mod test_workflow;
 mod timeline;
+mod timeline_entry;
 mod updating;
 
 #[doc(no_inline)]
-pub use super::Retry;
+pub use super::effects::Retry;
+pub use super::model::workflow::{WorkflowCounts, WorkflowStatus};
 pub use attention::WorkflowStepInfo;
 pub use check::WorkflowCheck;
 pub use client::WorkflowRef;
@@ -79,23 +82,24 @@ pub use pending::Pending;
 pub use reason::FailureReason;
 pub use run::Run;
 pub use state::{WorkflowState, WorkflowUpdate};
-pub use status::{WorkflowCounts, WorkflowInfo, WorkflowStatus};
+pub use status::WorkflowInfo;
 pub use test_workflow::TestWorkflow;
-pub use timeline::{Timeline, TimelineEntry};
+pub use timeline::Timeline;
+pub use timeline_entry::TimelineEntry;
 
 #[cfg(feature = "inject")]
 pub(super) mod simulated;
-pub(super) use {
-    maintenance::{awaits, parking_message, status_in, waiting_workflow, wake_for_retention},
-    messages::TURN,
-    replay::Code,
-    runner::{MissingCode, Replays, WorkflowFunction},
-    state::DeclaredUpdate,
-    status::{read_page, read_status},
-    stored::Retention,
-};
+pub(super) use maintenance::{awaits, parking_message, status_in, waiting_workflow, wake_for_retention};
+pub(super) use replay::Code;
+pub(super) use runner::{MissingCode, Replays, WorkflowFunction};
+pub(super) use state::DeclaredUpdate;
+pub(super) use status::read_status;
 
-use super::{Encoded, Failure, reads::Reads, state::head::shortened};
+use super::{
+    handler::declared::Reads,
+    model::{Encoded, Failure},
+    state::head::shortened,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 

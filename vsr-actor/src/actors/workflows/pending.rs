@@ -1,11 +1,11 @@
 //! The future of one operation.
 
 use super::{
-    Workflow, WorkflowContext, WorkflowError,
+    WorkflowError,
     messages::Command,
     replay::{LoadedWorkflow, Ticket},
 };
-use crate::actors::{Encoded, value::decode_whole};
+use crate::actors::model::{Encoded, value::decode_whole};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,
@@ -37,10 +37,10 @@ pub(super) fn from_journal<T: Serialize + DeserializeOwned>(value: &Encoded, may
 /// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.
 #[must_use = "only awaiting an operation shows whether it has failed, and dropping a step gives it up"]
 pub struct Pending<T> {
-    workflow: Arc<LoadedWorkflow>,
-    id: u32,
+    pub(super) workflow: Arc<LoadedWorkflow>,
+    pub(super) id: u32,
     has_completed: bool,
-    convert: Convert<T>,
+    pub(super) convert: Convert<T>,
 }
 
 impl<T> Pending<T> {
@@ -52,43 +52,6 @@ impl<T> Pending<T> {
     ) -> Self {
         workflow.lock().start(ticket, command, type_name::<T>());
         Self { workflow: workflow.clone(), id: ticket.id, has_completed: false, convert }
-    }
-
-    /// Ties an [undo action](WorkflowContext::undo) to this step, message or child. If the workflow fails, the action
-    /// runs if the operation may have taken effect, even if the code has dropped it.
-    ///
-    /// The action receives the operation's value. That is `None` for a step that was given up or dropped without a
-    /// result, which may or may not have reached its receiver. The action does not run if the operation never began, if
-    /// a step was [rejected](super::Retry::reject), if
-    /// an actor has failed or replied with `Err`, or if a child has failed. A `send` has no reply, and counts as a success.
-    ///
-    /// ```
-    /// # use vsr_actor::actors::{prelude::*, workflows::*};
-    /// # async fn charge(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
-    /// # async fn refund(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
-    /// # async fn pay<W: Workflow>(cx: WorkflowContext<W>, cents: u64) -> Result<(), WorkflowError> {
-    /// cx.step_with("charge", cents, charge).undo(&cx, move |cx, _| cx.step_with("refund", cents, refund)).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Panics
-    /// Inside an undo action.
-    pub fn undo<W: Workflow, U, F>(
-        self,
-        cx: &WorkflowContext<W>,
-        action: impl FnOnce(WorkflowContext<W>, Option<T>) -> F + Clone + Send + 'static,
-    ) -> Self
-    where
-        T: 'static,
-        F: Future<Output = Result<U, WorkflowError>> + Send + 'static,
-    {
-        let convert = self.convert;
-        cx.register(Some(self.id), move |cx, value| {
-            let value = value.map(|value| convert(value, cx.workflow()));
-            action(cx, value)
-        });
-        self
     }
 }
 

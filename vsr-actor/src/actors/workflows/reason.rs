@@ -1,7 +1,7 @@
 //! Failures that have a type of the application.
 
 use super::{WorkflowError, pending::from_journal};
-use crate::actors::value::encoded_checked;
+use crate::actors::model::value::encoded_checked;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{cell::Cell, fmt::Display};
 

@@ -1,20 +1,26 @@
 //! The actor of one workflow. Of the application's code, it runs only the updates.
 
 use super::{
-    Workflow, WorkflowError, WorkflowMessage, WorkflowState, WorkflowStatus, WorkflowUpdate,
-    attention::NeedsOperator,
+    Workflow, WorkflowError, WorkflowMessage, WorkflowState, WorkflowUpdate,
     journal::{Entry, Outcome, entries},
     keeper::{Input, Keeper, Rules, Starter},
     messages::{Internal, Parent},
     state::{DeclaredUpdate, shown},
-    stored::{Retention, Stored},
+    stored::Stored,
 };
 use crate::actors::{
-    Actor, ActorContext, Encoded, Failure, Publish,
-    execution::repeats::compare,
-    reads::Reads,
-    types::Compare,
-    value::{decode, encoded_checked},
+    handler::{
+        context::ActorContext,
+        declared::{Index, Reads},
+        repeats::compare,
+    },
+    model::{
+        Actor, Encoded, Failure, Publish,
+        actor::Compare,
+        value::{decode, encoded_checked},
+        workflow::{Retention, WorkflowStatus},
+    },
+    state::indexes::NEEDS_OPERATOR,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -215,5 +221,18 @@ impl<W> Default for Run<W> {
 impl<W> fmt::Debug for Run<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Run").field(&self.stored.progress.status()).finish()
+    }
+}
+
+/// The index that every type of workflow has. Its key is the time since which a workflow has needed an operator.
+pub(super) struct NeedsOperator<W>(PhantomData<W>);
+
+impl<W: Workflow> Index for NeedsOperator<W> {
+    const NAME: &str = NEEDS_OPERATOR;
+    type Actor = Run<W>;
+    type Key = u64;
+
+    fn keys(_: &str, run: &Run<W>) -> impl IntoIterator<Item = u64> {
+        run.stored.needs_operator_since()
     }
 }

@@ -4,24 +4,27 @@ use super::{
     WorkflowError,
     journal::{Attempts, MILLISECOND, Outcome},
     maintenance::parking_message,
-    messages::{Control, Decision, Lookahead, NextTurn, Obstacle, Step, TURN, Turn, Waiter},
+    messages::{Control, Decision, Lookahead, NextTurn, Obstacle, Step, Turn, Waiter},
     replay::{Code, Replay},
     stored::Stored,
 };
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, ActorId, Attempt, EffectStatus, Encoded, GaveUp, PendingEffect, Retry,
-        connection::wrong_answer,
+        client::connection::wrong_answer,
         effects::{
+            Attempt, Retry,
             function::{self, Function, Unfinished},
-            job::Shared,
             scheduler::Job,
+            shared::Shared,
         },
-        limits::at_most,
-        read::{Read, ReadAnswer},
-        sites,
-        state::head::shortened,
+        handler::sites,
+        model::{ActorError, ActorId, Encoded, GaveUp, limits::at_most, workflow::TURN},
+        state::{
+            effects::{EffectStatus, PendingEffect},
+            head::shortened,
+        },
+        wire::read::{Read, ReadAnswer},
     },
     guard,
 };

@@ -2,7 +2,7 @@
 #![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
 
 use super::{
-    Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
+    Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
     journal::Attempts,
     messages::{Control, Step, Turn, Untyped, encoded},
     replay::{Code, Replay},
@@ -10,11 +10,12 @@ use super::{
     stored::Stored,
 };
 use crate::actors::{
-    ActorId, Encoded, GaveUp, PendingEffect,
     inject::{Input, View},
+    model::{ActorId, Encoded, GaveUp, workflow::WorkflowStatus},
+    state::effects::PendingEffect,
 };
 
-pub const TURN: &str = super::TURN;
+pub const TURN: &str = crate::actors::model::workflow::TURN;
 
 thread_local! {
     pub(super) static EVICTS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };

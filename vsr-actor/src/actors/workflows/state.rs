@@ -1,16 +1,22 @@
 //! The state that a workflow shares with its callers, and the updates by which they change it.
 
-use super::{Workflow, journal::no_value, state_change::StateChange};
-use crate::actors::{
-    Encoded, Failure,
-    execution::repeats::compare,
-    summary::content_hash,
-    types::Compare,
-    value::{decode_whole, decode_written, encoded_checked},
+use super::{
+    Workflow,
+    journal::no_value,
+    state_change::{StateChange, StoredState},
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use crate::actors::{
+    handler::repeats::compare,
+    model::{
+        Encoded, Failure,
+        actor::Compare,
+        summary::content_hash,
+        value::{decode_whole, decode_written, encoded_checked},
+    },
+};
+use serde::{Serialize, de::DeserializeOwned};
 
-/// A workflow with a state that its code [writes](super::WorkflowContext::state), and that callers, indexes and queries
+/// A workflow with a state that its code [writes](crate::actors::workflows::WorkflowContext::state), and that callers, indexes and queries
 /// read without a replay.
 ///
 /// ```
@@ -74,7 +80,7 @@ pub trait WorkflowState: Workflow {
     type State: Default + Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// A change of a running workflow's [state](WorkflowState) that a caller [asks for](super::WorkflowRef::update). Declare it
+/// A change of a running workflow's [state](WorkflowState) that a caller [asks for](crate::actors::workflows::WorkflowRef::update). Declare it
 /// with [`Reads::update`](crate::actors::reads::Reads::update).
 pub trait WorkflowUpdate<U>: WorkflowState {
     /// Its name among the updates of this type of workflow.
@@ -92,14 +98,6 @@ pub trait WorkflowUpdate<U>: WorkflowState {
     /// # Errors
     /// A refusal discards the changes to `state`, and so does a panic.
     fn update(state: &mut Self::State, update: U) -> Result<Self::Accepted, Self::Refused>;
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct StoredState {
-    /// Empty for the default.
-    pub(super) value: Encoded,
-    /// The version of the binary that has encoded it.
-    pub(super) writer: u32,
 }
 
 impl Default for StoredState {

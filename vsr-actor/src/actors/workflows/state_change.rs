@@ -3,9 +3,8 @@
 //! After a deploy, the code may write other fields before an update than it first did. So an update decides only about the
 //! fields that it has changed.
 
-use super::state::StoredState;
 use crate::{
-    actors::{Encoded, value::decode},
+    actors::model::{Encoded, value::decode},
     codec::map_entries,
 };
 use serde::{Deserialize, Serialize};
@@ -102,4 +101,12 @@ impl StateChange {
         }
         StoredState { value: Encoded(bytes.into()), writer: self.after.writer }
     }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct StoredState {
+    /// Empty for the default.
+    pub(super) value: Encoded,
+    /// The version of the binary that has encoded it.
+    pub(super) writer: u32,
 }

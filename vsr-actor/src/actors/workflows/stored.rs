@@ -1,22 +1,23 @@
 //! The stored form of a workflow.
 
 use super::{
-    WorkflowError, WorkflowStatus,
+    WorkflowError,
     journal::{MILLISECOND, Outcome},
     messages::{Leftovers, Obstacle, Waiter},
-    state::StoredState,
+    state_change::StoredState,
 };
 use crate::{
     TraceContext,
-    actors::{ActorId, Encoded, Position, state::record::as_bytes, value::append},
+    actors::model::{
+        ActorId, Encoded, Position,
+        value::{append, as_bytes},
+        workflow::{Retention, WorkflowStatus},
+    },
     util::random::mix,
 };
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use smol_str::SmolStr;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 use vsr_core::checksum;
 
 #[derive(Default)]
@@ -159,20 +160,7 @@ impl Progress {
     }
 }
 
-/// How long the workflows of one type are kept after their end.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct Retention {
-    pub(super) result: Duration,
-    pub(super) key: Duration,
-}
-
 impl Retention {
-    pub(in crate::actors) fn fingerprint(self) -> u32 {
-        let mut bytes = Vec::new();
-        append(&self, &mut bytes);
-        checksum(&bytes) as u32
-    }
-
     /// Returns when the result or the remaining key is removed, unless that is never.
     pub(super) fn expiry(self, progress: &Progress, safeguards: &Safeguards) -> Option<u64> {
         let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {

@@ -6,12 +6,14 @@ use super::{
     state::{Verdict, shown, typed_verdict},
 };
 use crate::actors::{
-    ActorError, ActorId, ActorSystem, Encoded, Failure,
-    connection::READ_INTERVAL,
-    limits::{check_idempotency_key, check_key},
-    operation::{Command, Idempotency},
-    read::Read,
-    value::{decode, encode, encoded_checked},
+    client::{ActorSystem, connection::READ_INTERVAL},
+    model::{
+        ActorError, ActorId, Encoded, Failure,
+        command::{Command, Idempotency},
+        limits::{check_idempotency_key, check_key},
+        value::{decode, encode, encoded_checked},
+    },
+    wire::read::Read,
 };
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};

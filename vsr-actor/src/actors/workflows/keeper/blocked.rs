@@ -2,8 +2,7 @@
 
 use super::Keeper;
 use crate::actors::{
-    Failure,
-    outputs::Output,
+    model::{Failure, outputs::Output},
     state::head::shortened,
     workflows::{
         WorkflowError,

@@ -2,8 +2,7 @@
 
 use super::Keeper;
 use crate::actors::{
-    ActorId, Encoded, Failure,
-    limits::at_most,
+    model::{ActorId, Encoded, Failure, limits::at_most},
     workflows::{
         WorkflowError,
         journal::{Attempts, Entry, Outcome},

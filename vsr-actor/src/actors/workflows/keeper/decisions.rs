@@ -5,9 +5,7 @@ use super::{
     room::{OUTCOME_BYTES, Share},
 };
 use crate::actors::{
-    ActorId, Encoded, Failure,
-    ask::Extra,
-    outputs::Output,
+    model::{ActorId, Encoded, Failure, ask::Extra, outputs::Output},
     workflows::{
         WorkflowError,
         journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key},

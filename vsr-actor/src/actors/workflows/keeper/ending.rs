@@ -3,12 +3,9 @@
 use super::Keeper;
 use crate::{
     actors::{
-        Failure,
-        limits::at_most,
-        outputs::Output,
-        value::append,
+        model::{Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus},
         workflows::{
-            WorkflowError, WorkflowStatus,
+            WorkflowError,
             journal::{Entry, Outcome, entries, no_value},
             messages::{Control, Leftovers},
             replay::FOLLOWED,

@@ -9,7 +9,7 @@ use super::{
     schedule::{BATCH_MAX, NEW_BYTES},
 };
 use crate::actors::{
-    Encoded,
+    model::Encoded,
     workflows::{
         journal::Attempts,
         messages::{Decision, Lookahead, NextTurn, TurnLimits},

@@ -17,14 +17,14 @@ use super::{
     journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
     messages::{Control, Parent, Waiter},
     state::DeclaredUpdate,
-    stored::{Open, Progress, Retention, Safeguards, Stored, seed_of},
+    stored::{Open, Progress, Safeguards, Stored, seed_of},
 };
 use crate::{
     actors::{
-        ActorId, Encoded, Failure,
-        outputs::Output,
-        types::{Call, Compare},
-        value::append,
+        handler::types::Call,
+        model::{
+            ActorId, Encoded, Failure, actor::Compare, outputs::Output, value::append, workflow::Retention,
+        },
     },
     util::random::mix,
 };

@@ -5,7 +5,7 @@ use super::{
     room::{OUTCOME_BYTES, Share},
 };
 use crate::actors::{
-    Failure,
+    model::Failure,
     workflows::{
         WorkflowError,
         journal::{Attempts, Entry, Outcome},

@@ -2,11 +2,10 @@
 
 use super::{Keeper, room::IN_FLIGHT_MAX};
 use crate::actors::{
-    Encoded,
-    outputs::Output,
+    model::{Encoded, outputs::Output, workflow::TURN},
     workflows::{
         journal::{MILLISECOND, no_value},
-        messages::{Control, TURN, Turn, encoded},
+        messages::{Control, Turn, encoded},
         stored::{Open, Safeguards},
     },
 };

@@ -2,7 +2,7 @@
 
 use super::{Keeper, room::Share};
 use crate::actors::{
-    Encoded, Failure,
+    model::{Encoded, Failure},
     workflows::{journal::Entry, stored::Open},
 };
 

@@ -2,8 +2,7 @@
 
 use super::Keeper;
 use crate::actors::{
-    Encoded, Failure,
-    limits::at_most,
+    model::{Encoded, Failure, limits::at_most},
     workflows::{
         journal::Entry,
         messages::{Decision, encoded},

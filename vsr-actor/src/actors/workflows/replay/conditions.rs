@@ -1,14 +1,15 @@
 //! The state as the code sees it, and the waits that depend on it.
 
-use super::{history::Moment, operations::LoadedWorkflow};
+use super::{
+    history::Moment,
+    operations::{Condition, LoadedWorkflow},
+};
 use crate::actors::workflows::{
     messages::encoded,
-    state::{StateType, StoredState},
-    state_change::StateChange,
+    state::StateType,
+    state_change::{StateChange, StoredState},
 };
 use std::{mem, thread::ThreadId};
-
-pub(super) type Condition = Box<dyn Fn(&StoredState) -> bool + Send>;
 
 /// Makes each use of the context panic, until it is dropped.
 struct Barred<'a> {

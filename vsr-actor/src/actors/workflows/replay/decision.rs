@@ -5,8 +5,7 @@ use super::{
     operations::{Operations, Start},
 };
 use crate::actors::{
-    Encoded, Failure,
-    limits::at_most,
+    model::{Encoded, Failure, limits::at_most},
     workflows::{
         WorkflowError,
         journal::Kind,

@@ -8,8 +8,7 @@ use super::{
     Replay,
     history::{Moment, Record, Signature},
     missed::{MissedAction, next_operation},
-    operations::{LoadedWorkflow, Operations},
-    undo::UndoAction,
+    operations::{LoadedWorkflow, Operations, UndoAction},
 };
 use crate::{actors::workflows::journal::Outcome, util::panics::caught};
 use std::{

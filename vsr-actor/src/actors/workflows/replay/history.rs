@@ -1,7 +1,7 @@
 //! What a replay remembers of each step, message and child, so that it can undo them and recognise a repeat.
 
 use crate::actors::{
-    ActorId, Encoded,
+    model::{ActorId, Encoded},
     workflows::{
         WorkflowError,
         journal::{Kind, Outcome},

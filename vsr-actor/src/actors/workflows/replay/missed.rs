@@ -2,8 +2,7 @@
 
 use super::{
     history::{History, Moment, Record, Signature},
-    operations::LoadedWorkflow,
-    undo::UndoAction,
+    operations::{LoadedWorkflow, UndoAction},
 };
 
 pub(super) struct MissedAction {

@@ -10,16 +10,14 @@ mod decision;
 mod dropped;
 mod history;
 mod missed;
-mod operations;
+pub(super) mod operations;
 mod outcomes;
 mod resume;
 mod undo;
 
-pub(super) use {
-    history::Signature,
-    operations::{LoadedWorkflow, StepCode, Ticket},
-    undo::{FOLLOWED, UndoCode},
-};
+pub(super) use history::Signature;
+pub(super) use operations::{LoadedWorkflow, StepCode, Ticket};
+pub(super) use undo::FOLLOWED;
 
 use super::{
     Workflow, WorkflowContext, WorkflowError,
@@ -30,7 +28,7 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    actors::{
+    actors::model::{
         ActorId, Encoded,
         value::{append, encoded_checked},
     },

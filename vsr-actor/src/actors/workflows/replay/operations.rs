@@ -2,25 +2,26 @@
 
 use super::{
     Origin,
-    conditions::Condition,
     history::{History, Moment, Record, Signature, StandIn},
     outcomes::{Arrival, Outcomes},
     resume::EarlierRun,
-    undo::UndoAction,
 };
 use crate::{
     actors::{
-        ActorId, Attempt, EffectError, Encoded,
+        effects::{Attempt, EffectError},
+        model::{ActorId, Encoded},
         workflows::{
             WorkflowError,
             journal::{Details, Kind, Label, Outcome},
             messages::Command,
-            state::{StateType, StoredState},
+            state::StateType,
+            state_change::{StateChange, StoredState},
         },
     },
     util::random::mix,
 };
 use std::{
+    any::TypeId,
     collections::{BTreeMap, BTreeSet, VecDeque},
     mem,
     pin::Pin,
@@ -520,4 +521,41 @@ impl Operations {
     pub(super) fn is_idle(&self) -> bool {
         self.open.values().all(|operation| operation.label.kind.is_timer() || self.runs_on(operation))
     }
+}
+
+pub(super) type Condition = Box<dyn Fn(&StoredState) -> bool + Send>;
+
+/// Starts an action. One that is tied to an operation receives its value, if that is known. It returns whether its
+/// own value is an `Err`, if that is a `Result`.
+type ActionCode =
+    Box<dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>> + Send>;
+
+/// An undo action as the application has written it.
+pub(in crate::actors::workflows) struct UndoCode {
+    pub(in crate::actors::workflows) run: ActionCode,
+    /// Identifies its place in the source.
+    pub(in crate::actors::workflows) closure: TypeId,
+    /// The name of the Rust type of its value.
+    pub(in crate::actors::workflows) value_type: &'static str,
+    pub(in crate::actors::workflows) tied_to: Option<u32>,
+}
+
+pub(in crate::actors::workflows) struct UndoAction {
+    pub(super) code: UndoCode,
+    /// Part of the keys of its steps.
+    pub(super) index: usize,
+    pub(super) registered_at: Moment,
+    /// The operation that it undoes, or else the one that the code had just awaited.
+    pub(super) follows: Option<u32>,
+    /// The number of the next operation that the code has created.
+    pub(super) precedes: u32,
+    /// Its first step or message, once it has run.
+    pub(super) first_operation: Option<Signature>,
+    /// What its branch would have written to the state, had that not been dropped.
+    pub(super) missed_writes: Option<StateChange>,
+    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run.
+    pub(super) states: Option<[StoredState; 2]>,
+    pub(super) has_read_state: bool,
+    pub(super) earlier_run: EarlierRun,
+    pub(super) failure: Option<WorkflowError>,
 }

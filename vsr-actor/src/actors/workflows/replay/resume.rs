@@ -7,7 +7,7 @@ use super::{
     history::{Record, Signature},
     outcomes::Arrival,
 };
-use crate::actors::{Encoded, workflows::journal::Kind};
+use crate::actors::{model::Encoded, workflows::journal::Kind};
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -2,63 +2,27 @@
 
 use super::{
     dropped,
-    history::{Moment, Record, Signature},
+    history::{Record, Signature},
     missed::{MissedAction, without_substitute},
-    operations::{Boxed, LoadedWorkflow, Operations},
+    operations::{LoadedWorkflow, Operations, UndoAction, UndoCode},
     resume::EarlierRun,
 };
 use crate::actors::{
-    Encoded, Failure,
+    model::{Encoded, Failure},
     workflows::{
         Pending, WorkflowError,
         journal::{Kind, Outcome},
         messages::{Command, Control},
-        state::StoredState,
         state_change::StateChange,
     },
 };
-use std::{any::TypeId, future::poll_fn, mem, sync::Arc, task::Poll};
+use std::{future::poll_fn, mem, sync::Arc, task::Poll};
 
 /// Precedes the first error in the text of a failed undo.
 pub(in crate::actors::workflows) const FOLLOWED: &str = ". It followed: ";
 
 /// What the function has returned. The inner error means that its output cannot be stored.
 pub(super) type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
-
-/// Starts an action. One that is tied to an operation receives its value, if that is known. It returns whether its
-/// own value is an `Err`, if that is a `Result`.
-type ActionCode =
-    Box<dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>> + Send>;
-
-/// An undo action as the application has written it.
-pub(in crate::actors::workflows) struct UndoCode {
-    pub(in crate::actors::workflows) run: ActionCode,
-    /// Identifies its place in the source.
-    pub(in crate::actors::workflows) closure: TypeId,
-    /// The name of the Rust type of its value.
-    pub(in crate::actors::workflows) value_type: &'static str,
-    pub(in crate::actors::workflows) tied_to: Option<u32>,
-}
-
-pub(in crate::actors::workflows) struct UndoAction {
-    pub(super) code: UndoCode,
-    /// Part of the keys of its steps.
-    pub(super) index: usize,
-    pub(super) registered_at: Moment,
-    /// The operation that it undoes, or else the one that the code had just awaited.
-    pub(super) follows: Option<u32>,
-    /// The number of the next operation that the code has created.
-    pub(super) precedes: u32,
-    /// Its first step or message, once it has run.
-    pub(super) first_operation: Option<Signature>,
-    /// What its branch would have written to the state, had that not been dropped.
-    pub(super) missed_writes: Option<StateChange>,
-    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run.
-    states: Option<[StoredState; 2]>,
-    has_read_state: bool,
-    earlier_run: EarlierRun,
-    failure: Option<WorkflowError>,
-}
 
 impl Operations {
     pub(in crate::actors::workflows) fn register(&mut self, code: UndoCode) {

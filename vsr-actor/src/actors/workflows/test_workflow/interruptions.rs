@@ -3,9 +3,8 @@
 use super::{INTERRUPTED, TestWorkflow, decoded, expect};
 use crate::{
     actors::{
-        Encoded, Failure, TestActor,
-        ask::Extra,
-        value::encoded_checked,
+        model::{Encoded, Failure, ask::Extra, value::encoded_checked},
+        test_actor::TestActor,
         workflows::{
             Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
             journal::{Attempts, Kind},

@@ -4,15 +4,22 @@ mod interruptions;
 
 use super::{
     FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowState,
-    WorkflowStatus, WorkflowUpdate,
+    WorkflowUpdate,
     journal::{Attempts, Label, MILLISECOND, Outcome, no_value},
-    messages::{Control, LibraryMessage, Parent, Step, TURN, Turn},
+    messages::{Control, LibraryMessage, Parent, Step, Turn},
     replay::{Code, Replay},
     state::typed_verdict,
 };
 use crate::actors::{
-    Actor, ActorId, Attempt, Encoded, Failure, TestActor, ask::Extra, limits::nanoseconds,
-    value::encoded_checked,
+    effects::Attempt,
+    model::{
+        Actor, ActorId, Encoded, Failure,
+        ask::Extra,
+        limits::nanoseconds,
+        value::encoded_checked,
+        workflow::{TURN, WorkflowStatus},
+    },
+    test_actor::TestActor,
 };
 use interruptions::{Fault, Interruption};
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,0 +1,160 @@
+//! A reference to one actor.
+
+use super::{
+    ActorSystem,
+    connection::{Commits, READ_INTERVAL},
+    watch::Watch,
+};
+use crate::actors::{
+    model::{
+        Actor, ActorError, ActorId, Position, Publish,
+        command::{Command, Idempotency},
+        limits::{check_idempotency_key, check_key},
+        summary::Summary,
+        value::{decode, encode_checked},
+    },
+    state::events::Filter,
+};
+use smol_str::SmolStr;
+use std::{fmt, marker::PhantomData, time::Duration};
+
+/// The longest pause between two reads of [`ActorRef::wait_until`].
+const WAIT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A reference to one actor, which need not exist yet. It is cheap to create and to clone.
+///
+/// ```
+/// use vsr_actor::Outcome;
+/// use vsr_actor::actors::{ActorRef, Failure, doc_example::*, prelude::*};
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
+/// let ada: ActorRef<Account> = ActorSystem::new(cluster.client()).actor("ada");
+/// assert!(!ada.exists().await?);
+///
+/// let once = ada.with_idempotency_key("invoice 17");
+/// assert_eq!(once.request(Message::Deposit(5)).await?, 5);
+/// assert_eq!(once.request(Message::Deposit(5)).await?, 5);
+/// let error = once.request(Message::Deposit(6)).await.unwrap_err();
+/// assert_eq!((error.outcome(), error), (Outcome::NotExecuted, Failure::KeyReused.into()));
+///
+/// let (account, _position) = ada.state().await?;
+/// assert_eq!(account.cents, 5);
+/// # Ok(cluster.shutdown().await?)
+/// # }
+/// ```
+pub struct ActorRef<A> {
+    pub(in crate::actors) system: ActorSystem,
+    pub(in crate::actors) id: ActorId,
+    pub(in crate::actors) idempotency_key: Option<SmolStr>,
+    actor: PhantomData<fn() -> A>,
+}
+
+impl<A: Actor> ActorRef<A> {
+    pub(in crate::actors) fn new(system: ActorSystem, id: ActorId) -> Self {
+        Self { system, id, idempotency_key: None, actor: PhantomData }
+    }
+
+    /// Returns a reference whose request is handled at most once for this key, even if another process
+    /// repeats it. A repeated request receives the first reply.
+    ///
+    /// Keys belong to one actor, and are [remembered](crate::actors::ActorLimits::idempotency_retention) for a day. A
+    /// request that ends in a [`Failure`](crate::actors::Failure) does not use up its key. An empty key is refused.
+    #[must_use]
+    pub fn with_idempotency_key(&self, key: impl AsRef<str>) -> Self {
+        Self { idempotency_key: Some(key.as_ref().into()), ..self.clone() }
+    }
+
+    /// Sends a message and returns the reply, with the guarantees of
+    /// [`Client::request`](crate::Client::request). The first message creates the actor.
+    ///
+    /// # Errors
+    /// [`Failed`](ActorError::Failed) if the message had no effect, and [`Request`](ActorError::Request) if
+    /// the group did not answer.
+    pub async fn request(&self, message: A::Message) -> Result<A::Reply, ActorError> {
+        let mut bytes = Vec::with_capacity(64);
+        check_key(self.id.key())?;
+        encode_checked(&message, &mut bytes)?;
+        let idempotency = match &self.idempotency_key {
+            Some(key) => {
+                check_idempotency_key(key)?;
+                Some(Idempotency { key: key.clone(), hash: Summary::of(&message)?.hash })
+            }
+            None => None,
+        };
+        // A parsed value can be a hundred times as large as its bytes.
+        drop(message);
+
+        let call = Command::Call { to: self.id.clone(), idempotency };
+        Ok(decode(&self.system.connection.execute(call, bytes.into()).await?)?)
+    }
+
+    /// Returns a copy of the actor, and the position from which a [watch](Self::watch) sees all later events.
+    ///
+    /// The read is linearizable. It returns the default value for an actor that does not exist, and does not
+    /// create it.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read, and [`Unreadable`](ActorError::Unreadable).
+    pub async fn state(&self) -> Result<(A, Position), ActorError> {
+        let (stored, position) = self.system.read_actor(self.id.clone()).await?;
+        Ok((stored.map(|stored| stored.state.decode()).transpose()?.unwrap_or_default(), position))
+    }
+
+    /// Waits until the actor's state meets a condition, and returns that state. An actor that does not exist counts
+    /// as the default value.
+    ///
+    /// It reads the actor after commits, at first within milliseconds and later four times a second, so it can miss a
+    /// state that passes quickly. To see every change, or for thousands of waiters, use a [watch](Self::watch). It has
+    /// no timeout of its own, and is cancel safe.
+    ///
+    /// # Errors
+    /// Those of [`state`](Self::state).
+    pub async fn wait_until(&self, mut condition: impl FnMut(&A) -> bool) -> Result<A, ActorError> {
+        let (mut commits, mut pause) = (Commits::new(self.system.connection.clone()), READ_INTERVAL);
+        loop {
+            if let Some(state) = Some(self.state().await?.0).filter(&mut condition) {
+                return Ok(state);
+            }
+            tokio::time::sleep(pause).await;
+            commits.next().await;
+            pause = WAIT_INTERVAL.min(2 * pause);
+        }
+    }
+
+    /// Returns whether the actor has handled a message and was not deleted since.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read.
+    pub async fn exists(&self) -> Result<bool, ActorError> {
+        Ok(self.system.read_actor(self.id.clone()).await?.0.is_some())
+    }
+
+    /// Returns the events of this actor after `position`.
+    #[must_use]
+    pub fn watch(&self, position: Position) -> Watch<A::Event>
+    where
+        A: Publish,
+    {
+        Watch::new(self.system.feed.clone(), Filter::Actor(self.id.clone()), position)
+    }
+}
+
+impl<A> Clone for ActorRef<A> {
+    fn clone(&self) -> Self {
+        let Self { system, id, idempotency_key, actor } = self;
+        Self {
+            system: system.clone(),
+            id: id.clone(),
+            idempotency_key: idempotency_key.clone(),
+            actor: *actor,
+        }
+    }
+}
+
+impl<A> fmt::Debug for ActorRef<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ActorRef").field(&self.id).finish()
+    }
+}

@@ -1,0 +1,157 @@
+//! Hides whether the group is reached through a local or a remote client, and which types it has.
+
+use crate::{
+    Client, PayloadError, RemoteClient, RequestError, TraceContext,
+    actors::{
+        handler::type_list::{ActorTypes, find},
+        machine::Actors,
+        model::{ActorError, Failure, caller::Caller, command::Command},
+        wire::{
+            operation::{CheckedCommand, ReplyBytes},
+            read::{Read, ReadAnswer},
+        },
+    },
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use std::{pin::Pin, sync::Arc, time::Duration};
+use tokio::runtime::Handle as Runtime;
+use vsr_core::OpNumber;
+
+#[async_trait]
+pub(in crate::actors) trait GroupClient: Send + Sync {
+    /// Commits a command with its encoded message, and returns the encoded reply.
+    async fn execute(&self, command: Command, message: Bytes) -> Result<ReplyBytes, ActorError>;
+
+    /// Like [`execute`](Self::execute), without running the application's code.
+    async fn submit(&self, request: CheckedCommand) -> Result<ReplyBytes, ActorError>;
+
+    /// Runs a linearizable read.
+    async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError>;
+
+    /// Waits until any replica has applied an operation after `op`, and returns its last one.
+    async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError>;
+
+    fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient>;
+
+    fn deadline(&self) -> Duration;
+
+    fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient>;
+
+    /// Returns the runtime on which the client's own tasks run.
+    fn runtime(&self) -> &Runtime;
+}
+
+macro_rules! connection {
+    ($client:ident, $query:ident, $may_be_older:literal) => {
+        #[async_trait]
+        impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
+            async fn execute(&self, command: Command, message: Bytes) -> Result<ReplyBytes, ActorError> {
+                let caller = || Caller::with(VERSION, self.active_version());
+                let first = caller();
+                let copy =
+                    ($may_be_older && first != Caller::Older).then(|| (command.clone(), message.clone()));
+
+                // Decoding the message here keeps one that no replica could decode out of the log.
+                let request = CheckedCommand::new(command, message, find::<T>)?.sent_by(first, find::<T>)?;
+                match (self.request(request.into()).await?.0.result, copy) {
+                    // The client has only now learnt of a version that may have removed a field.
+                    (Err(Failure::Unencodable { .. }), Some((command, message))) if caller() != first => {
+                        self.execute(command, message).await
+                    }
+                    (result, _) => Ok(result?),
+                }
+            }
+
+            async fn submit(&self, request: CheckedCommand) -> Result<ReplyBytes, ActorError> {
+                Ok(self.request(request.into()).await?.0.result?)
+            }
+
+            async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError> {
+                Ok(self.$query(read).await?.0?)
+            }
+
+            async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
+                Self::with_deadline(self, Duration::MAX).query_once_applied(op.next(), Read::Nothing).await
+            }
+
+            fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {
+                Arc::new(Self::with_deadline(self, deadline))
+            }
+
+            fn deadline(&self) -> Duration {
+                self.own_deadline()
+            }
+
+            fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient> {
+                Arc::new(Self::with_trace(self, trace))
+            }
+
+            fn runtime(&self) -> &Runtime {
+                Self::runtime(self)
+            }
+        }
+    };
+}
+
+connection!(Client, query_off_task, false);
+connection!(RemoteClient, query, true);
+
+/// Returns whether trying again later can succeed.
+pub(in crate::actors) fn is_temporary(error: &ActorError) -> bool {
+    use RequestError::*;
+    matches!(
+        error,
+        ActorError::Request(
+            NoPrimary { .. }
+                | Overloaded { .. }
+                | Behind { .. }
+                | Deadline { .. }
+                | ReplicaFailed { .. }
+                | NotInForce { .. }
+                | SessionEvicted
+                | ReplyGone
+        )
+    )
+}
+
+/// Wakes a task when the group has committed something.
+pub(in crate::actors) struct Commits {
+    connection: Arc<dyn GroupClient>,
+    seen: OpNumber,
+    /// Outlives a cancelled `next`, because a remote replica keeps the read until it can answer.
+    waiting: Option<Waiting>,
+}
+
+type Waiting = Pin<Box<dyn Future<Output = Result<OpNumber, RequestError>> + Send>>;
+
+/// The pause after an error.
+pub(in crate::actors) const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// A task that follows the state reads it at most this often, so that a busy group is read in batches.
+pub(in crate::actors) const READ_INTERVAL: Duration = Duration::from_millis(2);
+
+impl Commits {
+    pub(in crate::actors) fn new(connection: Arc<dyn GroupClient>) -> Self {
+        Self { connection, seen: OpNumber(0), waiting: None }
+    }
+
+    /// Returns once there may be a commit that the last call did not cover. Cancel safe.
+    pub(in crate::actors) async fn next(&mut self) {
+        let waiting = self.waiting.get_or_insert_with(|| {
+            let (connection, seen) = (self.connection.clone(), self.seen);
+            Box::pin(async move { connection.applied_after(seen).await })
+        });
+        let applied = waiting.await;
+        self.waiting = None;
+        match applied {
+            Ok(op) => self.seen = op,
+            // The caller's next read reports the error, if it lasts.
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+pub(in crate::actors) fn wrong_answer() -> ActorError {
+    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }.into()
+}

@@ -1,0 +1,66 @@
+//! Turns a panic, a hang or a crash of the application's code into a failure.
+
+use crate::{
+    actors::model::{ActorId, Failure},
+    guard::{self, Fault, Site},
+};
+
+/// A failure, with the details that only operators may see.
+pub(in crate::actors) struct Failed {
+    pub(in crate::actors) failure: Failure,
+    pub(in crate::actors) fault: Option<Fault>,
+}
+
+impl Failed {
+    pub(in crate::actors) fn panicked(text: String) -> Self {
+        Fault::Panicked(text).into()
+    }
+
+    /// Whether the code hangs or ends the process.
+    pub(in crate::actors) fn is_of_culprit(&self) -> bool {
+        matches!(self.fault, Some(Fault::TimedOut(_) | Fault::Crashed))
+    }
+
+    /// Logs a fault that becomes no dead letter.
+    pub(in crate::actors) fn warn_of_fault(&self, actor: &ActorId) {
+        match &self.fault {
+            Some(Fault::Panicked(panic)) => {
+                tracing::warn!(target: "vsr::actors", %actor, panic, "an actor panicked in a request");
+            }
+            Some(Fault::TimedOut(_)) => {
+                tracing::error!(target: "vsr::actors", %actor, "a handler has timed out")
+            }
+            Some(reason) => tracing::error!(target: "vsr::actors", %actor, %reason, "a request was refused"),
+            None => {}
+        }
+    }
+
+    /// Returns the text for a dead letter.
+    pub(in crate::actors) fn reason(&self) -> String {
+        self.fault.as_ref().map_or_else(|| self.failure.to_string(), Fault::to_string)
+    }
+}
+
+impl From<Fault> for Failed {
+    fn from(fault: Fault) -> Self {
+        // Replicas and clients of earlier releases could not decode a new variant for a crash.
+        let failure =
+            if let Fault::TimedOut(after) = fault { Failure::TimedOut { after } } else { Failure::Panicked };
+        Self { failure, fault: Some(fault) }
+    }
+}
+
+impl From<Failure> for Failed {
+    fn from(failure: Failure) -> Self {
+        Self { failure, fault: None }
+    }
+}
+
+/// Runs the application's code through the [guard](crate::guard).
+#[inline]
+pub(in crate::actors) fn guarded<T>(
+    site: Site,
+    code: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failed> {
+    Ok(guard::run(site, code)??)
+}

@@ -1,0 +1,13 @@
+//! Runs the application's code for one actor: loads it, handles one message, and lists its index entries.
+
+pub(super) mod catalog;
+pub(super) mod context;
+pub(super) mod declared;
+pub(super) mod failed;
+pub(super) mod format_1;
+mod loading;
+pub(super) mod repeats;
+pub(super) mod run;
+pub(super) mod sites;
+pub(super) mod type_list;
+pub(super) mod types;

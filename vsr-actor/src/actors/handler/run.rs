@@ -1,0 +1,189 @@
+//! Runs one handler, and checks that nothing is lost when its message and its actor are read.
+
+use super::{
+    context::ActorContext,
+    declared::list_entries,
+    failed::{Failed, guarded},
+    loading::{Difference, load, upgraded},
+    sites,
+    types::{Call, Delivery, Source, check_active},
+};
+use crate::{
+    actors::{
+        model::{
+            Actor, Encoded, Failure,
+            ask::Extra,
+            caller::Caller,
+            limits::at_most,
+            outputs::{Output, Outputs},
+            summary::content_hash,
+            value::{decode_written, encode_checked, encode_stored, lost_in, rewrite},
+        },
+        state::{record::ActorRecord, versions::Versions},
+    },
+    codec::{decode_unmarked, mark_zeros},
+    guard::{self, Code},
+};
+
+pub(in crate::actors) fn handle<A: Actor>(
+    call: Call<'_>,
+    record: &mut ActorRecord<'_>,
+    delivery: Delivery<'_>,
+) -> Result<(), Failed> {
+    let site = sites::of_message(Code::Handler, call.actor, delivery.message);
+    guard::run(site, || run::<A>(call, record, delivery))?
+}
+
+#[inline]
+fn run<A: Actor>(
+    call: Call<'_>,
+    record: &mut ActorRecord<'_>,
+    mut delivery: Delivery<'_>,
+) -> Result<(), Failed> {
+    let versions = delivery.versions;
+    let (extra, message) = decode_message::<A>(&delivery, call.outputs)?;
+    // An actor that cannot be loaded is blamed once, and not for each of its messages.
+    let (mut actor, difference) = match record.exists() {
+        true => guarded(sites::of_load(call.actor, record), || {
+            load::<A>(record, versions, &mut call.outputs.dropped_field)
+        })?,
+        false => (A::default(), Difference::default()),
+    };
+
+    let mut cx = ActorContext::new(call);
+    cx.answer = extra.as_ref().and_then(Extra::outcome).cloned();
+    match delivery.source {
+        Source::Caller(..) => cx.is_request = true,
+        Source::Stored(writer) => cx.answered_by = writer,
+    }
+    let content_before =
+        matches!(extra, Some(Extra::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
+    let replied = actor.handle_commit(&mut cx, message);
+    #[cfg(feature = "inject")]
+    crate::actors::inject::may_panic();
+
+    let ActorContext { mut call, unread_reply, .. } = cx;
+    if let Some(failure) = unread_reply.into_inner().or_else(|| call.outputs.failure.take()) {
+        return Err(failure.into());
+    }
+
+    match &mut delivery.source {
+        Source::Caller(_, reply) => {
+            match call.outputs.reply.as_ref().filter(|_| A::IS_WORKFLOW) {
+                Some(own) => own[..].clone_into(reply),
+                None => encode_checked(&replied, reply)?,
+            }
+            at_most("state_bytes_max", reply.len() as u64, call.limits.state_bytes_max)?;
+        }
+        Source::Stored(writer) => {
+            let has_emitted = call.outputs.deletes || !call.outputs.list.is_empty();
+            let has_changed =
+                has_emitted || content_before.is_none() || content_before != content_hash(&actor);
+            if let Some(then) = extra.as_ref().and_then(|extra| extra.then(has_changed)) {
+                answer::<A>(&mut call, &replied, then, *writer, versions)?;
+            }
+        }
+    }
+
+    if !call.outputs.deletes {
+        store(actor, &difference, record, call, &delivery)?;
+    }
+    Ok(())
+}
+
+#[inline]
+fn decode_message<A: Actor>(
+    delivery: &Delivery<'_>,
+    outputs: &mut Outputs,
+) -> Result<(Option<Extra>, A::Message), Failure> {
+    let writer = match delivery.source {
+        Source::Caller(caller, _) => {
+            return Ok((None, decode_call::<A>(delivery.message, caller, delivery.versions)?));
+        }
+        Source::Stored(writer) => writer,
+    };
+
+    let (extra, bytes) = Extra::split(delivery.message);
+    let writer = Extra::writer_behind(extra.as_ref(), writer);
+    let (message, dropped_field) = decode_written(bytes, writer, delivery.versions.binary)?;
+    outputs.dropped_field = dropped_field;
+    Ok((extra, message))
+}
+
+/// Only a caller with an older binary may set a field that this one does not know.
+#[inline]
+fn decode_call<A: Actor>(bytes: &[u8], caller: Caller, versions: Versions) -> Result<A::Message, Failure> {
+    let (message, ignored) =
+        decode_unmarked(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
+    check_active(A::introduced_in(&message).max(A::SINCE), versions.active)?;
+
+    let is_older = caller == Caller::Older || caller == Caller::Current && versions.binary > versions.active;
+    if !is_older && let Some(field) = lost_in(&message, bytes, ignored)? {
+        let implemented = if A::IS_WORKFLOW { "Workflow" } else { "Actor" };
+        return Err(Failure::unencodable::<A::Message>(format!(
+            "the primary does not know its field `{field}`, and would lose it. Repeat the call after the deploy, or let it \
+             wait with `{implemented}::introduced_in`"
+        )));
+    }
+    Ok(message)
+}
+
+/// Sends the reply to the actor that has asked.
+fn answer<A: Actor>(
+    call: &mut Call<'_>,
+    reply: &A::Reply,
+    then: &[u8],
+    asked_by: u32,
+    versions: Versions,
+) -> Result<(), Failure> {
+    let Some(asker) = call.sender else { return Ok(()) };
+    let bytes = &mut call.outputs.bytes;
+    encode_checked(reply, bytes)?;
+    at_most("message_bytes_max", bytes.len() as u64, call.limits.message_bytes_max)?;
+    if versions.binary > versions.active {
+        mark_zeros(bytes, rewrite::<A::Reply>);
+    }
+
+    let answer = Extra::answer(Ok(Encoded(bytes[..].into())), asked_by, versions.binary, call.has_format_6);
+    call.outputs.list.push(Output::Send(asker.clone(), answer.with(then)));
+    Ok(())
+}
+
+/// Updates the timers of the record, and leaves the new state and its index entries in the outputs.
+#[inline]
+fn store<A: Actor>(
+    actor: A,
+    difference: &Difference,
+    record: &mut ActorRecord<'_>,
+    Call { outputs, timer, commit, actor: id, limits, .. }: Call<'_>,
+    &Delivery { versions, indexes, .. }: &Delivery<'_>,
+) -> Result<(), Failure> {
+    let size_before = record.bytes();
+    let copy = encode_stored(actor, &mut outputs.bytes)?;
+    difference.carry::<A>(&mut outputs.bytes, record, versions.binary)?;
+
+    if let Some(fired) = timer {
+        outputs.defer_timers(fired, commit.timestamp);
+    }
+    record.change_timers(&outputs.list);
+    at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
+
+    if !indexes.is_empty() {
+        // The entries must already be right when this binary's version becomes active.
+        let upgrade = || Ok(upgraded(copy, versions.active, versions.binary));
+        let copy = guarded(sites::of_actor(Code::Index, id), upgrade);
+        list_entries(
+            indexes,
+            id,
+            copy.as_ref().map(|copy| (copy as _, &outputs.bytes[..])),
+            &mut outputs.entries,
+        );
+    }
+
+    // An actor that is already above the limit may stay as it is, and shrink.
+    let size = record.bytes() - record.state.len() as u64 + outputs.bytes.len() as u64;
+    if size > size_before && !outputs.limits_own_size {
+        at_most("state_bytes_max", size, limits.state_bytes_max)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! Reads the backup of actors one record at a time, because it may be larger than the memory.
+
+use super::Actors;
+use crate::{
+    Backup, ReplicaError,
+    actors::{
+        handler::type_list::ActorTypes,
+        model::{ActorId, Encoded},
+        state::State,
+    },
+    encoding::on_disk::Failed,
+};
+use std::{io::Read, path::Path};
+use vsr_disk::Stream;
+
+type VisitWorkflow<'a> = &'a mut dyn FnMut(&ActorId, &Encoded);
+
+impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
+    /// Checks a backup as [`Backup::load`] does, without keeping its actors. Returns it with the
+    /// [digest](crate::Snapshot::digest) of its state. `progress` gets the bytes that are done, and their total.
+    ///
+    /// # Errors
+    /// Those of [`Backup::load`].
+    pub fn verify_backup(
+        file: impl AsRef<Path>,
+        mut progress: impl FnMut(u64, u64),
+    ) -> Result<(Backup, u128), ReplicaError> {
+        Self::visit_backup(file.as_ref(), &mut progress, &mut |_, _| ())
+    }
+
+    pub(in crate::actors) fn visit_backup(
+        file: &Path,
+        progress: &mut dyn FnMut(u64, u64),
+        visit: VisitWorkflow<'_>,
+    ) -> Result<(Backup, u128), ReplicaError> {
+        let mut actors = Self::default();
+        let backup = Backup::stream::<Self>(file, progress, &mut |from| actors.visit_state(from, visit))?;
+        Ok((backup, actors.state.digest.into()))
+    }
+
+    fn visit_state(&mut self, from: &mut dyn Read, visit: VisitWorkflow<'_>) -> Result<(), Failed> {
+        let mut start = Vec::new();
+        from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
+        let from = &mut start.chain(from);
+        if start != Stream::MAGIC {
+            // Its replica had all of it in memory too.
+            self.replace_state(from)?;
+            self.visit_workflows(visit);
+            return Ok(());
+        }
+
+        let stream = Stream::read(from)?;
+        self.state = State::read(&mut &stream.head[..])?;
+        self.check_streamed(&mut State::actors_in(stream).inspect(|next| {
+            if let Ok((actor, record)) = next
+                && self.state.head.workflows.contains_key(&actor.type_name)
+            {
+                visit(actor, record);
+            }
+        }))
+    }
+
+    /// # Panics
+    /// If the actors are on a disk that fails.
+    pub(in crate::actors) fn visit_workflows(&self, visit: VisitWorkflow<'_>) {
+        for name in self.state.head.workflows.keys() {
+            for key in self.state.actor_keys(name.clone(), None, usize::MAX).expect() {
+                let actor = ActorId { key, type_name: name.clone() };
+                if let Some(record) = self.state.record(&actor).expect() {
+                    visit(&actor, &record);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,332 @@
+//! Checks that this binary can read what is stored. The replica decides when, and what follows from that.
+//!
+//! Values that a higher version has written are exempt. They exist after a rollback, and fail one message each until
+//! that version returns.
+
+use super::Actors;
+use crate::{
+    actors::{
+        handler::{
+            catalog::Catalog,
+            failed::{Failed, guarded},
+            sites,
+            type_list::ActorTypes,
+            types::Find,
+        },
+        model::{ActorId, Encoded, Failure, ask::Extra},
+        state::{
+            State,
+            head::shortened,
+            indexes::FAILED,
+            record::ActorRecord,
+            scans::{Need, actors},
+            versions::Versions,
+        },
+    },
+    encoding::{
+        on_disk,
+        results::{Findings, Guarded, Inspection},
+    },
+    guard::{self, Code, Guard},
+};
+use smol_str::SmolStr;
+use std::{
+    fmt::Display,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+use vsr_disk::ReadError;
+
+/// The actors that a sample has at most, of all types together.
+const SAMPLE_MAX: usize = 50_000;
+
+/// The actors of one job of a survey. The replica copies what it changes meanwhile.
+const JOB_MAX: usize = 4096;
+
+/// The most unreadable values that are named.
+const REASONS_MAX: usize = 10;
+
+const ADVICE: &str = "Keep the types and variants that are in use, or remove what is no longer needed with `actors \
+    delete`. Give a renamed field `#[serde(alias = \"its old name\")]`, and `#[serde(default)]` only to a new one, or to \
+    one that a later binary has removed";
+
+impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
+    fn set_guard(&mut self, guard: Arc<Guard>) {
+        self.guard = Some(guard);
+    }
+
+    fn is_migrating(&self) -> bool {
+        let head = &self.state.head;
+        let is_about_to =
+            || head.version == VERSION && head.result_version.is_some_and(|last| last < VERSION);
+        VERSION > 0 && (head.indexes.migrating().next().is_some() || is_about_to())
+    }
+
+    fn sample(&self) -> Inspection {
+        let survey = self.survey_from(Findings::default());
+        Box::new(|| survey.sample())
+    }
+
+    fn survey(&self, so_far: Findings) -> Inspection {
+        let survey = self.survey_from(so_far);
+        Box::new(|| survey.advance(JOB_MAX))
+    }
+
+    fn set_findings(&mut self, findings: Findings) {
+        self.catalog.repeats_migration.store(findings.has_outdated, Relaxed);
+        self.catalog.has_compared_keys.store(true, Relaxed);
+        if findings.has_stale_keys {
+            tracing::warn!(target: "vsr::actors", "an index has changed without a higher REVISION, so a pass will correct its keys");
+            self.catalog.repeats_pass.store(true, Relaxed);
+        }
+        self.findings = findings;
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
+    fn survey_from(&self, findings: Findings) -> Survey {
+        let upgrades = self.state.has_results && self.guard.is_some();
+        // Other definitions cause a pass anyway.
+        let compares_keys = upgrades
+            && !self.catalog.has_compared_keys.load(Relaxed)
+            && !self.catalog.redefines(&self.state.head);
+        Survey {
+            catalog: compares_keys.then(|| self.catalog.clone()),
+            state: self.state.clone(),
+            find: Self::BINARY.find,
+            versions: self.versions(),
+            upgrades,
+            findings,
+        }
+    }
+
+    /// Checks a restored state at once, unless a replica surveys it. In format 1, a replica that cannot read an actor
+    /// would diverge.
+    pub(in crate::actors) fn check_restored(&self) -> Result<(), on_disk::Failed> {
+        if self.state.has_results && self.guard.is_some() {
+            return Ok(());
+        }
+
+        let findings = self.survey_from(Findings::default()).advance(usize::MAX)?;
+        self.judge(findings)
+    }
+
+    /// Like [`check_restored`](Self::check_restored), for a state that has only its head, and these actors.
+    pub(in crate::actors) fn check_streamed(
+        &self,
+        actors: &mut dyn Iterator<Item = Result<(ActorId, Encoded), on_disk::Failed>>,
+    ) -> Result<(), on_disk::Failed> {
+        let mut survey = self.survey_from(Findings::default());
+        for next in actors {
+            let (actor, record) = next?;
+            if !survey.is_retired_workflow(&actor.type_name) {
+                survey.check_actor(&actor, &ActorRecord::of(&record));
+            }
+        }
+
+        survey.check_messages();
+        self.judge(survey.findings)
+    }
+
+    fn judge(&self, findings: Findings) -> Result<(), on_disk::Failed> {
+        let Some(reason) = findings.reasons.into_iter().next() else { return Ok(()) };
+        // A backup must stay usable for the binary that has written it. One that reads nothing is another program.
+        let reads_some = findings.unreadable < self.state.store.totals.actors.values().sum();
+        if self.state.has_results && VERSION <= self.state.head.version && reads_some {
+            tracing::error!(target: "vsr::actors", count = findings.unreadable, "{reason}");
+            return Ok(());
+        }
+        Err(reason.into())
+    }
+}
+
+struct Survey {
+    /// `None` unless the keys of the indexes are compared.
+    catalog: Option<Arc<Catalog>>,
+    state: State,
+    find: Find,
+    versions: Versions,
+    /// Whether actors are also brought up to the active version.
+    upgrades: bool,
+    findings: Findings,
+}
+
+impl Survey {
+    fn type_names(&self) -> Vec<SmolStr> {
+        self.state.store.totals.actors.keys().cloned().collect()
+    }
+
+    fn sample(mut self) -> Result<Findings, ReadError> {
+        let names = self.type_names();
+        for name in &names {
+            // A migration has not reached the actors behind its pass yet.
+            let after = self.state.head.indexes.passes.get(name).and_then(|pass| pass.after.clone());
+            self.check_actors(name, after, &mut (SAMPLE_MAX / names.len()))?;
+        }
+        self.check_messages();
+        Ok(self.findings)
+    }
+
+    /// Checks up to `count` more actors, and the messages after the last.
+    fn advance(mut self, mut count: usize) -> Result<Findings, ReadError> {
+        let (first, after) = self.findings.place.take().unwrap_or_default();
+        for name in self.type_names().into_iter().filter(|name| *name >= first) {
+            let last = self.check_actors(&name, after.clone().filter(|_| name == first), &mut count)?;
+            if count == 0 {
+                return Ok(Findings { place: Some((name, last)), ..self.findings });
+            }
+        }
+        self.check_messages();
+        Ok(self.findings)
+    }
+
+    /// Checks the actors of a type behind a key, as long as some are `left`. Returns the last key.
+    fn check_actors(
+        &mut self,
+        type_name: &str,
+        mut after: Option<SmolStr>,
+        left: &mut usize,
+    ) -> Result<Option<SmolStr>, ReadError> {
+        if after.is_none() {
+            self.findings.culprits = 0;
+        }
+        while *left > 0 && !self.is_retired_workflow(type_name) {
+            let from = (type_name, after.as_deref());
+            let page = actors(&self.state.store, self.state.below.as_ref(), from, *left, Need::Optional)?;
+            if page.is_empty() {
+                break;
+            }
+
+            for (actor, record) in page {
+                if self.findings.culprits >= sites::BACKGROUND_CULPRITS_MAX {
+                    return Ok(after);
+                }
+                self.check_actor(&actor, &ActorRecord::of(&record));
+                after = Some(actor.key);
+                *left -= 1;
+            }
+        }
+        Ok(after)
+    }
+
+    /// Whether this binary has removed a type of workflow whose runs have all ended. They expire as usual.
+    fn is_retired_workflow(&self, type_name: &str) -> bool {
+        let counts = self.state.head.workflows.get(type_name);
+        counts.is_some_and(|counts| counts.unfinished() == 0) && (self.find)(type_name).is_err()
+    }
+
+    fn check_actor(&mut self, actor: &ActorId, record: &ActorRecord<'_>) {
+        // Its handler has decoded it, and its `Drop` may be what has crashed.
+        if record.writer() <= self.versions.binary && !sites::has_crashed_in_handler(actor) {
+            let checked = guarded(sites::of_load(actor, record), || self.check_state(actor, record));
+            if checked.is_err() {
+                return self.note(actor, checked);
+            }
+            self.findings.has_stale_keys = self.findings.has_stale_keys || self.has_stale_keys(actor, record);
+        }
+        for timer in &record.timers {
+            let checked = self.check_message(actor, &timer.message, record.writer_of(timer));
+            self.note(format_args!("timer {:?} of {actor}", timer.name), checked);
+        }
+    }
+
+    /// An index that fails, hangs or is being filled is left to the primary.
+    fn has_stale_keys(&self, actor: &ActorId, record: &ActorRecord<'_>) -> bool {
+        let stored = &self.state.head.indexes;
+        let indexes = self.catalog.as_ref().map_or(&[][..], |catalog| catalog.indexes_of(&actor.type_name));
+        let is_failing = indexes.iter().any(|index| {
+            stored.counts(index.definition.id)[usize::from(FAILED)] > 0
+                || guard::culprits_of(index.class()) > 0
+        });
+        if indexes.is_empty() || is_failing || stored.passes.contains_key(&actor.type_name) {
+            return false;
+        }
+
+        let differs = guarded(sites::of_load(actor, record), || {
+            let state = ((self.find)(&actor.type_name)?.load)(record, self.versions, self.versions.binary)?;
+            let mut entries = Vec::new();
+            let listed = indexes
+                .iter()
+                .try_for_each(|index| index.try_list(actor, (&*state, record.state), &mut entries));
+            Ok(listed.is_some() && entries != record.entries)
+        });
+        differs.unwrap_or(false)
+    }
+
+    fn check_state(&mut self, actor: &ActorId, record: &ActorRecord<'_>) -> Result<(), Failure> {
+        let actor_type = (self.find)(&actor.type_name)?;
+        let versions = self.versions;
+        if self.upgrades && versions.binary.saturating_sub(versions.active) > 1 {
+            (actor_type.check_jump)(record, versions)?;
+        }
+        if !self.upgrades || !actor_type.is_outdated(record, versions) {
+            return (actor_type.check_state)(record.state).map_err(Failure::undecodable);
+        }
+        if versions.binary > versions.active {
+            return (actor_type.load)(record, versions, versions.active).map(drop);
+        }
+
+        (actor_type.migrate)(&mut record.clone(), versions, &mut Vec::new())?;
+        self.findings.has_outdated = true;
+        Ok(())
+    }
+
+    fn check_messages(&mut self) {
+        let state = self.state.clone();
+        for (to, from, message, writer) in state.undelivered() {
+            let checked = self.check_parts(to, from, message, writer);
+            self.note(format_args!("a queued message or dead letter for {to}"), checked);
+        }
+    }
+
+    /// Checks a message, and the `then` or the reply that it carries.
+    fn check_parts(
+        &self,
+        to: &ActorId,
+        from: Option<&ActorId>,
+        message: &[u8],
+        writer: u32,
+    ) -> Result<(), Failed> {
+        let (extra, value) = Extra::split(message);
+        self.check_message(to, value, Extra::writer_behind(extra.as_ref(), writer))?;
+
+        let Some((extra, from)) = extra.zip(from) else { return Ok(()) };
+        if let Some(then) = extra.then(true) {
+            return self.check_message(from, then, writer);
+        }
+        match (extra.outcome(), (self.find)(&from.type_name)) {
+            (Some(Ok(reply)), Ok(asked)) if writer <= self.versions.binary => {
+                let check = || (asked.check_reply)(reply).map_err(Failure::undecodable);
+                guarded(sites::of_message(Code::Message, to, reply), check)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_message(&self, to: &ActorId, message: &[u8], writer: u32) -> Result<(), Failed> {
+        // Decoding may be what has made its handler hang or crash.
+        let is_set_aside = guard::is_culprit(sites::of_message(Code::Handler, to, message));
+        if writer > self.versions.binary || self.is_retired_workflow(&to.type_name) || is_set_aside {
+            return Ok(());
+        }
+        let decode = (self.find)(&to.type_name)?.decode_message;
+        guarded(sites::of_message(Code::Message, to, message), || decode(message).map(drop))
+    }
+
+    fn note(&mut self, value: impl Display, checked: Result<(), Failed>) {
+        let Err(failed) = checked else { return };
+        self.findings.unreadable += 1;
+        self.findings.culprits += usize::from(failed.is_of_culprit());
+        if self.findings.reasons.len() == REASONS_MAX {
+            return;
+        }
+
+        let reason = match failed.failure {
+            Failure::Unencodable { reason, .. } => reason,
+            _ => failed.reason(),
+        };
+        let reason = shortened(&reason);
+        self.findings
+            .reasons
+            .push(format!("this binary cannot decode the stored actors: {value}: {reason}. {ADVICE}"));
+    }
+}

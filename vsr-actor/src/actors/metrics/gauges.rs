@@ -1,0 +1,88 @@
+//! Sets the gauges of one replica's actors.
+
+use crate::{actors::wire::stats::Stats, observe::StateMeters};
+use std::{collections::BTreeMap, time::Duration};
+use vsr_core::{GroupId, ReplicaId};
+
+/// The gauges of the actors at one replica.
+pub(super) struct ActorGauges(StateMeters);
+
+impl ActorGauges {
+    /// Registers the metrics with the current recorder.
+    pub(super) fn new(group: GroupId, replica: ReplicaId) -> Self {
+        let labels = [("group", group.0.to_string()), ("replica", replica.0.to_string())];
+        Self(StateMeters::register(&labels.into()))
+    }
+
+    pub(super) fn set(&mut self, types: &[&'static str], stats: &Stats) {
+        let Self(meters) = self;
+        for name in types {
+            meters.actors.take(name, stats.actors.get(*name).map_or(0.0, |count| *count as f64));
+            if let Some(counts) = stats.workflows.get(*name) {
+                meters.workflows_running.take(name, counts.running as f64);
+                meters.workflows_stuck.take(name, counts.stuck as f64);
+                meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
+            }
+        }
+        let unvisited =
+            stats.migrations.iter().map(|migration| migration.total.saturating_sub(migration.visited));
+        for (gauge, value) in [
+            (&meters.actor_migration_remaining, unvisited.sum()),
+            (&meters.actor_unreadable_values, stats.unreadable_values),
+            (&meters.actor_lost_threads, stats.lost_threads),
+            (&meters.actor_crash_culprits, stats.crash_culprits),
+            (&meters.actor_file_bytes, stats.disk.file_bytes),
+            (&meters.actor_volume_bytes, stats.disk.volume_bytes),
+            (&meters.actor_volume_free_bytes, stats.disk.free_bytes),
+            (&meters.actor_volume_reserve_bytes, stats.disk.reserve_bytes),
+            (
+                &meters.actor_erasure_pending,
+                (stats.is_on_disk && stats.disk.erased_through < stats.last_erasure).into(),
+            ),
+            (&meters.actor_queued_messages, stats.queued_messages),
+            (&meters.actor_waiting_actors, stats.waiting_actors),
+            (&meters.actor_timers, stats.timers),
+            (&meters.actor_indexes_filling, stats.indexes.iter().filter(|it| !it.is_ready).count() as u64),
+            (
+                &meters.actor_indexes_failed,
+                stats.indexes.iter().filter(|it| it.failed_actors > 0).count() as u64,
+            ),
+            (&meters.actor_dead_letters, stats.dead_letters),
+            (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
+            (&meters.actor_pending_effects, stats.pending_effects),
+            (&meters.actor_failed_effects, stats.failed_effects),
+            (&meters.actor_effects_held, stats.effects_held.into()),
+            (&meters.actor_idempotency_bytes, stats.idempotency_bytes),
+            (&meters.actor_stored_bytes, stats.stored_bytes),
+        ] {
+            gauge.take(value as f64);
+        }
+    }
+
+    pub(super) fn add_handler_time(&mut self, type_name: &'static str, nanoseconds: u64) {
+        self.0.actor_handler_nanoseconds_total.take(type_name, nanoseconds);
+    }
+
+    pub(super) fn set_disk(&mut self, event_usage: f64, is_damaged: bool) {
+        self.0.actor_event_disk_usage.take(event_usage);
+        self.0.actor_records_damaged.take(f64::from(u8::from(is_damaged)));
+    }
+
+    pub(super) fn set_stalled(&mut self, effect_types: usize) {
+        self.0.actor_stalled_effect_types.take(effect_types as f64);
+    }
+
+    pub(super) fn set_usage(&mut self, usages: [(&'static str, f64); 4]) {
+        usages.into_iter().for_each(|(limit, usage)| self.0.actor_limit_usage.take(limit, usage));
+    }
+
+    /// Takes the number of effects of each name, and the age of the oldest.
+    pub(super) fn set_effects(&mut self, figures: BTreeMap<&'static str, (u64, Duration)>, stats: &Stats) {
+        for (name, (count, age)) in figures {
+            let is_held = stats.held_effect_types.iter().any(|held| held == name);
+            self.0.actor_effect_type_held.take(name, f64::from(u8::from(is_held)));
+            self.0.actor_effects.take(name, count as f64);
+            self.0.actor_oldest_effect_age.take(name, age.as_secs_f64());
+        }
+    }
+}

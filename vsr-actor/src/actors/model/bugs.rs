@@ -1,0 +1,78 @@
+//! Deliberate bugs for the simulator. Without the feature `inject`, each check of one compiles to nothing.
+
+#[cfg(feature = "inject")]
+use std::cell::Cell;
+
+/// A deliberate bug in the actor layer, which proves that a check of the simulator can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(not(feature = "inject"), expect(unreachable_pub, reason = "only `inject` exports it"))]
+pub enum Bug {
+    /// The last queued message is delivered twice.
+    DoubleDelivery,
+    /// Queued messages do not request a tick.
+    ForgetQueue,
+    /// The second timer of a tick is removed without firing.
+    LoseTimer,
+    /// A tick also fires the timers of the next second.
+    FireEarly,
+    /// The feed skips the first of several events in a batch.
+    SkipEvent,
+    /// Effects keep running after a restore.
+    RunAfterRestore,
+    /// The result of an effect that has already finished is queued as well.
+    DeliverSecondResult,
+    /// In format 1, size limits count encoded bytes, which differ between binaries.
+    LimitEncodedBytes,
+    /// The primary forgets what its results wrote until they are committed.
+    ForgetOverlay,
+    /// A new primary continues the era of its predecessor.
+    KeepEra,
+    /// A queued message is delivered although earlier ones wait for its receiver.
+    OvertakeWaiting,
+    /// A command for one effect ends the backoff of all.
+    ForgetBackoff,
+    /// An actor that cannot be read from the disk counts as new.
+    ReadErrorIsNewActor,
+    /// A read of events leaves out those that a checkpoint has taken.
+    SkipStoredEvents,
+    /// A deleted actor is only removed from memory, and returns from the disk.
+    ForgetDeletion,
+    /// The timers that a checkpoint takes request no tick.
+    ForgetStoredTimers,
+    /// A new index counts as filled at once.
+    SkipIndexPass,
+    /// An entry stays in an index after its actor has left it.
+    KeepIndexEntry,
+}
+
+impl Bug {
+    #[inline]
+    pub(in crate::actors) fn is_planted(self) -> bool {
+        #[cfg(feature = "inject")]
+        return PLANTED.get() == Some(self);
+        #[cfg(not(feature = "inject"))]
+        false
+    }
+}
+
+#[cfg(feature = "inject")]
+thread_local! {
+    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+}
+
+/// Runs `code` with a bug in all actors on this thread.
+#[cfg(feature = "inject")]
+pub fn with_bug<R>(bug: Bug, code: impl FnOnce() -> R) -> R {
+    struct Reset;
+
+    impl Drop for Reset {
+        fn drop(&mut self) {
+            PLANTED.set(None);
+        }
+    }
+
+    PLANTED.set(Some(bug));
+    let _reset = Reset;
+    code()
+}

@@ -1,0 +1,84 @@
+//! What an operation asks the group to do. Results store commands, so new variants go to the end.
+
+use super::{
+    actor::ActorId,
+    limits::{ActorLimits, DiskLimits},
+    position::Position,
+    value::as_bytes,
+};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) enum Command {
+    Call {
+        to: ActorId,
+        idempotency: Option<Idempotency>,
+    },
+    /// Changes nothing. An effect runner reads only states that contain its claim.
+    Claim,
+    FinishEffect {
+        id: Position,
+        type_name: SmolStr,
+    },
+    FailEffect {
+        id: Position,
+        reason: String,
+    },
+    ResumeEffects,
+    RetryEffects(Option<Position>),
+    DiscardEffects(Option<Position>),
+    RetryDeadLetters(Option<u64>),
+    DiscardDeadLetters(Option<u64>),
+    SetLimits(Box<ActorLimits>),
+    // Release 34a88bf cannot decode the rest, so clients send them only to a group that logs results.
+    /// Precedes an attempt that may have ended a process before. Its count is 1 if the effect has ended, or if another
+    /// runner was faster.
+    AnnounceAttempt {
+        id: Position,
+        unreported: u32,
+    },
+    /// An attempt has ended without a result, and the next one follows after `delay` nanoseconds.
+    ReportAttempt {
+        id: Position,
+        attempts: u32,
+        error: String,
+        delay: u64,
+    },
+    /// Holds the effects with this name, or all.
+    HoldEffects(Option<SmolStr>),
+    ResumeEffectType(SmolStr),
+    SetDiskLimits(DiskLimits),
+    /// Like `FinishEffect`, unless another runner has begun an attempt meanwhile. Since format 6.
+    FinishUntried {
+        id: Position,
+        type_name: SmolStr,
+    },
+    /// Deletes one actor, or some of a type. Its count is 0 once nothing is left. Only its steps are logged.
+    Delete {
+        type_name: SmolStr,
+        key: Option<SmolStr>,
+    },
+    /// Begins an erasure. Its count is the time of that. Since format 6.
+    Erase,
+    /// Makes a type record its deletions. Only its steps are logged. Since format 6.
+    Follow(SmolStr),
+    /// Its message is a series of [`Completion`]s, each of which is logged as a `FinishEffect`. Since format 6.
+    FinishEffects,
+}
+
+/// The result of one effect in a batch.
+#[derive(Serialize, Deserialize)]
+pub(in crate::actors) struct Completion<'a> {
+    pub(in crate::actors) id: Position,
+    pub(in crate::actors) type_name: &'a str,
+    #[serde(serialize_with = "as_bytes")]
+    pub(in crate::actors) message: &'a [u8],
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) struct Idempotency {
+    pub(in crate::actors) key: SmolStr,
+    /// The hash of the message by which format 1 recognises a repeat.
+    pub(in crate::actors) hash: u64,
+}

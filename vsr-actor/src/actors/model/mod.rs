@@ -1,0 +1,20 @@
+//! The vocabulary of all layers: the traits of an application, values, commands, errors and limits.
+
+pub(super) mod actor;
+pub(super) mod ask;
+pub(super) mod bugs;
+pub(super) mod caller;
+pub(super) mod command;
+pub(super) mod error;
+pub(super) mod limits;
+pub(super) mod outputs;
+mod position;
+pub(super) mod summary;
+pub(super) mod value;
+pub(super) mod workflow;
+
+pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
+pub use error::{ActorError, Failure};
+pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
+pub use position::{InvalidPosition, Position};
+pub use value::Encoded;

@@ -1,0 +1,87 @@
+//! What a handler has emitted.
+
+use super::{actor::ActorId, error::Failure, position::Position, value::Encoded, workflow::WorkflowStatus};
+use crate::TraceContext;
+use smol_str::SmolStr;
+
+/// A timer that has fired.
+#[derive(Clone, Copy)]
+pub(in crate::actors) struct Fired {
+    pub(in crate::actors) due: u64,
+    pub(in crate::actors) missed: u64,
+    pub(in crate::actors) repeats: bool,
+}
+
+/// What a handler has emitted. The buffers are reused for the next message.
+#[derive(Default)]
+pub(in crate::actors) struct Outputs {
+    pub(in crate::actors) list: Vec<Output>,
+    pub(in crate::actors) deletes: bool,
+    pub(in crate::actors) failure: Option<Failure>,
+    /// Holds the actor's new state when the handler is done.
+    pub(in crate::actors) bytes: Vec<u8>,
+    /// The entries of that state in the indexes.
+    pub(in crate::actors) entries: Vec<u8>,
+    /// A stored field of the actor or the message that this binary no longer has.
+    pub(in crate::actors) dropped_field: Option<String>,
+    /// The status of a workflow before and after the message, if that has changed.
+    pub(in crate::actors) status: Option<(Option<WorkflowStatus>, Option<WorkflowStatus>)>,
+    /// The trace of the messages and effects. It is that of the handled message, unless a workflow has its own.
+    pub(in crate::actors) trace: Option<TraceContext>,
+    /// Whether the actor is a workflow that bounds its journal. It must be able to record that it has reached a limit.
+    pub(in crate::actors) limits_own_size: bool,
+    /// Whether an operator has retried or deleted the workflow, so that its code may run even if it has ended processes.
+    pub(in crate::actors) is_retried: bool,
+    /// The reply to the update of a workflow, which takes the place of the handler's.
+    pub(in crate::actors) reply: Option<Encoded>,
+}
+
+impl Outputs {
+    pub(in crate::actors) fn clear(&mut self) {
+        self.list.clear();
+        self.entries.clear();
+        self.limits_own_size = false;
+        self.is_retried = false;
+        self.reply = None;
+        (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
+    }
+
+    /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It
+    /// could otherwise stay the earliest forever, and starve all others.
+    pub(in crate::actors) fn defer_timers(&mut self, fired: Fired, now: u64) {
+        let mut dues = Vec::new();
+        for output in &mut self.list {
+            let Output::SetTimer { due, period, .. } = output else { continue };
+            if *period == 0 && *due <= now + 1 {
+                dues.push(due);
+            } else if *period > 0 && fired.repeats && *due <= fired.due {
+                // A repeating timer that sets itself again keeps its phase.
+                *due = (fired.due - (fired.due - *due) % *period).saturating_add(*period);
+            }
+        }
+        if dues.iter().all(|due| **due > fired.due) {
+            return;
+        }
+        dues.sort_unstable();
+        for (equal, later) in dues.chunk_by_mut(|one, other| one == other).zip(now + 1..) {
+            equal.iter_mut().for_each(|due| **due = later);
+        }
+    }
+}
+
+pub(in crate::actors) enum Output {
+    Send(ActorId, Encoded),
+    SetTimer {
+        name: SmolStr,
+        due: u64,
+        period: u64,
+        note: u64,
+        message: Encoded,
+    },
+    CancelTimer(SmolStr),
+    Effect(SmolStr, Encoded),
+    CancelEffect(Position),
+    /// Cancels an effect only if it has had no attempt.
+    WithdrawEffect(Position),
+    Event(Encoded),
+}

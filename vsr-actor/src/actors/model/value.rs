@@ -1,0 +1,200 @@
+//! Encodes the application's values.
+
+use super::error::Failure;
+use crate::{
+    PayloadError,
+    codec::{self, Ignored, Rewrite},
+    util::panics::caught,
+};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{self, DeserializeOwned},
+};
+use std::{fmt, ops::Deref, sync::Arc};
+
+/// A state, message, effect or event in its stored form: MessagePack with field and variant names.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Encoded(pub(in crate::actors) Arc<[u8]>);
+
+pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
+}
+
+pub(in crate::actors) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PayloadError> {
+    codec::decode_unmarked(bytes).map(|(value, _)| value)
+}
+
+/// Decodes a stored value, and says whether its type may have ignored a part of it.
+pub(in crate::actors) fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Ignored), Failure> {
+    codec::decode_unmarked(bytes).map_err(|error| {
+        Failure::unencodable::<T>(format!(
+            "this binary cannot decode what another has stored: {}. Run that binary again, or give a field \
+             that it has removed `#[serde(default)]`",
+            error.why
+        ))
+    })
+}
+
+/// Decodes a stored value. Also returns a field that is not empty, and that its type does not know.
+pub(in crate::actors) fn decode_whole<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<String>), Failure> {
+    let (value, ignored) = decode_stored(bytes)?;
+    let lost = lost_in(&value, bytes, ignored)?;
+    Ok((value, lost))
+}
+
+/// Decodes a message, a reply or an effect that the version `writer` has stored. Only a later `binary` may drop one of
+/// its fields, which is then returned.
+pub(in crate::actors) fn decode_written<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    writer: u32,
+    binary: u32,
+) -> Result<(T, Option<String>), Failure> {
+    match decode_whole(bytes)? {
+        (_, Some(field)) if writer >= binary => Err(Failure::unknown_field::<T>(&field, writer)),
+        decoded => Ok(decoded),
+    }
+}
+
+/// Returns a field that was lost when `value` was decoded from `bytes`.
+#[inline]
+pub(in crate::actors) fn lost_in<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &[u8],
+    ignored: Ignored,
+) -> Result<Option<String>, Failure> {
+    if ignored == Ignored::Nothing {
+        return Ok(None);
+    }
+    Ok(known_part(value, bytes)?.and_then(|known| lost_part(bytes, &known, ignored, rewrite::<T>)))
+}
+
+/// Encodes a value again, unless that gives the `bytes` which it was decoded from.
+pub(in crate::actors) fn known_part<T: Serialize>(
+    value: &T,
+    bytes: &[u8],
+) -> Result<Option<Vec<u8>>, Failure> {
+    let mut known = Vec::with_capacity(bytes.len());
+    encode(value, &mut known)?;
+    Ok((!codec::are_permutations(bytes, &known)).then_some(known))
+}
+
+pub(in crate::actors) fn lost_part(
+    bytes: &[u8],
+    known: &[u8],
+    ignored: Ignored,
+    rewrite: Rewrite,
+) -> Option<String> {
+    codec::lost_field(bytes, known, ignored)
+        .or_else(|| codec::lost_zero(bytes, known))
+        .or_else(|| codec::lost_variant(bytes, known, rewrite))
+}
+
+/// A [`Rewrite`]. The bytes may have been changed on trial, so a panic only means that they are invalid.
+pub(in crate::actors) fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut rewritten = Vec::new();
+    caught(|| encode(&decode::<T>(bytes).ok()?, &mut rewritten).ok()).ok()??;
+    Some(rewritten)
+}
+
+/// Replaces the contents of `into` with the encoding of `value`.
+pub(in crate::actors) fn encode<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), Failure> {
+    into.clear();
+    codec::encode_unmarked(value, into).map_err(Failure::unencodable::<T>)
+}
+
+/// Like [`encode`], with the check of the named encoding that the type reads what it writes.
+pub(in crate::actors) fn encode_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), Failure> {
+    into.clear();
+    codec::encode_unmarked_checked(value, into).map_err(Failure::unencodable::<T>)
+}
+
+/// Like [`encode_checked`], for a value that is kept by itself.
+pub(in crate::actors) fn encoded_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+) -> Result<Encoded, Failure> {
+    let mut bytes = Vec::with_capacity(64);
+    encode_checked(value, &mut bytes).map(|()| Encoded(bytes.into()))
+}
+
+/// Like [`encode_checked`], and decodes this very value, because a type may refuse some of its own.
+pub(in crate::actors) fn encode_stored<T: Serialize + DeserializeOwned>(
+    value: T,
+    into: &mut Vec<u8>,
+) -> Result<T, Failure> {
+    encode_checked(&value, into)?;
+    // If its `Drop` panicked while the copy exists, unwinding would drop that too, and abort the process.
+    drop(value);
+    decode(into).map_err(|error| Failure::unencodable::<T>(error.why))
+}
+
+impl Deref for Encoded {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Encoded({} bytes)", self.len())
+    }
+}
+
+impl Serialize for Encoded {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Encoded {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl de::Visitor<'_> for Visitor {
+            type Value = Encoded;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("bytes")
+            }
+
+            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Encoded, E> {
+                Ok(Encoded(bytes.into()))
+            }
+        }
+
+        deserializer.deserialize_byte_buf(Visitor)
+    }
+}
+
+/// Appends one of the layer's own values in bincode.
+pub(in crate::actors) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
+    codec::write_bincode(value, into, bincode::config::standard())
+        .expect("these types can always be encoded");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_with_missing_or_additional_bytes_is_refused() {
+        type Value = (String, Vec<u32>, Option<bool>);
+        let (value, mut bytes): (Value, _) = (("ada".into(), vec![1, 70_000], None), Vec::new());
+        encode(&value, &mut bytes).unwrap();
+        assert_eq!(decode::<Value>(&bytes).unwrap(), value);
+        for length in 0..bytes.len() {
+            assert!(decode::<Value>(&bytes[..length]).is_err(), "the first {length} bytes");
+        }
+        for byte in 0..=u8::MAX {
+            for more in [&[byte][..], &[byte, 0], &[byte, 1, 1, 1, 1]] {
+                assert!(decode::<Value>(&[&bytes, more].concat()).is_err(), "followed by {more:?}");
+            }
+        }
+    }
+}

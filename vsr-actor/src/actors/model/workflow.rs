@@ -1,0 +1,95 @@
+//! What the layers below the workflows know about them.
+
+use super::value::append;
+use serde::{Deserialize, Serialize};
+use std::{fmt, time::Duration};
+use vsr_core::checksum;
+
+/// The name of the effect that polls a workflow's future. Each step is an effect with its own name.
+pub(in crate::actors) const TURN: &str = "workflow-turn";
+
+/// How far a workflow has got.
+// The log stores the index of a variant, so a new one comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum WorkflowStatus {
+    /// It works, waits, or runs its undo actions.
+    Running,
+    /// Its code cannot continue its journal, it has reached a limit, or an operation needs an operator. The first two are
+    /// checked again after 5 s, and then less often, down to every 10 minutes.
+    Stuck,
+    /// It has ended, but an undo action has failed. It waits for an operator.
+    UndoFailed,
+    /// It has returned its output.
+    Completed,
+    /// It has returned an error, and its undo actions have run.
+    Failed,
+    /// The same, for [`WorkflowError::Cancelled`](crate::actors::workflows::WorkflowError::Cancelled).
+    Cancelled,
+}
+
+impl fmt::Display for WorkflowStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Running => "running",
+            Self::Stuck => "stuck",
+            Self::UndoFailed => "undo-failed",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+        })
+    }
+}
+
+/// The number of workflows of one type with each [status](WorkflowStatus). Ended ones count until they expire.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each field is a status")]
+pub struct WorkflowCounts {
+    pub running: u64,
+    pub stuck: u64,
+    pub undo_failed: u64,
+    pub completed: u64,
+    pub failed: u64,
+    pub cancelled: u64,
+}
+
+impl WorkflowCounts {
+    pub(in crate::actors) fn unfinished(&self) -> u64 {
+        self.running + self.stuck + self.undo_failed
+    }
+
+    pub(in crate::actors) fn change(
+        &mut self,
+        before: Option<WorkflowStatus>,
+        after: Option<WorkflowStatus>,
+    ) {
+        for (status, change) in [(before, -1), (after, 1)] {
+            let count = match status {
+                None => continue,
+                Some(WorkflowStatus::Running) => &mut self.running,
+                Some(WorkflowStatus::Stuck) => &mut self.stuck,
+                Some(WorkflowStatus::UndoFailed) => &mut self.undo_failed,
+                Some(WorkflowStatus::Completed) => &mut self.completed,
+                Some(WorkflowStatus::Failed) => &mut self.failed,
+                Some(WorkflowStatus::Cancelled) => &mut self.cancelled,
+            };
+            *count = count.saturating_add_signed(change);
+        }
+    }
+}
+
+/// How long the workflows of one type are kept after their end.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Retention {
+    pub(in crate::actors) result: Duration,
+    pub(in crate::actors) key: Duration,
+}
+
+impl Retention {
+    pub(in crate::actors) fn fingerprint(self) -> u32 {
+        let mut bytes = Vec::new();
+        append(&self, &mut bytes);
+        checksum(&bytes) as u32
+    }
+}

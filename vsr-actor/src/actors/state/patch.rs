@@ -1,0 +1,170 @@
+//! Describes a record by the ranges that it shares with its previous contents.
+//!
+//! A patch is the checksum of the new record, and a list of pieces in bincode. Each piece has new bytes,
+//! followed by a range of the old record.
+
+use crate::actors::model::value::{append, as_bytes};
+use serde::{Deserialize, Serialize};
+use std::{collections::HashMap, sync::Arc};
+use vsr_core::checksum;
+
+/// A smaller record is logged whole.
+const RECORD_BYTES_MIN: usize = 256;
+
+/// The shortest range that is worth a piece.
+const BLOCK: usize = 16;
+
+/// After this many new bytes in a row, a range is searched in the whole old record.
+const NEAR_BYTES: usize = 64;
+
+/// That search hashes the whole old record, which is not worth it for a shorter rest, as after an append to a journal.
+const REST_BYTES_MIN: usize = 128;
+
+#[derive(Serialize, Deserialize)]
+struct Piece<'a> {
+    #[serde(serialize_with = "as_bytes")]
+    new: &'a [u8],
+    start: usize,
+    length: usize,
+}
+
+/// Replaces the contents of `into` with a patch. Returns false if that would not halve the bytes.
+pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bool {
+    if new.len() < RECORD_BYTES_MIN {
+        return false;
+    }
+    into.clear();
+    into.extend_from_slice(&checksum(new).to_le_bytes());
+    let mut blocks: Option<HashMap<&[u8], usize>> = None;
+    // The bytes of `new` before `done` are described, and their last range ended at `old_end`.
+    let (mut done, mut old_end, mut at) = (0, 0, 0);
+    while let Some(block) = new.get(at..at + BLOCK) {
+        if into.len() + at - done > new.len() / 2 {
+            return false;
+        }
+        // Usually bytes were replaced or inserted, or the rest is unchanged.
+        let near = [old_end + at - done, old_end, (old.len() + at).wrapping_sub(new.len())];
+        let has_block = |start: &usize| old.get(*start..).is_some_and(|rest| rest.starts_with(block));
+        let found = near.into_iter().find(has_block).or_else(|| {
+            let index = || old.chunks_exact(BLOCK).zip((0..old.len()).step_by(BLOCK)).rev().collect();
+            let is_worthwhile =
+                at - done >= NEAR_BYTES && (blocks.is_some() || new.len() - at >= REST_BYTES_MIN);
+            is_worthwhile.then(|| blocks.get_or_insert_with(index).get(block).copied())?
+        });
+        let Some(start) = found else {
+            at += 1;
+            continue;
+        };
+        let length = shared_prefix(&old[start..], &new[at..]);
+        append(&Piece { new: &new[done..at], start, length }, into);
+        at += length;
+        (done, old_end) = (at, start + length);
+    }
+    append(&Piece { new: &new[done..], start: 0, length: 0 }, into);
+    into.len() <= new.len() / 2
+}
+
+fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
+    const STRIDE: usize = 128;
+    let strides =
+        one.chunks_exact(STRIDE).zip(other.chunks_exact(STRIDE)).take_while(|(a, b)| a == b).count();
+    let start = strides * STRIDE;
+    start + one[start..].iter().zip(&other[start..]).take_while(|(a, b)| a == b).count()
+}
+
+/// Changes a record. Returns `None` if the patch was made for other bytes, and the record is then invalid.
+pub(in crate::actors) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
+    let (expected, patch) = patch.split_first_chunk()?;
+    let end = pieces(patch).try_fold(0, |at, piece| {
+        let start = at + piece.new.len();
+        start.checked_add(piece.length).filter(|_| piece.length == 0 || piece.start == start)
+    });
+    match Arc::get_mut(record).filter(|bytes| end == Some(bytes.len())) {
+        // No range has moved, so only the new bytes are copied.
+        Some(mut rest) => pieces(patch).for_each(|piece| {
+            rest[..piece.new.len()].copy_from_slice(piece.new);
+            rest = &mut std::mem::take(&mut rest)[piece.new.len() + piece.length..];
+        }),
+        None => {
+            let mut new = Vec::with_capacity(record.len() + patch.len());
+            for piece in pieces(patch) {
+                new.extend_from_slice(piece.new);
+                new.extend_from_slice(record.get(piece.start..)?.get(..piece.length)?);
+            }
+            *record = new.into();
+        }
+    }
+    (checksum(record) == u64::from_le_bytes(*expected)).then_some(())
+}
+
+/// Returns the length of the record that a patch leads to.
+pub(in crate::actors) fn length(patch: &[u8]) -> u64 {
+    pieces(patch.get(8..).unwrap_or_default()).map(|piece| (piece.new.len() + piece.length) as u64).sum()
+}
+
+/// Ends at a damaged piece, which the checksum then reveals.
+fn pieces(mut patch: &[u8]) -> impl Iterator<Item = Piece<'_>> {
+    std::iter::from_fn(move || {
+        let config = bincode::config::standard();
+        let (piece, read) = bincode::serde::borrow_decode_from_slice(patch, config).ok()?;
+        patch = &patch[read..];
+        Some(piece)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::util::random::mix;
+
+    fn noise(seed: u64, length: u64) -> Vec<u8> {
+        (0..length).map(|at| mix(seed << 32 | at) as u8).collect()
+    }
+
+    fn applied(old: &[u8], patch: &[u8]) -> Option<Vec<u8>> {
+        let mut record = old.into();
+        apply(&mut record, patch).map(|()| record.to_vec())
+    }
+
+    #[test]
+    fn a_record_of_the_same_shape_changes_in_place_unless_it_is_shared() {
+        let (old, mut patch) = (noise(1, 1000), Vec::new());
+        let mut new = old.clone();
+        [0, 500, 999].into_iter().for_each(|at| new[at] ^= 1);
+        assert!(write(&old, &new, &mut patch));
+        let mut record: Arc<[u8]> = old[..].into();
+        let address = record.as_ptr();
+        assert_eq!((apply(&mut record, &patch), &record[..], record.as_ptr()), (Some(()), &new[..], address));
+
+        let shared: Arc<[u8]> = old[..].into();
+        let mut record = shared.clone();
+        assert_eq!((apply(&mut record, &patch), &record[..], &shared[..]), (Some(()), &new[..], &old[..]));
+        assert_eq!(applied(&noise(2, 1000), &patch), None);
+    }
+
+    #[test]
+    fn a_few_edits_give_a_small_patch_that_fits_only_its_record() {
+        let mut patch = Vec::new();
+        for seed in 0..500 {
+            let (old, edits) = (noise(seed, 10_000), 1 + seed % 4);
+            let mut new = old.clone();
+            for edit in 0..edits {
+                let [at, removed, added] = [0, 1, 2].map(|draw| mix(seed * 64 + edit * 4 + draw));
+                let at = at as usize % (new.len() - 300);
+                new.splice(at..at + removed as usize % 300, noise(!seed - edit, added % 40));
+            }
+            assert!(write(&old, &new, &mut patch) && patch.len() as u64 <= 40 + edits * 150, "seed {seed}");
+            assert_eq!(applied(&old, &patch), Some(new), "seed {seed}");
+            assert_eq!(applied(&noise(seed + 1, 10_000), &patch), None);
+            assert_eq!(applied(&old[..100], &patch), None);
+        }
+    }
+
+    #[test]
+    fn a_small_or_wholly_new_record_gets_no_patch() {
+        let mut patch = Vec::new();
+        assert!(!write(&noise(1, 255), &noise(1, 255), &mut patch));
+        assert!(!write(&noise(1, 10_000), &noise(2, 10_000), &mut patch));
+        assert!(!write(&[], &noise(2, 1000), &mut patch));
+    }
+}

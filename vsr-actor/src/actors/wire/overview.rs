@@ -1,0 +1,140 @@
+//! Everything that the group holds for one actor, for operators.
+
+use crate::{
+    actors::{
+        model::{ActorId, Encoded, Position},
+        state::{DeadLetter, Envelope, State, effects::PendingEffect, events::Event, waiting::Cause},
+    },
+    encoding::on_disk::Reading,
+};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The most entries of each list.
+const ENTRIES_MAX: usize = 50;
+
+/// A list also ends once it has this size.
+const LIST_BYTES: usize = 256 << 10;
+
+/// An actor of any type, as [`ActorSystem::inspect`](crate::actors::ActorSystem::inspect) returns it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredActor {
+    /// The actor's state.
+    pub state: Encoded,
+    /// Its timers, the earliest first.
+    pub timers: Vec<StoredTimer>,
+}
+
+/// A timer of a [`StoredActor`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredTimer {
+    /// The timer's name.
+    pub name: String,
+    /// When it fires, in nanoseconds since the Unix epoch.
+    pub due: u64,
+    /// The message that it delivers.
+    pub message: Encoded,
+    /// The period of a repeating timer.
+    #[serde(default)]
+    pub period: Option<Duration>,
+}
+
+/// One actor with its pending work, as [`ActorSystem::overview`](crate::actors::ActorSystem::overview) returns it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ActorOverview {
+    /// Its state and timers, or `None` if it does not exist. It may have messages and effects anyway.
+    pub actor: Option<StoredActor>,
+    /// Why its messages and timers wait, if they do.
+    pub waits_for: Option<String>,
+    /// The messages for it, in the order of their delivery.
+    pub messages: Excerpt<QueuedMessage>,
+    /// Its dead letters, the oldest first.
+    pub dead_letters: Excerpt<DeadLetter>,
+    /// Its pending effects, the oldest first.
+    pub effects: Excerpt<PendingEffect>,
+    /// Its latest events, the newest first.
+    pub events: Vec<RecentEvent>,
+}
+
+/// The first entries of a list: 50, or fewer if they are large.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Excerpt<T> {
+    /// The first entries.
+    pub first: Vec<T>,
+    /// The number of all entries.
+    pub total: u64,
+}
+
+/// A message that is not delivered yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct QueuedMessage {
+    /// The sender, if it was an actor.
+    pub from: Option<ActorId>,
+    /// The message.
+    pub message: Encoded,
+}
+
+/// An event that is still kept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecentEvent {
+    /// Its position.
+    pub position: Position,
+    /// The event.
+    pub event: Encoded,
+}
+
+impl ActorOverview {
+    /// Leaves out the actor itself.
+    pub(in crate::actors) fn of(state: &State, id: &ActorId) -> Reading<Self> {
+        let head = &state.head;
+        let parked = head.waiting.messages_of(id).map(|(_, it)| &it.envelope);
+        let messages = parked.chain(head.queue.iter().map(|(_, it)| it).filter(|it| it.to == *id));
+        let queued = |it: &Envelope| {
+            (it.message.len(), QueuedMessage { from: it.from.clone(), message: it.message.clone() })
+        };
+        let letters = head.dead_letters.iter().map(|(_, it)| it).filter(|it| it.to == *id);
+        let event = |(position, event): (Position, Event)| {
+            (event.bytes.len(), RecentEvent { position, event: event.bytes })
+        };
+        let overview = Self {
+            actor: None,
+            waits_for: head.waiting.get(id).map(|waiter| match &waiter.cause {
+                Cause::Turn => "its turn".into(),
+                Cause::Effects((_, name)) => {
+                    format!("room for the effect {name:?}, of which effects_max are pending")
+                }
+                Cause::DeadLetters => "an operator, because it has too many dead letters".into(),
+            }),
+            messages: excerpt(messages, queued),
+            dead_letters: excerpt(letters, |it| (it.message.len(), it.clone())),
+            effects: excerpt(head.effects.iter().filter(|it| it.actor == *id), |it| {
+                (it.effect.len(), it.clone())
+            }),
+            events: Vec::new(),
+        };
+        state.latest_events(id, ENTRIES_MAX).map(move |events| Self {
+            events: excerpt(events.into_iter().filter(|(_, event)| !event.is_deletion()), event).first,
+            ..overview
+        })
+    }
+}
+
+/// `copy` returns the size of an entry, and its copy.
+fn excerpt<S, T>(entries: impl Iterator<Item = S>, copy: impl Fn(S) -> (usize, T)) -> Excerpt<T> {
+    let (mut first, mut total, mut bytes) = (Vec::new(), 0, 0);
+    for entry in entries {
+        total += 1;
+        if first.len() < ENTRIES_MAX && bytes < LIST_BYTES {
+            let (size, entry) = copy(entry);
+            bytes += size;
+            first.push(entry);
+        }
+    }
+    Excerpt { first, total }
+}

@@ -1,0 +1,48 @@
+//! One line of a timeline.
+
+use crate::actors::model::{ActorId, Encoded, Position};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// One line of a [`Timeline`](super::Timeline). It displays as `undo: step refund`. Times are in nanoseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TimelineEntry {
+    pub(super) text: String,
+    /// When it began.
+    pub started_at: u64,
+    /// When it ended, or `None` while it is in flight.
+    pub ended_at: Option<u64>,
+    /// Whether it has ended with an error.
+    pub has_failed: bool,
+    /// That error, or else the error of the last attempt that has failed.
+    pub error: Option<String>,
+    /// The attempts at a step that have ended.
+    pub attempts: u32,
+    /// Its result, the signal, the state after an update, or an operator's note.
+    pub value: Option<Encoded>,
+    /// When a sleep or a wait ends, or when the next attempt at a step is due.
+    pub due: Option<u64>,
+    /// The effect of a step in flight.
+    pub effect: Option<Position>,
+    /// The input of a [step that has one](crate::actors::workflows::WorkflowContext::step_with).
+    pub input: Option<Encoded>,
+    /// Whether it is a step whose outcome is unknown, because the workflow has ended without it, or a sleep that the
+    /// code has given up.
+    pub is_dropped: bool,
+    /// The [key](crate::actors::Attempt::key) of a step. In format 1, it is known only while the step is in flight.
+    pub key: Option<String>,
+    /// The child that it starts or awaits.
+    pub child: Option<ActorId>,
+    /// Whether it is a step, a message or a child, and so can change something outside of the workflow.
+    pub has_effect: bool,
+    /// Whether it belongs to an undo action.
+    pub is_undo: bool,
+}
+
+impl fmt::Display for TimelineEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
