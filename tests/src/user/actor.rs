@@ -13,7 +13,7 @@ use vsr_actor::{
     Commit, Frozen, PayloadError, StateMachine,
     encoding::{
         self,
-        results::{Applied, Executor, Slice},
+        results::{Applied, ExecutionBudget, Executor},
     },
 };
 use vsr_core::{Entry, Work};
@@ -128,7 +128,7 @@ impl<M: StateMachine> Hosted for Actor<M> {
                 if work.next_request().is_none() {
                     return;
                 }
-                let read = executor.execute(work, (hooks.lend)(&self.machine), &Slice::default());
+                let read = executor.execute(work, (hooks.lend)(&self.machine), &ExecutionBudget::default());
                 read.expect("the simulated disk recovers within the attempts of a read");
             }
         };

@@ -8,13 +8,13 @@ use super::{
     },
     model::{
         Actor, ActorId, ActorLimits, Effect, Encoded, Failure, GaveUp, Position, Publish,
-        ask::Extra,
+        ask::AskHeader,
         caller::Caller,
         limits::{at_most, check_key, nanoseconds},
         outputs::{Fired, Output, Outputs},
         value::{decode, encode, encode_checked, encoded_checked},
     },
-    state::{head::shortened, record::ActorRecord, versions::Versions},
+    state::{record::ActorRecord, resident::shortened, versions::Versions},
 };
 use crate::{
     Commit,
@@ -254,7 +254,10 @@ impl<A: Actor> TestActor<A> {
         let Some((_, then)) = self.asked.extract_if(.., |(to, _)| *to == from).next() else {
             panic!("no request to {from} waits for an answer");
         };
-        self.deliver(Some(&from), &Extra::Answer(reply.and_then(|reply| encoded_checked(&reply))).with(&then))
+        self.deliver(
+            Some(&from),
+            &AskHeader::Answer(reply.and_then(|reply| encoded_checked(&reply))).with(&then),
+        )
     }
 
     pub(super) fn deliver(&mut self, sender: Option<&ActorId>, message: &[u8]) -> Result<(), Failure> {
@@ -441,7 +444,7 @@ impl<A: Actor> TestActor<A> {
             position.index += u32::from(matches!(output, Output::Effect(..) | Output::Event(_)));
             match output {
                 Output::Send(to, message) => {
-                    if let Some(Extra::Ask(then)) = Extra::split(&message).0 {
+                    if let Some(AskHeader::Ask(then)) = AskHeader::split(&message).0 {
                         self.asked.push((to.clone(), then));
                     }
                     self.sent.push((to, message));

@@ -7,7 +7,7 @@ use crate::{
     Config, ReplicaError,
     encoding::{
         on_disk::ReadError,
-        results::{Executor, Lent, Progress, Slice},
+        results::{ExecutionBudget, Executor, Lent, Progress},
     },
     guard::{Class, Code, Guard, Running, Stopped},
     util::{clock::is_paused, panics::caught},
@@ -38,14 +38,14 @@ pub(super) struct Executing {
     /// `None` while the thread has it, and on a backup.
     executor: Option<Box<dyn Executor>>,
     progress: Arc<Progress>,
-    out: Option<Out>,
+    in_flight: Option<BatchInFlight>,
     /// Whether the last work has met a read that failed.
     has_failed_read: bool,
     rests_until: Option<Time>,
 }
 
 /// The work that the thread has.
-struct Out {
+struct BatchInFlight {
     running: Running<Done>,
     arrived: Option<Result<Done, Stopped>>,
     pauses_until: Option<Time>,
@@ -64,7 +64,7 @@ impl Executing {
             holds_deliveries: config.hold_deliveries,
             executor: None,
             progress: Arc::default(),
-            out: None,
+            in_flight: None,
             has_failed_read: false,
             rests_until: None,
         }
@@ -72,27 +72,27 @@ impl Executing {
 
     /// Whether the thread has a work, which may be from an earlier view, or the next must wait.
     pub(super) fn is_busy(&self) -> bool {
-        self.out.is_some() || self.rests_until.is_some()
+        self.in_flight.is_some() || self.rests_until.is_some()
     }
 
     pub(super) fn pauses_applying(&self) -> bool {
-        self.out.as_ref().is_some_and(|out| out.pauses_until.is_some())
+        self.in_flight.as_ref().is_some_and(|batch| batch.pauses_until.is_some())
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        let Some(out) = &self.out else { return self.rests_until };
-        Some(out.pauses_until.map_or(out.check_at, |until| until.min(out.check_at)))
+        let Some(batch) = &self.in_flight else { return self.rests_until };
+        Some(batch.pauses_until.map_or(batch.check_at, |until| until.min(batch.check_at)))
     }
 
     /// Returns whether the work has ended.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> bool {
-        let Some(out) = &mut self.out else { return false };
-        if out.arrived.is_none()
-            && let Poll::Ready(done) = Pin::new(&mut out.running).poll(context)
+        let Some(batch) = &mut self.in_flight else { return false };
+        if batch.arrived.is_none()
+            && let Poll::Ready(done) = Pin::new(&mut batch.running).poll(context)
         {
-            out.arrived = Some(done);
+            batch.arrived = Some(done);
         }
-        out.arrived.is_some()
+        batch.arrived.is_some()
     }
 
     /// Starts a work. Returns whether its results are already with the protocol.
@@ -105,14 +105,14 @@ impl Executing {
         core: &mut Replica,
     ) -> Result<bool, ReplicaError> {
         let mut executor = self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
-        let slice = Slice {
+        let budget = ExecutionBudget {
             holds_deliveries: self.holds_deliveries,
             began: None,
             is_stepwise: self.guard.culprits.is_stepwise(),
             progress: self.progress.clone(),
         };
         let execute = move |began| {
-            executor.execute(&mut work, committed, &Slice { began, ..slice })?;
+            executor.execute(&mut work, committed, &ExecutionBudget { began, ..budget })?;
             Ok((executor, work))
         };
 
@@ -121,7 +121,7 @@ impl Executing {
             let done = caught(|| execute(None)).map_err(Stopped::Panicked);
             return self.finish(done, now, core).map(|()| !self.has_failed_read);
         }
-        self.out = Some(Out {
+        self.in_flight = Some(BatchInFlight {
             running: self.guard.spawn(HANDLERS, || execute(Some(Instant::now()))),
             arrived: None,
             pauses_until: Some(now.after(PAUSE_MAX)),
@@ -165,24 +165,24 @@ impl Executing {
     pub(super) fn step(&mut self, now: Time, core: &mut Replica) -> Result<(), ReplicaError> {
         // The task polls again before it waits.
         self.poll(&mut Context::from_waker(Waker::noop()));
-        let Some(out) = &mut self.out else {
+        let Some(batch) = &mut self.in_flight else {
             self.rests_until.take_if(|until| now >= *until);
             self.has_failed_read &= core.is_leading();
             self.executor.take_if(|_| !core.is_leading());
             return Ok(());
         };
-        if let Some(done) = out.arrived.take() {
-            self.out = None;
+        if let Some(done) = batch.arrived.take() {
+            self.in_flight = None;
             return self.finish(done, now, core);
         }
 
-        out.pauses_until.take_if(|until| now >= *until);
-        if now >= out.check_at {
+        batch.pauses_until.take_if(|until| now >= *until);
+        if now >= batch.check_at {
             let read_edges = self.progress.read_edges.load(Relaxed);
-            let is_same_read = read_edges % 2 == 1 && read_edges == out.read_edges;
-            out.checks_in_read = if is_same_read { out.checks_in_read + 1 } else { 0 };
-            out.read_edges = read_edges;
-            out.check_at = now.after(self.guard.culprits.timeout / CHECKS);
+            let is_same_read = read_edges % 2 == 1 && read_edges == batch.read_edges;
+            batch.checks_in_read = if is_same_read { batch.checks_in_read + 1 } else { 0 };
+            batch.read_edges = read_edges;
+            batch.check_at = now.after(self.guard.culprits.timeout / CHECKS);
         }
         Ok(())
     }
@@ -193,6 +193,6 @@ impl Executing {
 
     /// Whether one read has taken as long as a handler may.
     pub(super) fn waits_for_disk(&self) -> bool {
-        self.out.as_ref().is_some_and(|out| out.checks_in_read >= CHECKS)
+        self.in_flight.as_ref().is_some_and(|batch| batch.checks_in_read >= CHECKS)
     }
 }

@@ -40,7 +40,12 @@ pub type Lent = Box<dyn Any + Send>;
 /// Turns requests into results, on the state that its earlier results lead to.
 pub trait Executor: Send {
     /// Adds the results of at least the first request. After an error, neither the work nor this executor may be used.
-    fn execute(&mut self, work: &mut Work, committed: Lent, slice: &Slice) -> Result<(), ReadError>;
+    fn execute(
+        &mut self,
+        work: &mut Work,
+        committed: Lent,
+        budget: &ExecutionBudget,
+    ) -> Result<(), ReadError>;
 }
 
 /// A state machine that runs the application's code only through a guard. None of its methods blocks.
@@ -97,7 +102,7 @@ impl<R> Applied<R> {
 
 /// The conditions under which one work is executed. By default there are no limits in time.
 #[derive(Default)]
-pub struct Slice {
+pub struct ExecutionBudget {
     pub holds_deliveries: bool,
     /// `None` where behaviour must not depend on the speed of the machine.
     pub(crate) began: Option<Instant>,
@@ -115,7 +120,7 @@ pub(crate) struct Progress {
     read_nanos: AtomicU64,
 }
 
-impl Slice {
+impl ExecutionBudget {
     /// A work should end after this long, because replies and reads wait for that.
     pub const LENGTH: Duration = Duration::from_millis(1);
 

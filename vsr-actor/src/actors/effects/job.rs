@@ -14,7 +14,7 @@ use crate::{
         client::connection::{GroupClient, RETRY_DELAY, is_temporary},
         handler::{failed::guarded, sites, types::Find},
         model::{Failure, GaveUp, command::Command, limits::nanoseconds, value::decode},
-        state::{effects::PendingEffect, head::shortened},
+        state::{effects::PendingEffect, resident::shortened},
         wire::operation::CheckedCommand,
     },
     guard::{Code, Fault, Guard, Site, Stopped},

@@ -11,7 +11,7 @@ use crate::actors::{
         workflow::TURN,
     },
     state::{
-        Head,
+        ResidentState,
         effects::{EffectStatus, Kind},
         record::ActorRecord,
         waiting::Cause,
@@ -36,7 +36,7 @@ pub(super) enum Stopped {
 
 /// Checks the outputs of a call to `actor`. It leaves the room to waiting actors if the primary `delivers`.
 pub(super) fn check_call(
-    head: &Head,
+    head: &ResidentState,
     actor: &ActorId,
     outputs: &[Output],
     delivers: bool,
@@ -64,7 +64,7 @@ pub(super) fn check_call(
 /// Whether a call needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
 #[cold]
 pub(super) fn is_new_work(
-    head: &Head,
+    head: &ResidentState,
     actor: &ActorId,
     old: Option<&[u8]>,
     outputs: &Outputs,
@@ -86,8 +86,8 @@ pub(super) fn is_new_work(
 }
 
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.
-fn check_receiver(head: &Head, to: &ActorId) -> Result<(), Failure> {
-    let Head { queue, queue_bytes, waiting, limits, .. } = head;
+fn check_receiver(head: &ResidentState, to: &ActorId) -> Result<(), Failure> {
+    let ResidentState { queue, queue_bytes, waiting, limits, .. } = head;
     if is_full(queue.len(), *queue_bytes, limits.queue_max, 1) || is_overfull(head, to, 0, PARKED_FACTOR) {
         return Err(Failure::overloaded("queue_max"));
     }
@@ -101,7 +101,7 @@ fn check_receiver(head: &Head, to: &ActorId) -> Result<(), Failure> {
 
 /// Checks the outputs of a message to `actor` for which no caller waits. `taken` is 1 if it is still queued.
 pub(super) fn check_delivery(
-    head: &Head,
+    head: &ResidentState,
     actor: &ActorId,
     outputs: &[Output],
     taken: u64,
@@ -128,7 +128,7 @@ pub(super) fn check_delivery(
 
 /// Whether a handler cancels as many effects of a kind as it requests. It must not wait for the room that only it can
 /// make. A cancelled effect stays until its actor is told, so there is a bound even then.
-fn only_replaces(head: &Head, actor: &ActorId, kind: &Kind, outputs: &[Output]) -> bool {
+fn only_replaces(head: &ResidentState, actor: &ActorId, kind: &Kind, outputs: &[Output]) -> bool {
     let frees_place = |id| {
         let effect = head.effects.pending.get(id);
         effect.is_some_and(|effect| {
@@ -148,7 +148,7 @@ fn only_replaces(head: &Head, actor: &ActorId, kind: &Kind, outputs: &[Output]) 
     has_room && requested.count() <= cancelled.count()
 }
 
-fn is_overfull(head: &Head, to: &ActorId, taken: u64, factor: u64) -> bool {
+fn is_overfull(head: &ResidentState, to: &ActorId, taken: u64, factor: u64) -> bool {
     let (parked, parked_bytes) = head.waiting.parked_for(&to.type_name);
     let count = (head.queue.len() + parked).saturating_sub(taken);
     is_full(count, head.queue_bytes + parked_bytes, head.limits.queue_max, factor)

@@ -20,7 +20,7 @@ use crate::{
 impl Engine<'_> {
     /// Ends the effects of a batch, up to the first whose message is refused. Returns how many were pending.
     pub(super) fn finish_effects(&mut self, mut batch: &[u8]) -> Result<u64, Unanswered> {
-        let is_over = self.slice.timer(DELIVERY_TIME);
+        let is_over = self.budget.timer(DELIVERY_TIME);
         let deliveries = self.fork.head.limits.deliveries_per_request;
         let mut finished = 0;
 

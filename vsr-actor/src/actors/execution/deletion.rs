@@ -34,7 +34,7 @@ impl Engine<'_> {
                 let actor = ActorId { key, type_name: type_name.clone() };
                 Vec::from_iter(self.record(&actor)?.map(|record| (actor, record)))
             }
-            None => self.slice.reading(|| self.committed.actors(type_name, None, DELETED_MAX))?,
+            None => self.budget.reading(|| self.committed.actors(type_name, None, DELETED_MAX))?,
         };
         let count = letters.len() + actors.len();
         for (actor, committed) in actors {

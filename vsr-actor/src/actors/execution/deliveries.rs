@@ -1,7 +1,7 @@
 //! Delivers the messages for which no caller waits: those of timers, of the queue, and of waiting actors.
 
 use super::{
-    Fork, RESULT_BYTES,
+    RESULT_BYTES, SpeculativeState,
     capacity::Stopped,
     engine::{Engine, Message},
 };
@@ -12,7 +12,7 @@ use crate::{
         handler::{sites, types::Source},
         model::{
             ActorId, Encoded,
-            ask::Extra,
+            ask::AskHeader,
             bugs::Bug,
             command::Command,
             limits::is_full,
@@ -20,7 +20,8 @@ use crate::{
         },
         results::Step,
         state::{
-            DeadLetter, Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause,
+            DeadLetter, Envelope, ResidentState, record::ActorRecord, resident::shortened, store::Due,
+            waiting::Cause,
         },
         workflows,
     },
@@ -41,7 +42,7 @@ enum Delivered {
 impl Engine<'_> {
     /// Whether another message may be delivered after `done` others. The first always is, unless all wait.
     fn may_deliver(&self, done: u64, is_over: &impl Fn() -> bool) -> bool {
-        !self.slice.holds_deliveries
+        !self.budget.holds_deliveries
             && !self.fork.has_met_culprit
             && (done == 0 || self.fork.buffers.result.len() < RESULT_BYTES && !is_over())
     }
@@ -72,7 +73,7 @@ impl Engine<'_> {
     }
 
     pub(super) fn due(&self, now: u64, count: u64) -> Result<BTreeSet<Due>, ReadError> {
-        self.slice.reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
+        self.budget.reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
     }
 
     pub(super) fn fire_timers(&mut self, count: u64, is_over: &impl Fn() -> bool) -> Result<(), ReadError> {
@@ -80,7 +81,7 @@ impl Engine<'_> {
         let mut due = self.due(now, count)?;
         for fired in 0..count {
             // Timers wait for a full queue, but not forever, because it may never drain.
-            let Head { queue, queue_bytes, limits, .. } = &self.fork.head;
+            let ResidentState { queue, queue_bytes, limits, .. } = &self.fork.head;
             if !self.may_deliver(fired, is_over)
                 || fired > 0 && is_full(queue.len(), *queue_bytes, limits.queue_max, 1)
             {
@@ -95,7 +96,7 @@ impl Engine<'_> {
                 self.write(&to, Some(&old), Some(&record));
                 continue;
             }
-            if self.fire(&to, None)? != Delivered::Waits && !self.slice.is_stepwise {
+            if self.fire(&to, None)? != Delivered::Waits && !self.budget.is_stepwise {
                 due.extend(due_by(self.record(&to)?.as_ref(), now).map(|due| (due, to)));
             }
         }
@@ -103,7 +104,7 @@ impl Engine<'_> {
     }
 
     /// Fires an actor's first timer.
-    fn fire(&mut self, to: &ActorId, take: Option<&Step<'_>>) -> Result<Delivered, ReadError> {
+    fn fire(&mut self, to: &ActorId, removal: Option<&Step<'_>>) -> Result<Delivered, ReadError> {
         let old = self.record(to)?.expect("an actor with a timer exists");
         if self.is_retired_workflow(to, &old) {
             self.delete_actor(to, &old);
@@ -120,7 +121,7 @@ impl Engine<'_> {
             writer,
             trace: None,
         };
-        let delivered = self.deliver(&envelope, (Some(&old), record.clone()), Some(fired), take);
+        let delivered = self.deliver(&envelope, (Some(&old), record.clone()), Some(fired), removal);
         if delivered == Delivered::DeadLetter {
             record.set_writer(record.writer());
             self.write(to, Some(&old), Some(&record));
@@ -137,7 +138,7 @@ impl Engine<'_> {
             let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
             let Some((_, envelope)) = next.cloned() else { break };
             let is_committed = self.fork.head.enqueued - self.fork.head.queue.len() < self.committed.enqueued;
-            if self.slice.is_stepwise && !is_committed {
+            if self.budget.is_stepwise && !is_committed {
                 break;
             }
             let is_behind_others =
@@ -179,20 +180,20 @@ impl Engine<'_> {
     fn deliver_message(
         &mut self,
         envelope: &Envelope,
-        take: Option<&Step<'_>>,
+        removal: Option<&Step<'_>>,
     ) -> Result<Delivered, ReadError> {
         let old = self.record(&envelope.to)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-        Ok(self.deliver(envelope, (old.as_deref(), record), None, take))
+        Ok(self.deliver(envelope, (old.as_deref(), record), None, removal))
     }
 
-    /// Handles a message, or makes its actor wait. `take` is the step that removes the message from its place.
+    /// Handles a message, or makes its actor wait. `removal` is the step that removes the message from its place.
     fn deliver(
         &mut self,
         Envelope { to, from, message, writer, trace }: &Envelope,
         stored: (Option<&[u8]>, ActorRecord<'_>),
         timer: Option<Fired>,
-        take: Option<&Step<'_>>,
+        removal: Option<&Step<'_>>,
     ) -> Delivered {
         let _span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         #[cfg(feature = "inject")]
@@ -201,7 +202,7 @@ impl Engine<'_> {
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
         } else {
-            let message = Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, take };
+            let message = Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, removal };
             self.handle(message, stored, Source::Stored(*writer))
         };
         match handled {
@@ -212,13 +213,13 @@ impl Engine<'_> {
             }
             Err(Stopped::Failed(failed)) => {
                 self.fork.has_met_culprit |= failed.is_of_culprit();
-                if let (Some(question), Some(asker)) = (Extra::split(message).0, from)
+                if let (Some(question), Some(asker)) = (AskHeader::split(message).0, from)
                     && let Some(then) = question.then(false)
                 {
                     failed.warn_of_fault(to);
-                    let Fork { binary, head, .. } = &*self.fork;
+                    let SpeculativeState { binary, head, .. } = &*self.fork;
                     let answer =
-                        Extra::answer(Err(failed.failure), *writer, binary.version, head.has_format_6)
+                        AskHeader::answer(Err(failed.failure), *writer, binary.version, head.has_format_6)
                             .with(then);
                     #[cfg(feature = "inject")]
                     inject::answers(&answer);
@@ -241,7 +242,7 @@ fn due_by(record: Option<&Encoded>, time: u64) -> Option<u64> {
 }
 
 /// Returns one dead letter, or all.
-fn chosen_letters(head: &Head, id: Option<u64>) -> Vec<&DeadLetter> {
+fn chosen_letters(head: &ResidentState, id: Option<u64>) -> Vec<&DeadLetter> {
     match id {
         Some(id) => head.dead_letters.get(&id).into_iter().collect(),
         None => head.dead_letters.iter().map(|(_, letter)| letter).collect(),

@@ -1,7 +1,7 @@
 //! Executes one request or tick, and records its steps.
 
 use super::{
-    Buffers, Committed, Fork,
+    Buffers, Committed, SpeculativeState,
     capacity::{Stopped, check_call, check_delivery, is_new_work},
 };
 #[cfg(feature = "inject")]
@@ -27,7 +27,7 @@ use crate::{
         },
         results::{Before, Change, Cursor, Header, Step},
         state::{
-            Head,
+            ResidentState,
             idempotency::{Stored, scoped},
             indexes::difference,
             patch,
@@ -37,7 +37,7 @@ use crate::{
         },
         wire::operation::split_request,
     },
-    encoding::results::Slice,
+    encoding::results::ExecutionBudget,
     guard::{self, Code},
     observe::commit_span,
     util::random::mix,
@@ -50,10 +50,10 @@ use vsr_disk::ReadError;
 pub(super) const DELIVERY_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct Engine<'a> {
-    pub(super) fork: &'a mut Fork,
+    pub(super) fork: &'a mut SpeculativeState,
     pub(super) committed: &'a Committed,
     pub(super) commit: &'a Commit,
-    pub(super) slice: &'a Slice,
+    pub(super) budget: &'a ExecutionBudget,
     cursor: Cursor,
     /// Whether the request stores its reply under an idempotency key.
     has_new_key: bool,
@@ -80,15 +80,15 @@ pub(super) struct Message<'a> {
     pub(super) trace: Option<TraceContext>,
     pub(super) timer: Option<Fired>,
     /// The step that removes it from where it is stored.
-    pub(super) take: Option<&'a Step<'a>>,
+    pub(super) removal: Option<&'a Step<'a>>,
 }
 
 impl<'a> Engine<'a> {
     pub(super) fn begin(
-        fork: &'a mut Fork,
+        fork: &'a mut SpeculativeState,
         committed: &'a Committed,
         commit: &'a Commit,
-        slice: &'a Slice,
+        budget: &'a ExecutionBudget,
     ) -> Self {
         let (distance, writer) = (commit.op.0.wrapping_sub(fork.head.history.head().op), fork.binary.version);
         let result = &mut fork.buffers.result;
@@ -102,7 +102,7 @@ impl<'a> Engine<'a> {
         fork.has_met_culprit = false;
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
-        let mut engine = Self { fork, committed, commit, slice, cursor, has_new_key: false };
+        let mut engine = Self { fork, committed, commit, budget, cursor, has_new_key: false };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
         }
@@ -120,7 +120,7 @@ impl<'a> Engine<'a> {
     }
 
     pub(super) fn record(&self, actor: &ActorId) -> Result<Option<Encoded>, ReadError> {
-        self.fork.overlay.record(self.committed, actor, self.slice)
+        self.fork.overlay.record(self.committed, actor, self.budget)
     }
 
     /// Emits a step that takes a message from its place, or that makes its actor wait. `stored` is that actor.
@@ -148,7 +148,8 @@ impl<'a> Engine<'a> {
         };
         drop(span);
         if self.fork.head.has_deliveries() {
-            let is_over = self.slice.timer(if has_backlog { Slice::LENGTH } else { DELIVERY_TIME });
+            let is_over =
+                self.budget.timer(if has_backlog { ExecutionBudget::LENGTH } else { DELIVERY_TIME });
             self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over)?;
             self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over)?;
         }
@@ -164,7 +165,7 @@ impl<'a> Engine<'a> {
     }
 
     pub(super) fn tick(mut self) -> Result<(), ReadError> {
-        let (count, is_over) = (self.fork.head.limits.deliveries_per_tick, self.slice.timer(DELIVERY_TIME));
+        let (count, is_over) = (self.fork.head.limits.deliveries_per_tick, self.budget.timer(DELIVERY_TIME));
         self.emit(&Step::Tick);
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
@@ -236,7 +237,7 @@ impl<'a> Engine<'a> {
         }
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-        let message = Message { to, from: None, bytes: message, trace, timer: None, take: None };
+        let message = Message { to, from: None, bytes: message, trace, timer: None, removal: None };
         if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(caller, reply)) {
             let Stopped::Failed(failed) = stopped else { unreachable!("a call never waits") };
             return Err(self.refusal(failed, to).into());
@@ -272,7 +273,7 @@ impl<'a> Engine<'a> {
         let (now, retention) =
             (self.commit.timestamp, nanoseconds(self.fork.head.limits.idempotency_retention));
         let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
-        let first = self.fork.overlay.key(self.committed, &key, self.slice).map_err(Unanswered::Unread)?;
+        let first = self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
         let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
         // At the handler's site, a repeat would fail while an equal message is overdue.
         let site = sites::of_message(Code::Message, to, message);
@@ -313,13 +314,14 @@ impl<'a> Engine<'a> {
     /// Runs a handler on `record`, which replaces the bytes `old`. Records all that it did, or nothing.
     pub(super) fn handle(
         &mut self,
-        Message { to, from, bytes: message, trace, timer, take }: Message<'_>,
+        Message { to, from, bytes: message, trace, timer, removal }: Message<'_>,
         (old, mut record): (Option<&[u8]>, ActorRecord<'_>),
         source: Source<'_>,
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
         outputs.trace = trace;
-        let (Fork { head, binary, catalog, versions, .. }, commit) = (&mut *self.fork, self.commit);
+        let (SpeculativeState { head, binary, catalog, versions, .. }, commit) =
+            (&mut *self.fork, self.commit);
         let is_request = matches!(source, Source::Caller(..));
         let handled = (|| {
             let actor_type = (binary.find)(&to.type_name)?;
@@ -339,7 +341,7 @@ impl<'a> Engine<'a> {
             };
             let declared = &catalog.types[actor_type.name];
             let delivery = Delivery { message, versions: *versions, source, indexes: &declared.indexes };
-            self.slice.timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
+            self.budget.timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
             if is_request
@@ -348,7 +350,7 @@ impl<'a> Engine<'a> {
             {
                 Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()))
             } else if is_request {
-                check_call(head, to, &outputs.list, !self.slice.holds_deliveries)
+                check_call(head, to, &outputs.list, !self.budget.holds_deliveries)
                     .map_err(|failure| Stopped::Failed(failure.into()))
             } else {
                 check_delivery(head, to, &outputs.list, timer.is_none().into())
@@ -362,7 +364,7 @@ impl<'a> Engine<'a> {
         if let Some(failed) = ended {
             #[cfg(feature = "inject")]
             inject::handled(to, from, &outputs, failed, head.history.head(), Some(record.state));
-            take.into_iter().for_each(|step| self.emit_move(step, to, old));
+            removal.into_iter().for_each(|step| self.emit_move(step, to, old));
             self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
         }
         if handled.is_ok() {
@@ -397,7 +399,7 @@ impl<'a> Engine<'a> {
 
     /// An index that is refused fails no message. The work must still end, or the next timeout would discard it.
     pub(super) fn note_refusal(&mut self) {
-        self.fork.has_met_culprit |= self.slice.is_stepwise && guard::take_refusal();
+        self.fork.has_met_culprit |= self.budget.is_stepwise && guard::take_refusal();
     }
 
     pub(super) fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {
@@ -418,7 +420,7 @@ impl<'a> Engine<'a> {
 
     /// Records that an actor's bytes change from `old` to `record`, unless they stay the same.
     pub(super) fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&ActorRecord<'_>>) {
-        let Fork { overlay, head, buffers: Buffers { record: bytes, patch, result, .. }, .. } =
+        let SpeculativeState { overlay, head, buffers: Buffers { record: bytes, patch, result, .. }, .. } =
             &mut *self.fork;
         let new = record.map(|record| {
             record.write(bytes);
@@ -458,7 +460,7 @@ impl<'a> Engine<'a> {
 }
 
 /// Adds a step to the result, and applies it to the head as every replica will.
-fn emit(step: &Step<'_>, cursor: &mut Cursor, head: &mut Head, result: &mut Vec<u8>) -> u64 {
+fn emit(step: &Step<'_>, cursor: &mut Cursor, head: &mut ResidentState, result: &mut Vec<u8>) -> u64 {
     append(step, result);
     cursor.step(head, step)
 }

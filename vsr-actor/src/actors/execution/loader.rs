@@ -4,7 +4,7 @@
 use super::Committed;
 use crate::{
     actors::{model::command::Command, state::idempotency::scoped, wire::operation::split_request},
-    encoding::{on_disk::Reading, results::Slice},
+    encoding::{on_disk::Reading, results::ExecutionBudget},
 };
 use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::task::spawn_blocking;
@@ -27,8 +27,8 @@ pub(super) struct Loader {
 
 impl Loader {
     /// The reads only fill caches, so the handlers' own reads report any error.
-    pub(super) fn load_ahead(&mut self, work: &Work, committed: &Committed, slice: &Slice) {
-        if slice.mean_read() < SLOW_READ {
+    pub(super) fn load_ahead(&mut self, work: &Work, committed: &Committed, budget: &ExecutionBudget) {
+        if budget.mean_read() < SLOW_READ {
             return;
         }
         if self.seen.len() > 16 * AHEAD_MAX {

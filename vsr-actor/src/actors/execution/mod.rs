@@ -19,11 +19,11 @@ use super::{
     handler::{catalog::Catalog, types::Binary},
     model::{ActorId, outputs::Outputs},
     results,
-    state::{Head, State, versions::Versions},
+    state::{ResidentState, State, versions::Versions},
 };
 use crate::{
     Commit, TraceContext,
-    encoding::results::{Executor, Lent, PREFETCH_RESULTS, Slice},
+    encoding::results::{ExecutionBudget, Executor, Lent, PREFETCH_RESULTS},
 };
 use engine::Engine;
 use loader::Loader;
@@ -37,11 +37,11 @@ use vsr_disk::ReadError;
 const RESULT_BYTES: usize = 256 << 10;
 
 /// The state that the results of one view lead to.
-pub(super) struct Fork {
+pub(super) struct SpeculativeState {
     binary: Binary,
     versions: Versions,
     catalog: Arc<Catalog>,
-    head: Head,
+    head: ResidentState,
     overlay: Overlay,
     buffers: Buffers,
     /// The types for which a dropped field was logged.
@@ -69,7 +69,7 @@ struct Buffers {
     loader: Loader,
 }
 
-impl Fork {
+impl SpeculativeState {
     pub(super) fn new(state: &State, binary: Binary, catalog: &Arc<Catalog>) -> Self {
         let (buffers, warned) = Default::default();
         Self {
@@ -122,12 +122,12 @@ impl Fork {
         committed: &Committed,
         commit: &Commit,
         (operation, trace): (&[u8], Option<TraceContext>),
-        slice: &Slice,
+        budget: &ExecutionBudget,
     ) -> Result<&mut [u8], ReadError> {
         if self.buffers.result.capacity() > 4 * RESULT_BYTES {
             self.buffers = Buffers::default();
         }
-        let engine = Engine::begin(self, committed, commit, slice);
+        let engine = Engine::begin(self, committed, commit, budget);
         if commit.request.is_some() {
             engine.request(operation, trace)?;
         } else {
@@ -141,12 +141,12 @@ impl Fork {
     }
 }
 
-impl Executor for Fork {
-    fn execute(&mut self, work: &mut Work, lent: Lent, slice: &Slice) -> Result<(), ReadError> {
+impl Executor for SpeculativeState {
+    fn execute(&mut self, work: &mut Work, lent: Lent, budget: &ExecutionBudget) -> Result<(), ReadError> {
         let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
         self.rebase(&committed);
         self.has_older_member = work.has_older_member();
-        self.buffers.loader.load_ahead(work, &committed, slice);
+        self.buffers.loader.load_ahead(work, &committed, budget);
 
         for executed in 0_usize.. {
             if executed.is_multiple_of(PREFETCH_RESULTS) {
@@ -155,11 +155,11 @@ impl Executor for Fork {
             let Some(item) = work.next_request() else { break };
 
             let commit = Commit::of_work(work, &item);
-            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), slice)?;
+            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), budget)?;
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });
-            if work.result_bytes() >= RESULT_BYTES || slice.is_over() || self.has_met_culprit {
+            if work.result_bytes() >= RESULT_BYTES || budget.is_over() || self.has_met_culprit {
                 break;
             }
         }

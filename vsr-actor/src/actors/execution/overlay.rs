@@ -6,7 +6,7 @@ use crate::{
         state::{
             State,
             idempotency::{IdempotencyKeys, Stored},
-            layers::{self, Below},
+            layers::{self, LowerLayers},
             record::ActorRecord,
             scans,
             store::{Due, Store, first_at},
@@ -16,7 +16,7 @@ use crate::{
     },
     encoding::{
         on_disk::Reading,
-        results::{PREFETCH_RESULTS, Slice},
+        results::{ExecutionBudget, PREFETCH_RESULTS},
     },
 };
 use foldhash::HashMap;
@@ -36,10 +36,10 @@ const LOOKED_AHEAD: usize = 1024;
 pub(in crate::actors) struct Committed {
     store: Arc<Store>,
     pub(super) keys: Arc<IdempotencyKeys>,
-    pub(super) below: Option<Arc<Below>>,
+    pub(super) below: Option<Arc<LowerLayers>>,
     pub(super) is_on_disk: bool,
     pub(super) is_nearly_full: bool,
-    /// See [`Head::enqueued`](crate::actors::state::Head::enqueued).
+    /// See [`ResidentState::enqueued`](crate::actors::state::ResidentState::enqueued).
     pub(super) enqueued: u64,
     /// The op-number of the last result in them.
     op: u64,
@@ -125,11 +125,11 @@ impl Overlay {
         &self,
         committed: &Committed,
         actor: &ActorId,
-        slice: &Slice,
+        budget: &ExecutionBudget,
     ) -> Result<Option<Encoded>, ReadError> {
         match self.records.get(actor) {
             Some((_, record)) => Ok(record.clone()),
-            None => slice.wait_for(committed.record(actor)),
+            None => budget.wait_for(committed.record(actor)),
         }
     }
 
@@ -151,11 +151,11 @@ impl Overlay {
         &self,
         committed: &Committed,
         key: &str,
-        slice: &Slice,
+        budget: &ExecutionBudget,
     ) -> Result<Option<Stored>, ReadError> {
         match self.keys.get(key) {
             Some((_, stored)) => Ok(Some(stored.clone())),
-            None => slice.wait_for(committed.key(key)),
+            None => budget.wait_for(committed.key(key)),
         }
     }
 

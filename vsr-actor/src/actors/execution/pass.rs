@@ -51,12 +51,12 @@ impl Engine<'_> {
     /// Visits up to `count` actors. Those that are not committed yet were written by this binary.
     pub(super) fn continue_pass(&mut self, mut count: u64) -> Result<(), ReadError> {
         // Timers and queued messages cause more ticks than the pass asks for.
-        if self.commit.timestamp < self.fork.pass_due || self.slice.holds_deliveries {
+        if self.commit.timestamp < self.fork.pass_due || self.budget.holds_deliveries {
             return Ok(());
         }
         let handled = self.fork.head.handled;
         let is_busy = std::mem::replace(&mut self.fork.handled_at_pass, handled) != handled;
-        let is_late = self.slice.timer(if is_busy { BUSY_PASS_TIME } else { PASS_TIME });
+        let is_late = self.budget.timer(if is_busy { BUSY_PASS_TIME } else { PASS_TIME });
         let bytes_max = self.fork.buffers.result.len() + RESULT_BYTES;
         let is_over = |engine: &Self| {
             engine.fork.has_met_culprit || engine.fork.buffers.result.len() >= bytes_max || is_late()
@@ -81,7 +81,7 @@ impl Engine<'_> {
         is_over: &impl Fn(&Self) -> bool,
     ) -> Result<u64, ReadError> {
         let page =
-            self.slice.reading(|| self.committed.actors(&type_name, after.as_deref(), count as usize))?;
+            self.budget.reading(|| self.committed.actors(&type_name, after.as_deref(), count as usize))?;
         let mut last = None;
         let mut visited = 0;
         for (actor, committed) in page {

@@ -18,11 +18,11 @@ use crate::{
             outputs::{Output, Outputs},
         },
         state::{
-            Envelope, Head, State,
+            Envelope, ResidentState, State,
             events::Event,
-            head::shortened,
             idempotency::{Stored, scoped},
             record::ActorRecord,
+            resident::shortened,
             store::Timers,
         },
         wire::operation::{CheckedCommand, CommandResult},
@@ -300,7 +300,7 @@ impl<'a> Engine<'a> {
 
 /// Checks that the shared queues have room for a handler's outputs. Only counts decide, because byte lengths
 /// differ between binaries.
-fn check_capacity(head: &Head, outputs: &[Output], is_request: bool) -> Result<(), Failure> {
+fn check_capacity(head: &ResidentState, outputs: &[Output], is_request: bool) -> Result<(), Failure> {
     let factor = if is_request { 1 } else { OVERFLOW_FACTOR };
     if head.queue.len() >= head.limits.queue_max * factor {
         // A delivered message has made room for one more.

@@ -8,7 +8,7 @@ use crate::{
     actors::{
         model::value::append,
         state::{
-            Head,
+            ResidentState,
             indexes::{Definitions, Migration, TypeDefinition},
         },
     },
@@ -63,7 +63,7 @@ impl Catalog {
 
     /// Whether this binary has definitions to announce.
     #[inline]
-    pub(in crate::actors) fn redefines(&self, head: &Head) -> bool {
+    pub(in crate::actors) fn redefines(&self, head: &ResidentState) -> bool {
         head.indexes.definitions.fingerprint != self.fingerprint(head.version)
             || self.repeats_migration.load(Relaxed)
             || self.repeats_pass.load(Relaxed)

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     actors::model::{
         Actor, ActorId, Effect, Encoded, Failure, Position, Publish,
-        ask::Extra,
+        ask::AskHeader,
         limits::{at_most, check_key, nanoseconds},
         outputs::Output,
         summary::Summary,
@@ -162,7 +162,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
             call.writer.ok_or_else(|| Failure::needs_format_2("asking another actor"))?;
             check_key(key.as_ref())?;
             let (ask, message) =
-                (Extra::Ask(call.encode_message::<A>(&then)?), call.encode_message::<B>(&message)?);
+                (AskHeader::Ask(call.encode_message::<A>(&then)?), call.encode_message::<B>(&message)?);
             Ok(Output::Send(ActorId::of::<B>(key.as_ref()), ask.with(&message)))
         });
     }

@@ -12,7 +12,7 @@ use crate::{
     actors::{
         model::{
             Actor, Encoded, Failure,
-            ask::Extra,
+            ask::AskHeader,
             caller::Caller,
             limits::at_most,
             outputs::{Output, Outputs},
@@ -41,7 +41,7 @@ fn run<A: Actor>(
     mut delivery: Delivery<'_>,
 ) -> Result<(), Failed> {
     let versions = delivery.versions;
-    let (extra, message) = decode_message::<A>(&delivery, call.outputs)?;
+    let (header, message) = decode_message::<A>(&delivery, call.outputs)?;
     // An actor that cannot be loaded is blamed once, and not for each of its messages.
     let (mut actor, difference) = match record.exists() {
         true => guarded(sites::of_load(call.actor, record), || {
@@ -51,13 +51,13 @@ fn run<A: Actor>(
     };
 
     let mut cx = ActorContext::new(call);
-    cx.answer = extra.as_ref().and_then(Extra::outcome).cloned();
+    cx.answer = header.as_ref().and_then(AskHeader::outcome).cloned();
     match delivery.source {
         Source::Caller(..) => cx.is_request = true,
         Source::Stored(writer) => cx.answered_by = writer,
     }
     let content_before =
-        matches!(extra, Some(Extra::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
+        matches!(header, Some(AskHeader::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
     let replied = actor.handle_commit(&mut cx, message);
     #[cfg(feature = "inject")]
     crate::actors::inject::may_panic();
@@ -79,7 +79,7 @@ fn run<A: Actor>(
             let has_emitted = call.outputs.deletes || !call.outputs.list.is_empty();
             let has_changed =
                 has_emitted || content_before.is_none() || content_before != content_hash(&actor);
-            if let Some(then) = extra.as_ref().and_then(|extra| extra.then(has_changed)) {
+            if let Some(then) = header.as_ref().and_then(|header| header.then(has_changed)) {
                 answer::<A>(&mut call, &replied, then, *writer, versions)?;
             }
         }
@@ -95,7 +95,7 @@ fn run<A: Actor>(
 fn decode_message<A: Actor>(
     delivery: &Delivery<'_>,
     outputs: &mut Outputs,
-) -> Result<(Option<Extra>, A::Message), Failure> {
+) -> Result<(Option<AskHeader>, A::Message), Failure> {
     let writer = match delivery.source {
         Source::Caller(caller, _) => {
             return Ok((None, decode_call::<A>(delivery.message, caller, delivery.versions)?));
@@ -103,11 +103,11 @@ fn decode_message<A: Actor>(
         Source::Stored(writer) => writer,
     };
 
-    let (extra, bytes) = Extra::split(delivery.message);
-    let writer = Extra::writer_behind(extra.as_ref(), writer);
+    let (header, bytes) = AskHeader::split(delivery.message);
+    let writer = AskHeader::writer_behind(header.as_ref(), writer);
     let (message, dropped_field) = decode_written(bytes, writer, delivery.versions.binary)?;
     outputs.dropped_field = dropped_field;
-    Ok((extra, message))
+    Ok((header, message))
 }
 
 /// Only a caller with an older binary may set a field that this one does not know.
@@ -144,7 +144,8 @@ fn answer<A: Actor>(
         mark_zeros(bytes, rewrite::<A::Reply>);
     }
 
-    let answer = Extra::answer(Ok(Encoded(bytes[..].into())), asked_by, versions.binary, call.has_format_6);
+    let answer =
+        AskHeader::answer(Ok(Encoded(bytes[..].into())), asked_by, versions.binary, call.has_format_6);
     call.outputs.list.push(Output::Send(asker.clone(), answer.with(then)));
     Ok(())
 }

@@ -21,7 +21,7 @@ use crate::{
     },
     encoding::{
         on_disk::ReadError,
-        results::{Lent, Slice},
+        results::{ExecutionBudget, Lent},
     },
 };
 use bytes::Bytes;
@@ -108,11 +108,11 @@ impl Input {
 }
 
 /// Executes single operations as the primary does.
-pub struct Fork(execution::Fork);
+pub struct Fork(execution::SpeculativeState);
 
 impl Fork {
     pub fn of<T: ActorTypes, const VERSION: u32>(actors: &Actors<T, VERSION>) -> Self {
-        Self(execution::Fork::new(&actors.state, Actors::<T, VERSION>::BINARY, &actors.catalog))
+        Self(execution::SpeculativeState::new(&actors.state, Actors::<T, VERSION>::BINARY, &actors.catalog))
     }
 
     /// Returns the fork of a primary that is cut off, and makes this one that of its successor.
@@ -133,7 +133,8 @@ impl Fork {
         let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
         self.0.rebase(committed);
         let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
-        let result = self.0.execute_one(committed, commit, (&operation, None), &Slice::default())?;
+        let result =
+            self.0.execute_one(committed, commit, (&operation, None), &ExecutionBudget::default())?;
         crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
             parts.push(part.to_vec())
         });

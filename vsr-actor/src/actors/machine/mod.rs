@@ -9,7 +9,7 @@ pub(super) mod search;
 mod survey;
 
 use super::{
-    execution::{Committed, Fork},
+    execution::{Committed, SpeculativeState},
     format_1::{Buffers, Engine},
     handler::{
         catalog::Catalog,
@@ -200,7 +200,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const PORT_NAME: Option<&'static str> = Some("Actors");
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY, &actors.catalog)),
+        fork: |actors| Box::new(SpeculativeState::new(&actors.state, Self::BINARY, &actors.catalog)),
         lend: |actors| Box::new(Committed::of(&actors.state, actors.disk_status.is_nearly_full())),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result| {

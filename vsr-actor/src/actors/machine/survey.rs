@@ -13,12 +13,12 @@ use crate::{
             type_list::ActorTypes,
             types::Find,
         },
-        model::{ActorId, Encoded, Failure, ask::Extra},
+        model::{ActorId, Encoded, Failure, ask::AskHeader},
         state::{
             State,
-            head::shortened,
             indexes::FAILED,
             record::ActorRecord,
+            resident::shortened,
             scans::{Need, actors},
             versions::Versions,
         },
@@ -286,8 +286,8 @@ impl Survey {
         message: &[u8],
         writer: u32,
     ) -> Result<(), Failed> {
-        let (extra, value) = Extra::split(message);
-        self.check_message(to, value, Extra::writer_behind(extra.as_ref(), writer))?;
+        let (extra, value) = AskHeader::split(message);
+        self.check_message(to, value, AskHeader::writer_behind(extra.as_ref(), writer))?;
 
         let Some((extra, from)) = extra.zip(from) else { return Ok(()) };
         if let Some(then) = extra.then(true) {

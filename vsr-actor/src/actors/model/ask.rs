@@ -12,7 +12,7 @@ const MARK: u8 = 0xc1;
 
 /// What a queued message carries in front of the application's value.
 #[derive(Serialize, Deserialize)]
-pub(in crate::actors) enum Extra {
+pub(in crate::actors) enum AskHeader {
     /// The sender receives this message once the value has been handled.
     Ask(Encoded),
     Answer(Result<Encoded, Failure>),
@@ -28,7 +28,7 @@ pub(in crate::actors) enum Extra {
     },
 }
 
-impl Extra {
+impl AskHeader {
     /// Returns the message that carries the answer, if this is a question.
     pub(in crate::actors) fn then(&self, has_changed: bool) -> Option<&Encoded> {
         match self {
@@ -59,9 +59,9 @@ impl Extra {
         }
     }
 
-    /// Returns the version that wrote the value behind `extra`, in a message that `writer` has queued.
-    pub(in crate::actors) fn writer_behind(extra: Option<&Self>, writer: u32) -> u32 {
-        if let Some(Self::LateAnswer { asked_by, .. }) = extra { *asked_by } else { writer }
+    /// Returns the version that wrote the value behind `header`, in a message that `writer` has queued.
+    pub(in crate::actors) fn writer_behind(header: Option<&Self>, writer: u32) -> u32 {
+        if let Some(Self::LateAnswer { asked_by, .. }) = header { *asked_by } else { writer }
     }
 
     pub(in crate::actors) fn with(&self, message: &[u8]) -> Encoded {
@@ -76,7 +76,7 @@ impl Extra {
     pub(in crate::actors) fn split(message: &[u8]) -> (Option<Self>, &[u8]) {
         let [MARK, rest @ ..] = message else { return (None, message) };
         match bincode::serde::decode_from_slice(rest, bincode::config::standard()) {
-            Ok((extra, length)) => (Some(extra), &rest[length..]),
+            Ok((header, length)) => (Some(header), &rest[length..]),
             Err(_) => (None, message),
         }
     }
@@ -88,6 +88,6 @@ impl Encoded {
     /// # Errors
     /// If it is not a `T`.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
-        decode(Extra::split(&self.0).1)
+        decode(AskHeader::split(&self.0).1)
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     actors::{
         model::{ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode},
         state::{
-            Envelope, Head, Parts, State, events::Event, fields::Fields, idempotency::Stored, keys,
+            Envelope, Parts, ResidentState, State, events::Event, fields::Fields, idempotency::Stored, keys,
             record::ActorRecord, store::Timers,
         },
         wire::operation::CommandResult,
@@ -27,7 +27,7 @@ pub(in crate::actors) struct Cursor {
 }
 
 impl Cursor {
-    pub(in crate::actors) fn begin(head: &mut Head, commit: &Commit, writer: u32) -> Self {
+    pub(in crate::actors) fn begin(head: &mut ResidentState, commit: &Commit, writer: u32) -> Self {
         let previous = head.history.head();
         head.begin(commit);
         head.result_version = Some(commit.version);
@@ -44,12 +44,12 @@ impl Cursor {
 
     /// Applies what a step changes in the head. Returns the count of a command.
     #[inline]
-    pub(in crate::actors) fn step(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
+    pub(in crate::actors) fn step(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
         // These are two of the three steps of a call.
         if matches!(step, Step::Write { .. } | Step::Reply(_)) { 0 } else { self.change_head(head, step) }
     }
 
-    fn change_head(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
+    fn change_head(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
         let (writer, trace) = (self.writer, self.trace);
         match *step {
             Step::Handled(actor) | Step::Failed(actor) => {

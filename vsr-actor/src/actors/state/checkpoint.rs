@@ -6,7 +6,7 @@ use super::{
     events::Event,
     idempotency::Stored,
     keys::{self, EVENT_CLASS, KEY_CLASS},
-    layers::{Below, Layer},
+    layers::{Layer, LowerLayers},
     record::ActorRecord,
     store::Store,
 };
@@ -85,7 +85,7 @@ impl State {
     pub(in crate::actors) fn event_usage(&self) -> (u64, u64) {
         let (below, dropped) = (self.below.as_deref(), Some(self.events.last_dropped));
         // Reads follow a checkpoint that has dropped events before its layers are released.
-        let (number, ledger) = below.map(Below::published).unwrap_or_default();
+        let (number, ledger) = below.map(LowerLayers::published).unwrap_or_default();
         let stored =
             Some(&ledger.classes[EVENT_CLASS]).filter(|it| it.last().and_then(keys::position_in) > dropped);
         let Sum { count, bytes, .. } = stored.map(|class| class.newer_than(None)).unwrap_or_default();
@@ -177,7 +177,7 @@ impl State {
     fn on_records(mut head: &[u8], records: Arc<Records>) -> Result<Self, Failed> {
         let mut state = Self::read(&mut head)?;
         state.store = Arc::new(Store::above(state.store.totals.clone()));
-        Ok(Self { below: Some(Arc::new(Below::of(records))), ..state })
+        Ok(Self { below: Some(Arc::new(LowerLayers::of(records))), ..state })
     }
 
     /// Loads a stream into a new engine.
@@ -246,7 +246,7 @@ impl State {
     }
 }
 
-impl Below {
+impl LowerLayers {
     pub(in crate::actors) fn key_usage(&self, now: u64, retention: u64) -> (u64, u64) {
         let Sum { count, bytes, .. } = self.ledger.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
         self.frozen

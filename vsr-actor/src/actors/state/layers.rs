@@ -28,7 +28,7 @@ pub(in crate::actors) struct Layer {
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::actors) struct Below {
+pub(in crate::actors) struct LowerLayers {
     /// The oldest first. There are several after a checkpoint has failed.
     pub(super) frozen: Vec<Arc<Layer>>,
     pub(in crate::actors) records: Arc<Records>,
@@ -39,7 +39,7 @@ pub(in crate::actors) struct Below {
     pub(super) ledger: Arc<Ledger>,
 }
 
-impl Below {
+impl LowerLayers {
     pub(super) fn of(records: Arc<Records>) -> Self {
         let (number, ledger) = records.ledger().unwrap_or_default();
         Self { frozen: Vec::new(), records, number, released: number, ledger }
@@ -142,7 +142,7 @@ pub(super) fn entry_changes<'a>(store: &'a Store, from: &[u8]) -> impl Iterator<
 /// Reads an actor through all layers.
 pub(in crate::actors) fn record(
     store: &Store,
-    below: Option<&Arc<Below>>,
+    below: Option<&Arc<LowerLayers>>,
     actor: &ActorId,
 ) -> Reading<Option<Encoded>> {
     let Some(below) = below else { return Reading::Now(store.bytes_of(actor).cloned()) };
@@ -164,7 +164,7 @@ pub(in crate::actors) fn record(
 /// Reads a scoped idempotency key through all layers. It may have expired.
 pub(in crate::actors) fn idempotency_key(
     newest: &IdempotencyKeys,
-    below: Option<&Arc<Below>>,
+    below: Option<&Arc<LowerLayers>>,
     key: &str,
 ) -> Reading<Option<Stored>> {
     let frozen = below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
@@ -218,8 +218,8 @@ impl State {
     }
 
     /// Turns the tables into a layer. `create` returns empty records, for the first checkpoint.
-    pub(in crate::actors) fn freeze(&mut self, create: impl FnOnce() -> Arc<Records>) -> Arc<Below> {
-        let mut below = self.below.take().map_or_else(|| Below::of(create()), Arc::unwrap_or_clone);
+    pub(in crate::actors) fn freeze(&mut self, create: impl FnOnce() -> Arc<Records>) -> Arc<LowerLayers> {
+        let mut below = self.below.take().map_or_else(|| LowerLayers::of(create()), Arc::unwrap_or_clone);
         below.number += 1;
         let (store, events) = (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
         let layer = Layer {
@@ -235,11 +235,12 @@ impl State {
     }
 
     /// Takes out the layers that the records show by now. Dropping them takes a while.
-    pub(in crate::actors) fn release(&mut self) -> Option<Arc<Below>> {
+    pub(in crate::actors) fn release(&mut self) -> Option<Arc<LowerLayers>> {
         let below = self.below.as_mut().filter(|it| it.records.published() > it.released)?;
         let (number, ledger) = below.records.ledger()?;
         let frozen = below.frozen.iter().filter(|layer| layer.number > number).cloned().collect();
-        let rest = Below { frozen, records: below.records.clone(), ledger, released: number, ..**below };
+        let rest =
+            LowerLayers { frozen, records: below.records.clone(), ledger, released: number, ..**below };
         Some(std::mem::replace(below, Arc::new(rest)))
     }
 

@@ -5,7 +5,6 @@ pub(super) mod effects;
 mod erasures;
 pub(super) mod events;
 pub(super) mod fields;
-pub(super) mod head;
 mod history;
 pub(super) mod idempotency;
 pub(super) mod index_key;
@@ -15,6 +14,7 @@ pub(super) mod layers;
 pub(super) mod patch;
 mod patched;
 pub(super) mod record;
+pub(super) mod resident;
 pub(super) mod scans;
 mod snapshot;
 mod sorted;
@@ -22,7 +22,7 @@ pub(super) mod store;
 pub(super) mod versions;
 pub(super) mod waiting;
 
-pub(super) use head::Head;
+pub(super) use resident::ResidentState;
 
 use super::model::{ActorId, Encoded, bugs::Bug, limits::nanoseconds};
 use crate::TraceContext;
@@ -81,14 +81,14 @@ impl PartialEq for DeadLetter {
 /// A clone shares almost all of its memory, so a snapshot is written from one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct State {
-    pub(super) head: Head,
+    pub(super) head: ResidentState,
     /// Covers every result. In format 1 it covers the outcome of every message, and no encoding.
     pub(super) digest: u64,
     pub(super) store: Arc<store::Store>,
     pub(super) idempotency_keys: Arc<idempotency::IdempotencyKeys>,
     pub(super) events: events::Events,
     /// With it, the three tables above have only what has changed since the last checkpoint.
-    pub(super) below: Option<Arc<layers::Below>>,
+    pub(super) below: Option<Arc<layers::LowerLayers>>,
     /// Whether checkpoints go to a disk, whose limits then apply.
     pub(super) is_on_disk: bool,
     /// Whether a result was ever applied.

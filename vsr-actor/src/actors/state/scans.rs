@@ -4,7 +4,7 @@ use super::{
     State,
     events::{Batch, Event, Filter, batch},
     keys::{self, EVENT_CLASS},
-    layers::{Below, actor_changes, entry_changes, timer_changes},
+    layers::{LowerLayers, actor_changes, entry_changes, timer_changes},
     store::{Due, Store},
 };
 use crate::{
@@ -18,7 +18,7 @@ use vsr_disk::{Bytes, Changes, Ledger, ReadError, merge};
 /// A stored event, which the index of an actor does not have itself.
 type Indexed = (Position, Option<Event>);
 
-impl Below {
+impl LowerLayers {
     /// Returns the stored records from a key on, as long as they start with `prefix`.
     fn scan(
         &self,
@@ -139,7 +139,7 @@ impl Below {
 /// the actors, so it ends at `bytes_max`.
 pub(in crate::actors) fn actor_keys(
     store: &Arc<Store>,
-    below: Option<&Arc<Below>>,
+    below: Option<&Arc<LowerLayers>>,
     (type_name, after): (SmolStr, Option<SmolStr>),
     (count, bytes_max): (usize, usize),
 ) -> Reading<(Vec<SmolStr>, bool)> {
@@ -163,7 +163,7 @@ pub(in crate::actors) enum Need {
 /// blocks, and leaves the cache to the actors that get messages.
 pub(in crate::actors) fn actors(
     store: &Store,
-    below: Option<&Arc<Below>>,
+    below: Option<&Arc<LowerLayers>>,
     (type_name, after): (&str, Option<&str>),
     count: usize,
     need: Need,

@@ -6,7 +6,7 @@
 //! release `34a88bf` can still read it.
 
 use super::{
-    DeadLetter, Envelope, Head, Parts, State,
+    DeadLetter, Envelope, Parts, ResidentState, State,
     effects::{EffectProgress, EffectStatus, EffectTable, Holds, PendingEffect},
     waiting::Waiting,
 };
@@ -41,8 +41,17 @@ impl State {
         let mut to = BufWriter::with_capacity(64 << 10, to);
         to.write_all(&MAGIC)?;
         to.write_all(&[if self.has_results { 5 + u8::from(self.head.has_format_6) } else { 1 }])?;
-        let Head {
-            limits, version, history, last_tick, handled, failed, queue, dead_letters, effects, ..
+        let ResidentState {
+            limits,
+            version,
+            history,
+            last_tick,
+            handled,
+            failed,
+            queue,
+            dead_letters,
+            effects,
+            ..
         } = &self.head;
         let counters = (limits, version, history, last_tick, self.digest, handled, failed);
         let (messages, count) = (queue.len(), effects.pending.len());

@@ -52,7 +52,7 @@ mod check;
 mod client;
 mod context;
 mod journal;
-mod keeper;
+mod journal_writer;
 pub(super) mod listing;
 mod maintenance;
 mod messages;
@@ -98,7 +98,7 @@ pub(super) use status::read_status;
 use super::{
     handler::declared::Reads,
     model::{Encoded, Failure},
-    state::head::shortened,
+    state::resident::shortened,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;

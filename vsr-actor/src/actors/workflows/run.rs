@@ -3,7 +3,7 @@
 use super::{
     Workflow, WorkflowError, WorkflowMessage, WorkflowState, WorkflowUpdate,
     journal::{Entry, Outcome, entries},
-    keeper::{Input, Keeper, Rules, Starter},
+    journal_writer::{Input, JournalWriter, Rules, Starter},
     messages::{Internal, Parent},
     state::{DeclaredUpdate, shown},
     stored::Stored,
@@ -187,7 +187,7 @@ impl<W: Workflow> Actor for Run<W> {
             event: |outcome| encoded_checked(&typed::<W>(outcome)),
             start_for: start_for::<W>,
         };
-        Keeper::handle(&mut self.stored, &mut cx.call, rules, input)
+        JournalWriter::handle(&mut self.stored, &mut cx.call, rules, input)
     }
 
     fn introduced_in(message: &WorkflowMessage<W>) -> u32 {

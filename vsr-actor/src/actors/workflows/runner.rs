@@ -22,7 +22,7 @@ use crate::{
         model::{ActorError, ActorId, Encoded, GaveUp, limits::at_most, workflow::TURN},
         state::{
             effects::{EffectStatus, PendingEffect},
-            head::shortened,
+            resident::shortened,
         },
         wire::read::{Read, ReadAnswer},
     },

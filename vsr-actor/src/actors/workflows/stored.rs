@@ -45,7 +45,7 @@ pub(super) struct Progress {
     pub(super) is_full: bool,
     pub(super) signal_bytes: u64,
     /// The operations without an outcome.
-    pub(super) open: Vec<(u32, Open)>,
+    pub(super) open: Vec<(u32, PendingOperation)>,
     pub(super) parents: Vec<(ActorId, Waiter)>,
     /// The time of the actor's only timer.
     pub(super) wake_at: Option<u64>,
@@ -120,7 +120,7 @@ pub(super) struct Drain {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Open {
+pub(super) enum PendingOperation {
     Timer(u64),
     Call,
     /// It has no effect while the workflow is stuck.

@@ -4,7 +4,7 @@ use super::{
     WorkflowError, WorkflowInfo,
     journal::{Details, Entry, Kind, Label, MILLISECOND, entries, step_key},
     messages::encoded,
-    stored::{Open, Stored},
+    stored::{PendingOperation, Stored},
     timeline_entry::TimelineEntry,
 };
 use crate::actors::{
@@ -43,13 +43,13 @@ impl Timeline {
             let Some(line) = reader.line_of(*id) else { continue };
             line.ended_at = None;
             match open {
-                Open::Timer(due) => line.due = due.checked_mul(MILLISECOND),
-                Open::Step { effect, name, number, .. } => {
+                PendingOperation::Timer(due) => line.due = due.checked_mul(MILLISECOND),
+                PendingOperation::Step { effect, name, number, .. } => {
                     line.effect = *effect;
                     line.key =
                         Some(step_key(stored.safeguards.seed.unwrap_or(stored.progress.run), name, *number));
                 }
-                Open::Child(child) => line.child = Some(child.clone()),
+                PendingOperation::Child(child) => line.child = Some(child.clone()),
                 _ => {}
             }
         }

@@ -3,14 +3,14 @@
 //! A checkpoint first brings the deletions into the records. Those are then rewritten, while further checkpoints let the
 //! storage remove the earlier log and snapshots. A replica that restarts meanwhile begins again.
 
-use super::{COMPACTION_RETRY, Checkpoints, chore::Chore};
+use super::{COMPACTION_RETRY, Checkpoints, background_job::BackgroundJob};
 use crate::{LogStorage, encoding::on_disk::OnDisk};
 use std::io;
 use vsr_core::{OpNumber, Replica, Time};
 
 pub(super) struct Erasing {
     /// Notes the end of the erasure in the directory.
-    pub(super) chore: Chore<io::Result<()>>,
+    pub(super) job: BackgroundJob<io::Result<()>>,
     /// The [erasure](OnDisk::erasure) in progress. A newer one waits for it, so that each ends.
     current: Option<(u64, Stage)>,
 }
@@ -25,7 +25,7 @@ enum Stage {
 
 impl Erasing {
     pub(super) fn new() -> Self {
-        Self { chore: Chore::new(), current: None }
+        Self { job: BackgroundJob::new(), current: None }
     }
 }
 
@@ -60,7 +60,7 @@ impl Checkpoints {
             }
             Stage::Replacing if storage.is_erasing() => core.request_snapshot(),
             Stage::Replacing if self.rewriting.is_idle() => {
-                self.erasing.chore.due = Some(now);
+                self.erasing.job.due = Some(now);
                 *stage = Stage::Noting;
             }
             Stage::Replacing => {}
@@ -72,7 +72,7 @@ impl Checkpoints {
     }
 
     fn note_erased(&mut self, machine: &mut dyn OnDisk, engine: u64, erasure: u64, now: Time) {
-        match self.erasing.chore.take() {
+        match self.erasing.job.take() {
             Some(Ok(())) => {
                 tracing::info!(target: "vsr::actors", "erased the deleted actors from the data directory");
                 machine.disk_status().erased_through = Some(erasure);
@@ -87,11 +87,11 @@ impl Checkpoints {
                 }
                 // A flush also removes the engines that are not needed.
                 self.flush.due.get_or_insert(now);
-                self.erasing.chore.due = Some(now.after(COMPACTION_RETRY));
+                self.erasing.job.due = Some(now.after(COMPACTION_RETRY));
             }
-            None if self.erasing.chore.is_due(now) => {
+            None if self.erasing.job.is_due(now) => {
                 let shelf = self.shelf.clone();
-                self.erasing.chore.start(move || shelf.note_erased(engine, erasure));
+                self.erasing.job.start(move || shelf.note_erased(engine, erasure));
             }
             None => {}
         }

@@ -1,7 +1,7 @@
 //! Keeps the records of a state machine on disk: commits its durable checkpoints, compacts, and bounds the changes
 //! in memory. All of that blocks, so it runs on other threads.
 
-mod chore;
+mod background_job;
 mod erasing;
 mod on_task;
 mod opening;
@@ -14,7 +14,7 @@ pub(super) use opening::{is_checkpoint, last_erasure, open};
 
 use super::background::Job;
 use crate::{Config, ErrorChain, LogStorage, encoding::on_disk::OnDisk};
-use chore::Chore;
+use background_job::BackgroundJob;
 use erasing::Erasing;
 use rewriting::Rewriting;
 use scrub::Scrub;
@@ -86,8 +86,8 @@ pub(super) struct Checkpoints {
     needed: Arc<Mutex<Vec<u64>>>,
     /// How many more checkpoints it takes until the storage removes a large whole snapshot.
     until_retired: u8,
-    flush: Chore<Result<OpNumber, EngineError>>,
-    compaction: Chore<Result<bool, EngineError>>,
+    flush: BackgroundJob<Result<OpNumber, EngineError>>,
+    compaction: BackgroundJob<Result<bool, EngineError>>,
     scrub: Scrub,
     has_reported_damage: bool,
     stall: Stall,
@@ -109,8 +109,8 @@ impl Checkpoints {
                 opened.map(|checkpoint| checkpoint.records().name()),
             ))),
             until_retired: 0,
-            flush: Chore::new(),
-            compaction: Chore::new(),
+            flush: BackgroundJob::new(),
+            compaction: BackgroundJob::new(),
             scrub: Scrub::new(opened.is_some()),
             has_reported_damage: false,
             stall: Stall::new(),
@@ -130,11 +130,11 @@ impl Checkpoints {
         [
             self.flush.deadline(),
             self.compaction.deadline(),
-            self.scrub.chore.deadline(),
+            self.scrub.job.deadline(),
             self.stall.probe.deadline(),
-            self.space.chore.deadline(),
-            self.rewriting.chore.deadline(),
-            self.erasing.chore.deadline(),
+            self.space.job.deadline(),
+            self.rewriting.job.deadline(),
+            self.erasing.job.deadline(),
         ]
         .into_iter()
         .flatten()
@@ -145,11 +145,11 @@ impl Checkpoints {
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> bool {
         self.flush.poll(context)
             | self.compaction.poll(context)
-            | self.scrub.chore.poll(context)
+            | self.scrub.job.poll(context)
             | self.stall.probe.poll(context)
-            | self.space.chore.poll(context)
-            | self.rewriting.chore.poll(context)
-            | self.erasing.chore.poll(context)
+            | self.space.job.poll(context)
+            | self.rewriting.job.poll(context)
+            | self.erasing.job.poll(context)
     }
 
     /// Waits until nothing writes to the directory any more.
@@ -157,9 +157,9 @@ impl Checkpoints {
         let all = async {
             self.flush.finish().await;
             self.compaction.finish().await;
-            self.scrub.chore.finish().await;
-            self.rewriting.chore.finish().await;
-            self.erasing.chore.finish().await;
+            self.scrub.job.finish().await;
+            self.rewriting.job.finish().await;
+            self.erasing.job.finish().await;
         };
         drop(tokio::time::timeout(STOP_WAIT, all).await);
     }
@@ -259,9 +259,9 @@ impl Checkpoints {
     fn wind_down(&mut self) {
         self.flush.due = None;
         self.compaction.due = None;
-        self.space.chore.pause();
-        self.rewriting.chore.pause();
-        self.erasing.chore.pause();
+        self.space.job.pause();
+        self.rewriting.job.pause();
+        self.erasing.job.pause();
     }
 
     fn start_jobs(&mut self, core: &Replica, now: Time) {

@@ -1,6 +1,6 @@
 //! Decides when the records are [rewritten](vsr_disk::Engine::rewrite), and how fast.
 
-use super::{chore::Chore, retry_pause};
+use super::{background_job::BackgroundJob, retry_pause};
 use crate::{ErrorChain, encoding::on_disk::DiskStatus};
 use std::{sync::Arc, time::Duration};
 use vsr_core::{Now, Replica, Time};
@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(12 * 3600);
 const SCANNED: &str = "a backup, a transfer or a scan still reads the old files";
 
 pub(super) struct Rewriting {
-    pub(super) chore: Chore<Result<Rewritten, EngineError>>,
+    pub(super) job: BackgroundJob<Result<Rewritten, EngineError>>,
     /// How many rewrites must still end.
     owed: u8,
     step_began: Time,
@@ -40,7 +40,7 @@ pub(super) struct Rewriting {
 impl Rewriting {
     pub(super) fn new() -> Self {
         Self {
-            chore: Chore::new(),
+            job: BackgroundJob::new(),
             owed: 0,
             step_began: Time(0),
             is_urgent: false,
@@ -55,7 +55,7 @@ impl Rewriting {
 
     /// Asks for a rewrite that begins after this call.
     pub(super) fn request(&mut self, records: &Records) {
-        self.owed = 1 + u8::from(self.chore.is_running() || records.is_rewriting());
+        self.owed = 1 + u8::from(self.job.is_running() || records.is_rewriting());
     }
 
     /// Asks for a rewrite if the files are too large, or if an earlier process has left one unfinished.
@@ -75,7 +75,7 @@ impl Rewriting {
 
     /// Returns whether a step has changed the files.
     pub(super) fn take_outcome(&mut self, status: &mut DiskStatus, now: Time) -> bool {
-        let Some(outcome) = self.chore.take() else { return false };
+        let Some(outcome) = self.job.take() else { return false };
         self.awaits_scans =
             matches!(outcome, Ok(Rewritten::AwaitsScans)).then(|| self.awaits_scans.unwrap_or(now));
         status.obstacle = match &outcome {
@@ -101,7 +101,7 @@ impl Rewriting {
                 retry_pause(error)
             }
         };
-        self.chore.due = (self.owed > 0).then(|| now.after(pause));
+        self.job.due = (self.owed > 0).then(|| now.after(pause));
         outcome.is_ok() && self.awaits_scans.is_none()
     }
 
@@ -113,8 +113,7 @@ impl Rewriting {
         core: &Replica,
         now: Now,
     ) {
-        if self.is_idle() || self.chore.is_running() || self.chore.due.is_some_and(|due| due > now.monotonic)
-        {
+        if self.is_idle() || self.job.is_running() || self.job.due.is_some_and(|due| due > now.monotonic) {
             return;
         }
 
@@ -122,7 +121,7 @@ impl Rewriting {
         let members = || core.membership().into_iter().flat_map(|members| members.everybody());
         let rank = members().filter(|member| member.id < own).count();
         if let Some(wait) = until_turn(rank as u64, members().count() as u64, now.unix) {
-            self.chore.due = Some(now.monotonic.after(wait));
+            self.job.due = Some(now.monotonic.after(wait));
             return;
         }
 
@@ -136,7 +135,7 @@ impl Rewriting {
 
         let records = records.clone();
         self.step_began = now.monotonic;
-        self.chore.start(move || records.rewrite(step));
+        self.job.start(move || records.rewrite(step));
     }
 }
 

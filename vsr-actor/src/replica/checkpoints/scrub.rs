@@ -1,7 +1,7 @@
 //! Reads all records in the background: after a start, and then weekly. That finds damage before a second replica
 //! has some too.
 
-use super::chore::Chore;
+use super::background_job::BackgroundJob;
 use crate::util::clock::is_paused;
 use std::{
     sync::Arc,
@@ -33,30 +33,30 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Scrub {
-    pub(super) chore: Chore<Progress>,
+    pub(super) job: BackgroundJob<Progress>,
     scan: Option<Scan>,
     failures: u32,
 }
 
 impl Scrub {
     pub(super) fn new(is_due: bool) -> Self {
-        let mut chore = Chore::new();
-        chore.due = is_due.then_some(Time(0));
-        Self { chore, scan: None, failures: 0 }
+        let mut job = BackgroundJob::new();
+        job.due = is_due.then_some(Time(0));
+        Self { job, scan: None, failures: 0 }
     }
 
     /// Starts over for records that this binary has written or checked.
     pub(super) fn reset(&mut self, now: Time) {
         *self = Self::new(false);
-        self.chore.due = Some(now.after(INTERVAL));
+        self.job.due = Some(now.after(INTERVAL));
     }
 
     /// Takes the outcome of a job, and starts the next if it is due.
     pub(super) fn advance(&mut self, records: &Arc<Records>, now: Time) {
-        match self.chore.take() {
+        match self.job.take() {
             Some(Progress::More(scan, took)) => {
                 let rest = if is_paused() { Duration::ZERO } else { took * REST };
-                (self.scan, self.chore.due) = (Some(scan), Some(now.after(rest)));
+                (self.scan, self.job.due) = (Some(scan), Some(now.after(rest)));
             }
             Some(Progress::Done) => self.reset(now),
             Some(Progress::Failed(error)) => {
@@ -67,13 +67,13 @@ impl Scrub {
                         records.note_unreadable(error);
                     }
                 }
-                self.chore.due = Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
+                self.job.due = Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
             }
             None => {}
         }
-        if self.chore.is_due(now) {
+        if self.job.is_due(now) {
             let (records, scan) = (records.clone(), self.scan.take());
-            self.chore.start(move || {
+            self.job.start(move || {
                 match scan.map_or_else(|| records.scan_all(u64::MAX).map(|(.., scan)| scan), Ok) {
                     Ok(scan) => read_some(scan),
                     Err(_) => Progress::Failed(Arc::new(EngineError::Closed)),
@@ -109,9 +109,9 @@ mod tests {
             let error =
                 EngineError::Io { directory: "memory".into(), source: io::Error::other("bad sector") };
             scrub.scan = Some(Box::new(iter::once(Err(Arc::new(error)))));
-            let now = scrub.chore.due.unwrap();
+            let now = scrub.job.due.unwrap();
             scrub.advance(&records, now);
-            poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            poll_fn(|it| if scrub.job.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
             scrub.advance(&records, now);
         }
         assert!(records.damage().is_some() && records.fault().is_none());
@@ -123,9 +123,9 @@ mod tests {
         let mut scrub = Scrub::new(true);
         for week in 0..3 {
             let now = Time(0).after(INTERVAL * week);
-            assert_eq!(scrub.chore.deadline(), Some(now));
+            assert_eq!(scrub.job.deadline(), Some(now));
             scrub.advance(&records, now);
-            poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            poll_fn(|it| if scrub.job.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
             scrub.advance(&records, now);
         }
     }

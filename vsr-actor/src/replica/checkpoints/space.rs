@@ -1,6 +1,6 @@
 //! Watches the size of the files, and the free space of their volume.
 
-use super::chore::Chore;
+use super::background_job::BackgroundJob;
 use crate::{Config, encoding::on_disk::DiskStatus};
 use std::{io, sync::Arc, time::Duration};
 use vsr_core::{OpNumber, Time};
@@ -19,7 +19,7 @@ const HAND_OVER_PAUSE_MIN: Duration = Duration::from_secs(30);
 const HAND_OVER_PAUSE_MAX: Duration = Duration::from_secs(1800);
 
 pub(super) struct SpaceWatch {
-    pub(super) chore: Chore<io::Result<Space>>,
+    pub(super) job: BackgroundJob<io::Result<Space>>,
     /// When the replica last handed over for lack of space, and how long it then stays the primary at least.
     handed_over: Option<(Time, Duration)>,
     measured: Option<(Time, OpNumber)>,
@@ -27,7 +27,7 @@ pub(super) struct SpaceWatch {
 
 impl SpaceWatch {
     pub(super) fn new() -> Self {
-        Self { chore: Chore::new(), handed_over: None, measured: None }
+        Self { job: BackgroundJob::new(), handed_over: None, measured: None }
     }
 
     pub(super) fn measure_soon(&mut self) {
@@ -36,7 +36,7 @@ impl SpaceWatch {
 
     /// Returns the size of the engines, if a measurement has ended and is not outdated already.
     pub(super) fn take_outcome(&mut self, status: &mut DiskStatus, config: &Config) -> Option<u64> {
-        let space = self.chore.take()?.ok()?;
+        let space = self.job.take()?.ok()?;
         let usual_reserve = (RESERVE_MIN + space.engines).min(RESERVE_MAX).min(space.volume / 2);
 
         let was_nearly_full = status.is_nearly_full();
@@ -82,15 +82,15 @@ impl SpaceWatch {
         now: Time,
         applied: OpNumber,
     ) {
-        self.chore.due = Some(self.measured.map_or(now, |(time, op)| {
+        self.job.due = Some(self.measured.map_or(now, |(time, op)| {
             let is_busy = op != applied || status.is_nearly_full();
             time.after(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL })
         }));
 
-        if self.chore.is_due(now) {
+        if self.job.is_due(now) {
             let shelf = shelf.clone();
             self.measured = Some((now, applied));
-            self.chore.start(move || shelf.space());
+            self.job.start(move || shelf.space());
         }
     }
 }

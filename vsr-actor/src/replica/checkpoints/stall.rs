@@ -1,6 +1,6 @@
 //! Reports that the records cannot be read or written, and notices when that has passed.
 
-use super::chore::Chore;
+use super::background_job::BackgroundJob;
 use crate::{ErrorChain, StorageError};
 use std::{sync::Arc, time::Duration};
 use vsr_core::Time;
@@ -10,14 +10,14 @@ use vsr_disk::{EngineError, Records};
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Stall {
-    pub(super) probe: Chore<()>,
+    pub(super) probe: BackgroundJob<()>,
     read: Option<(StorageError, Time)>,
     commit: Option<StorageError>,
 }
 
 impl Stall {
     pub(super) fn new() -> Self {
-        Self { probe: Chore::new(), read: None, commit: None }
+        Self { probe: BackgroundJob::new(), read: None, commit: None }
     }
 
     pub(super) fn reason(&self) -> Option<&StorageError> {

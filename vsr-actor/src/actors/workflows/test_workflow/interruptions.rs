@@ -3,7 +3,7 @@
 use super::{INTERRUPTED, TestWorkflow, decoded, expect};
 use crate::{
     actors::{
-        model::{Encoded, Failure, ask::Extra, value::encoded_checked},
+        model::{Encoded, Failure, ask::AskHeader, value::encoded_checked},
         test_actor::TestActor,
         workflows::{
             Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
@@ -132,7 +132,7 @@ impl<W: Workflow> TestWorkflow<W> {
 
     /// Returns the answer to a call or to the start of a child, if that must fail.
     pub(super) fn failure_for(&self, message: &Encoded) -> Option<Control> {
-        let (question, _) = Extra::split(message);
+        let (question, _) = AskHeader::split(message);
         let with_waiter = question.as_ref().and_then(|question| question.then(true)).unwrap_or(message);
         let (waiter, error) = match with_waiter.decode().ok()? {
             LibraryMessage::Internal(Control::Replied(waiter)) => (waiter, Failure::Panicked.into()),

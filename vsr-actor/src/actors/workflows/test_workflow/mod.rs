@@ -14,7 +14,7 @@ use crate::actors::{
     effects::Attempt,
     model::{
         Actor, ActorId, Encoded, Failure,
-        ask::Extra,
+        ask::AskHeader,
         limits::nanoseconds,
         value::encoded_checked,
         workflow::{TURN, WorkflowStatus},
@@ -335,7 +335,7 @@ impl<W: Workflow> TestWorkflow<W> {
             .or_else(|| self.children.get_mut(to.type_name())?(to.key(), message.clone()));
         let answer = control.map(Control::into_message).or_else(|| {
             let reply = self.calls.get_mut(to.type_name())?(to.key(), message.clone());
-            Some(Extra::Answer(Ok(reply)).with(Extra::split(&message).0?.then(true)?))
+            Some(AskHeader::Answer(Ok(reply)).with(AskHeader::split(&message).0?.then(true)?))
         });
         Some((Some(to), answer.unwrap_or_else(no_value)))
     }

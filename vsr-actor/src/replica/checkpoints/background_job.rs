@@ -5,13 +5,13 @@ use std::{pin::pin, task::Context};
 use vsr_core::Time;
 
 /// At most one job runs at a time.
-pub(super) struct Chore<T> {
+pub(super) struct BackgroundJob<T> {
     job: Option<Job<T>>,
     /// When the next job starts, or once the running one has ended.
     pub(super) due: Option<Time>,
 }
 
-impl<T: Send + 'static> Chore<T> {
+impl<T: Send + 'static> BackgroundJob<T> {
     pub(super) fn new() -> Self {
         Self { job: None, due: None }
     }

@@ -1,13 +1,13 @@
 //! The messages between parents and children. Several parents may await one child, but only one has started it.
 
-use super::Keeper;
+use super::JournalWriter;
 use crate::actors::{
     model::{ActorId, Encoded, Failure, limits::at_most},
     workflows::{
         WorkflowError,
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle, Parent, Waiter},
-        stored::{Open, Safeguards},
+        stored::{PendingOperation, Safeguards},
     },
 };
 use std::fmt::Display;
@@ -34,7 +34,7 @@ impl Starter {
 }
 
 /// The child's side.
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// Answers a parent, or lets it wait. Returns the error for any other sender.
     pub(super) fn admit(
         &mut self,
@@ -131,10 +131,10 @@ impl Keeper<'_, '_> {
 }
 
 /// The parent's side.
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// Stops waiting for a child that has turned this workflow away, and lets that child expire.
     pub(super) fn leave_child(&mut self, id: u32) {
-        if let Some(Open::Child(child)) = self.open(id) {
+        if let Some(PendingOperation::Child(child)) = self.open(id) {
             let child = child.clone();
             self.send(child, Control::CancelChild(self.waiter(id)));
         }

@@ -4,7 +4,7 @@
 //! exactly the entry that the code has seen. Otherwise the result counts alone, and an ordinary turn follows.
 
 use super::{
-    Keeper,
+    JournalWriter,
     room::IN_FLIGHT_MAX,
     schedule::{BATCH_MAX, NEW_BYTES},
 };
@@ -20,7 +20,7 @@ use std::mem;
 /// The most milliseconds by which the timeline may show the end of a step before its commit.
 const AGE_MAX: u64 = 10_000;
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// Returns `None` if something else is likely to happen first, because each wrong guess costs a replay.
     pub(super) fn offer_next_turn(&self, step: u32) -> Option<NextTurn> {
         let from = self.progress.turn_length;

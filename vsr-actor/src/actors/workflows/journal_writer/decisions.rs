@@ -1,16 +1,16 @@
 //! Starts and stops the operations that a turn has decided on.
 
 use super::{
-    Keeper,
+    JournalWriter,
     room::{OUTCOME_BYTES, Share},
 };
 use crate::actors::{
-    model::{ActorId, Encoded, Failure, ask::Extra, outputs::Output},
+    model::{ActorId, Encoded, Failure, ask::AskHeader, outputs::Output},
     workflows::{
         WorkflowError,
         journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key},
         messages::{Command, Control, Decision, NextTurn, Step, encoded},
-        stored::{Drain, Open},
+        stored::{Drain, PendingOperation},
     },
 };
 use std::mem;
@@ -23,7 +23,7 @@ fn is_invalid_key(failure: &Failure) -> bool {
     matches!(failure, Failure::TooLarge { limit, .. } if limit == "KEY_BYTES_MAX")
 }
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     pub(super) fn end_turn(&mut self, decision: Result<Decision, String>) {
         if !mem::take(&mut self.progress.is_in_turn) || self.progress.end.is_some() {
             return;
@@ -157,9 +157,10 @@ impl Keeper<'_, '_> {
             Command::Refused(failure) => return Some(Err(failure.into())),
             Command::Send(to, message) => return self.issue_message(&label, to, message, awaits_replies),
             Command::Step(number) => {
-                self.progress
-                    .open
-                    .push((id, Open::Step { name: label.name, number, effect: None, is_stopped: false }));
+                self.progress.open.push((
+                    id,
+                    PendingOperation::Step { name: label.name, number, effect: None, is_stopped: false },
+                ));
                 let next = if is_last { self.offer_next_turn(id) } else { None };
                 self.request_step_with(id, next);
             }
@@ -169,9 +170,9 @@ impl Keeper<'_, '_> {
                 }
                 // The current millisecond has begun already.
                 let now = self.call.commit.timestamp.div_ceil(MILLISECOND);
-                self.progress.open.push((id, Open::Timer(now.saturating_add(delay))));
+                self.progress.open.push((id, PendingOperation::Timer(now.saturating_add(delay))));
             }
-            Command::SleepUntil(time) => self.progress.open.push((id, Open::Timer(time))),
+            Command::SleepUntil(time) => self.progress.open.push((id, PendingOperation::Timer(time))),
             Command::Commit => {}
             Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
             Command::AwaitOperator(error) => self.await_operator(id, error, &decision.leftovers),
@@ -194,18 +195,23 @@ impl Keeper<'_, '_> {
         let message = match label.kind {
             Kind::Call if self.safeguards.is_undoing => {
                 let changed = Control::Replied(waiter).into_message();
-                Extra::AskIfChanged { changed, unchanged: Control::RepliedUnchanged(waiter).into_message() }
-                    .with(&message)
+                AskHeader::AskIfChanged {
+                    changed,
+                    unchanged: Control::RepliedUnchanged(waiter).into_message(),
+                }
+                .with(&message)
             }
             // Without a question, a failure becomes a dead letter and not an unread answer.
-            Kind::Call if awaits_reply => Extra::Ask(Control::Replied(waiter).into_message()).with(&message),
+            Kind::Call if awaits_reply => {
+                AskHeader::Ask(Control::Replied(waiter).into_message()).with(&message)
+            }
             _ => message,
         };
         self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
 
         match label.kind {
-            Kind::Call => self.progress.open.push((label.id, Open::Call)),
-            Kind::Child => self.progress.open.push((label.id, Open::Child(to))),
+            Kind::Call => self.progress.open.push((label.id, PendingOperation::Call)),
+            Kind::Child => self.progress.open.push((label.id, PendingOperation::Child(to))),
             Kind::Send => return Some(Ok(no_value())),
             _ => {}
         }
@@ -221,7 +227,10 @@ impl Keeper<'_, '_> {
         let operation = self.waiter(id);
         let is_format_2 = self.is_format_2();
         let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);
-        let Some((_, Open::Step { name, number, effect: effect @ None, is_stopped })) = found else { return };
+        let Some((_, PendingOperation::Step { name, number, effect: effect @ None, is_stopped })) = found
+        else {
+            return;
+        };
         if *is_stopped && !self.safeguards.succeeded.contains(&id) {
             let error = WorkflowError::GaveUp {
                 step: name.to_string(),
@@ -247,20 +256,20 @@ impl Keeper<'_, '_> {
         let waiter = self.waiter(id);
         let has_succeeded = self.safeguards.succeeded.contains(&id);
         match self.open(id) {
-            Some(Open::Step { effect, is_stopped, .. }) => {
+            Some(PendingOperation::Step { effect, is_stopped, .. }) => {
                 *is_stopped = true;
                 if let Some(effect) = effect.filter(|_| !has_succeeded) {
                     self.call.emit(|_| Ok(Output::CancelEffect(effect)));
                 }
             }
-            Some(Open::Child(child)) => {
+            Some(PendingOperation::Child(child)) => {
                 let child = child.clone();
                 self.send(
                     child,
                     if needs_result { Control::CancelOwnChild(waiter) } else { Control::CancelChild(waiter) },
                 );
             }
-            Some(Open::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
+            Some(PendingOperation::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
             _ => return,
         }
         self.append(&Entry::Stopped(id));
@@ -275,15 +284,15 @@ impl Keeper<'_, '_> {
             let is_turned_away =
                 self.safeguards.blocked.get(&id).is_some_and(|obstacle| obstacle.is_of_child());
             match self.open(id) {
-                Some(&mut Open::Step { effect: Some(effect), is_stopped: false, .. })
+                Some(&mut PendingOperation::Step { effect: Some(effect), is_stopped: false, .. })
                     if !is_repeat && outputs.next().is_some() =>
                 {
                     self.call.emit(|_| Ok(Output::WithdrawEffect(effect)));
                 }
-                Some(Open::Step { effect: None, .. }) if !is_repeat => {
+                Some(PendingOperation::Step { effect: None, .. }) if !is_repeat => {
                     self.done(id, Err(WorkflowError::Cancelled))
                 }
-                Some(Open::Child(_)) if is_turned_away => self.leave_child(id),
+                Some(PendingOperation::Child(_)) if is_turned_away => self.leave_child(id),
                 _ => {}
             }
         }

@@ -1,13 +1,13 @@
 //! Stuck workflows, and the operations that wait for a higher limit or an operator.
 
-use super::Keeper;
+use super::JournalWriter;
 use crate::actors::{
     model::{Failure, outputs::Output},
-    state::head::shortened,
+    state::resident::shortened,
     workflows::{
         WorkflowError,
         messages::{Obstacle, TURN_ID, Waiter},
-        stored::{Open, Stuck},
+        stored::{PendingOperation, Stuck},
     },
 };
 use std::mem;
@@ -42,7 +42,7 @@ impl Obstacle {
     }
 }
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// A stuck workflow holds a timer and no effect, so that a bad release cannot fill the table of effects.
     pub(super) fn get_stuck(&mut self, reason: &str) {
         let reason = shortened(reason);
@@ -57,7 +57,7 @@ impl Keeper<'_, '_> {
 
     /// The code no longer leads to a step. It is requested again after the next turn that succeeds.
     pub(super) fn step_stuck(&mut self, id: u32, reason: &str, may_have_run: bool) {
-        let Some(Open::Step { effect, .. }) = self.open(id) else { return };
+        let Some(PendingOperation::Step { effect, .. }) = self.open(id) else { return };
         *effect = None;
         self.get_stuck(reason);
 
@@ -91,7 +91,7 @@ impl Keeper<'_, '_> {
     }
 
     pub(super) fn block(&mut self, id: u32, obstacle: Obstacle) {
-        if let Some(Open::Step { effect, .. }) = self.open(id) {
+        if let Some(PendingOperation::Step { effect, .. }) = self.open(id) {
             *effect = None;
             self.safeguards.repeats.insert(id);
         }
@@ -106,8 +106,8 @@ impl Keeper<'_, '_> {
         let Some((&id, obstacle)) = self.safeguards.blocked.first_key_value() else { return };
         let explanation = obstacle.explanation();
         let subject = match self.open(id) {
-            Some(Open::Step { name, .. }) => format!("the step {name:?}"),
-            Some(Open::Child(child)) => format!("the child {child}"),
+            Some(PendingOperation::Step { name, .. }) => format!("the step {name:?}"),
+            Some(PendingOperation::Child(child)) => format!("the child {child}"),
             Some(_) => "a call".into(),
             None => "its code".into(),
         };
@@ -130,7 +130,7 @@ impl Keeper<'_, '_> {
             if stays {
                 self.safeguards.blocked.insert(id, obstacle);
             } else if let Obstacle::UndoneChild(start) | Obstacle::CrowdedChild(start) = obstacle
-                && let Some(Open::Child(child)) = self.open(id)
+                && let Some(PendingOperation::Child(child)) = self.open(id)
             {
                 let child = child.clone();
                 self.call.emit(|_| Ok(Output::Send(child, start)));
@@ -143,7 +143,7 @@ impl Keeper<'_, '_> {
     pub(super) fn give_up_blocked_steps(&mut self) -> bool {
         let blocked: Vec<_> = self.safeguards.blocked.keys().copied().collect();
         for id in &blocked {
-            if let Some(Open::Step { name, .. }) = self.open(*id) {
+            if let Some(PendingOperation::Step { name, .. }) = self.open(*id) {
                 let error = WorkflowError::GaveUp {
                     step: name.to_string(),
                     reason: "an operator has cancelled the stuck workflow".into(),

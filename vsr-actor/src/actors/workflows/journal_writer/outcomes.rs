@@ -1,7 +1,7 @@
 //! Records the outcomes of operations. In format 2, a limit never turns a success into an error.
 
 use super::{
-    Answer, Keeper,
+    Answer, JournalWriter,
     room::{OUTCOME_BYTES, Share},
 };
 use crate::actors::{
@@ -10,7 +10,7 @@ use crate::actors::{
         WorkflowError,
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle},
-        stored::Open,
+        stored::PendingOperation,
     },
 };
 
@@ -21,7 +21,7 @@ fn size_of(outcome: &Outcome) -> usize {
     outcome.as_ref().map_or_else(|error| error.to_string().len(), |value| value.len())
 }
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// Takes the outcome of a step or a child.
     pub(super) fn finish(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
         if !self.is_format_2() {
@@ -32,20 +32,21 @@ impl Keeper<'_, '_> {
         let fits = outcome.as_ref().map_or(true, |value| self.has_room_for_result(value.len()));
         match (self.open(id), outcome) {
             // The step was withdrawn, but a commit has lifted the cancellation since.
-            (Some(Open::Step { effect, is_stopped: false, .. }), Err(WorkflowError::Cancelled))
-                if !is_cancelled =>
-            {
+            (
+                Some(PendingOperation::Step { effect, is_stopped: false, .. }),
+                Err(WorkflowError::Cancelled),
+            ) if !is_cancelled => {
                 *effect = None;
                 self.request_step(id);
             }
-            (Some(Open::Step { .. }), Ok(value)) if !fits => {
+            (Some(PendingOperation::Step { .. }), Ok(value)) if !fits => {
                 self.block(id, Obstacle::NoRoom(value.len() as u64))
             }
-            (Some(Open::Child(child)), Err(error)) => {
+            (Some(PendingOperation::Child(child)), Err(error)) => {
                 let key = child.key().to_owned();
                 self.done(id, Err(self.error_of_child(key, error)));
             }
-            (Some(Open::Child(child)), outcome) => {
+            (Some(PendingOperation::Child(child)), outcome) => {
                 let child = child.clone();
                 self.safeguards.children.extend(self.safeguards.owner.map(|_| child));
                 self.keep_for_good(id, outcome, attempts);

@@ -1,6 +1,6 @@
 //! Keeps the state that the code has reached, and applies the updates of callers to it.
 
-use super::Keeper;
+use super::JournalWriter;
 use crate::actors::{
     model::{Encoded, Failure, limits::at_most},
     workflows::{
@@ -11,7 +11,7 @@ use crate::actors::{
 };
 use smol_str::SmolStr;
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     /// Takes what a turn says beside its operations. Returns why the workflow is stuck, if that cannot be stored.
     pub(super) fn publish(&mut self, decision: &mut Decision) -> Result<(), String> {
         match decision.state.take() {

@@ -1,6 +1,6 @@
 //! The end of a workflow, and what remains of it.
 
-use super::Keeper;
+use super::JournalWriter;
 use crate::{
     actors::{
         model::{Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus},
@@ -9,7 +9,7 @@ use crate::{
             journal::{Entry, Outcome, entries, no_value},
             messages::{Control, Leftovers},
             replay::FOLLOWED,
-            stored::{Open, Progress, Safeguards},
+            stored::{PendingOperation, Progress, Safeguards},
         },
     },
     observe::count_unread_signals,
@@ -24,10 +24,10 @@ const KEPT_VALUE_BYTES: usize = 128;
 
 const NOTE_BYTES_MAX: u64 = 4096;
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     fn end(&mut self, outcome: Outcome) {
         for (id, open) in take(&mut self.progress.open) {
-            if let Open::Step { effect: Some(effect), is_stopped, .. } = open
+            if let PendingOperation::Step { effect: Some(effect), is_stopped, .. } = open
                 && (!is_stopped || self.safeguards.succeeded.contains(&id))
             {
                 self.call.emit(|_| Ok(Output::CancelEffect(effect)));
@@ -70,7 +70,7 @@ impl Keeper<'_, '_> {
         let timers = take(&mut self.progress.open);
         self.end(Err(error));
         self.progress.open = timers;
-        self.progress.open.push((id, Open::Operator));
+        self.progress.open.push((id, PendingOperation::Operator));
     }
 
     /// Ends a workflow whose undo has failed, with the error that it was undoing. Returns `false` for any other.

@@ -1,12 +1,12 @@
 //! Requests turns, and keeps the actor's only timer at the next time at which something is due.
 
-use super::{Keeper, room::IN_FLIGHT_MAX};
+use super::{JournalWriter, room::IN_FLIGHT_MAX};
 use crate::actors::{
     model::{Encoded, outputs::Output, workflow::TURN},
     workflows::{
         journal::{MILLISECOND, no_value},
         messages::{Control, Turn, encoded},
-        stored::{Open, Safeguards},
+        stored::{PendingOperation, Safeguards},
     },
 };
 use std::mem;
@@ -18,7 +18,7 @@ pub(super) const BATCH_MAX: u64 = 128;
 const WHOLE_BYTES: usize = 512;
 pub(super) const NEW_BYTES: usize = 4096;
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     pub(super) fn wake(&mut self) {
         self.progress.wake_at = None;
         self.end_due_timers();
@@ -101,7 +101,7 @@ impl Keeper<'_, '_> {
     /// There are none while a limit holds back the result of an operation that was in time.
     fn timers(&self) -> impl Iterator<Item = (u64, u32)> {
         self.progress.open.iter().filter_map(|(id, open)| match open {
-            Open::Timer(due) if self.safeguards.succeeded.is_empty() => Some((*due, *id)),
+            PendingOperation::Timer(due) if self.safeguards.succeeded.is_empty() => Some((*due, *id)),
             _ => None,
         })
     }

@@ -17,7 +17,7 @@ use super::{
     journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
     messages::{Control, Parent, Waiter},
     state::DeclaredUpdate,
-    stored::{Open, Progress, Safeguards, Stored, seed_of},
+    stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
 };
 use crate::{
     actors::{
@@ -58,7 +58,7 @@ pub(super) struct Rules {
     pub(super) start_for: fn(&Encoded, Parent) -> Result<Encoded, Failure>,
 }
 
-pub(super) struct Keeper<'a, 'b> {
+pub(super) struct JournalWriter<'a, 'b> {
     progress: &'a mut Progress,
     safeguards: &'a mut Safeguards,
     journal: &'a mut Vec<u8>,
@@ -68,7 +68,7 @@ pub(super) struct Keeper<'a, 'b> {
     now: u64,
 }
 
-impl<'a, 'b> Keeper<'a, 'b> {
+impl<'a, 'b> JournalWriter<'a, 'b> {
     /// Returns whether the workflow has changed. A failure drops all changes, as that of any handler does.
     pub(super) fn handle(
         Stored { progress, safeguards, journal }: &'a mut Stored,
@@ -79,15 +79,15 @@ impl<'a, 'b> Keeper<'a, 'b> {
         let before = progress.status();
         let now = call.commit.timestamp / MILLISECOND;
         let input = call.writer.ok_or_else(|| Failure::needs_format_2("a workflow")).and(input);
-        let mut keeper = Self { progress, safeguards, journal, call, rules, now };
-        let handled = input.and_then(|input| keeper.take(input));
-        keeper.schedule();
+        let mut journal_writer = Self { progress, safeguards, journal, call, rules, now };
+        let handled = input.and_then(|input| journal_writer.take(input));
+        journal_writer.schedule();
 
-        let after = keeper.progress.status();
-        let outputs = &mut *keeper.call.outputs;
+        let after = journal_writer.progress.status();
+        let outputs = &mut *journal_writer.call.outputs;
         outputs.status = (before != after).then_some((before, after));
-        outputs.trace = keeper.safeguards.trace.or(outputs.trace);
-        outputs.limits_own_size = keeper.safeguards.seed.is_some() && before.is_some();
+        outputs.trace = journal_writer.safeguards.trace.or(outputs.trace);
+        outputs.limits_own_size = journal_writer.safeguards.seed.is_some() && before.is_some();
         handled.unwrap_or_else(|failure| {
             outputs.failure = Some(failure);
             false
@@ -187,7 +187,9 @@ impl<'a, 'b> Keeper<'a, 'b> {
         self.progress.end = None;
         self.safeguards.has_question = false;
         self.unblock(true);
-        if let Some(&(id, _)) = self.progress.open.iter().find(|(_, open)| matches!(open, Open::Operator)) {
+        if let Some(&(id, _)) =
+            self.progress.open.iter().find(|(_, open)| matches!(open, PendingOperation::Operator))
+        {
             self.done(id, Ok(no_value()));
         }
         true
@@ -238,7 +240,7 @@ impl<'a, 'b> Keeper<'a, 'b> {
         Ok(())
     }
 
-    fn open(&mut self, id: u32) -> Option<&mut Open> {
+    fn open(&mut self, id: u32) -> Option<&mut PendingOperation> {
         self.progress.open.iter_mut().rfind(|(open, _)| *open == id).map(|(_, open)| open)
     }
 

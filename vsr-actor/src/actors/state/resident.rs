@@ -28,7 +28,7 @@ const DEAD_LETTER_SHARE: u64 = 100;
 
 /// A clone shares almost all of its memory, so the primary's handlers work on one.
 #[derive(Clone, Debug, Default)]
-pub(in crate::actors) struct Head {
+pub(in crate::actors) struct ResidentState {
     pub(in crate::actors) limits: ActorLimits,
     pub(in crate::actors) disk_limits: DiskLimits,
     /// The active version.
@@ -62,7 +62,7 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) indexes: Indexes,
 }
 
-impl Head {
+impl ResidentState {
     /// Starts an operation or a tick.
     pub(in crate::actors) fn begin(&mut self, commit: &Commit) {
         (self.version, self.time) = (commit.version, commit.timestamp);

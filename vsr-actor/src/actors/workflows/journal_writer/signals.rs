@@ -1,15 +1,15 @@
 //! Accepts signals.
 
-use super::{Keeper, room::Share};
+use super::{JournalWriter, room::Share};
 use crate::actors::{
     model::{Encoded, Failure},
-    workflows::{journal::Entry, stored::Open},
+    workflows::{journal::Entry, stored::PendingOperation},
 };
 
 /// What a signal and its wait add to the journal.
 const SIGNAL_BYTES: usize = 48;
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     pub(super) fn signal(&mut self, signal: Encoded) -> Result<(), Failure> {
         if self.progress.end.is_some() {
             return Err(Failure::WorkflowEnded);
@@ -45,6 +45,9 @@ impl Keeper<'_, '_> {
     }
 
     pub(super) fn has_overdue_timer(&self) -> bool {
-        self.progress.open.iter().any(|(_, open)| matches!(open, Open::Timer(due) if *due <= self.now))
+        self.progress
+            .open
+            .iter()
+            .any(|(_, open)| matches!(open, PendingOperation::Timer(due) if *due <= self.now))
     }
 }

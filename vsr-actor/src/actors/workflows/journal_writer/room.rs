@@ -1,7 +1,7 @@
 //! How a workflow shares the limits of its actor.
 
-use super::Keeper;
-use crate::actors::workflows::stored::Open;
+use super::JournalWriter;
+use crate::actors::workflows::stored::PendingOperation;
 
 /// The most steps and calls of one workflow that are in flight. Later operations wait for a place.
 pub(super) const IN_FLIGHT_MAX: u64 = 1024;
@@ -22,7 +22,7 @@ pub(super) enum Share {
     Replies = 64,
 }
 
-impl Keeper<'_, '_> {
+impl JournalWriter<'_, '_> {
     pub(super) fn bytes_of(&self, share: Share) -> u64 {
         self.call.limits.state_bytes_max / 16 * share as u64
     }
@@ -30,8 +30,8 @@ impl Keeper<'_, '_> {
     /// Returns whether the journal stays within a share with these bytes, once all operations have ended with small
     /// values.
     pub(super) fn has_room(&self, bytes: usize, share: Share) -> bool {
-        let reserve = |(_, open): &(u32, Open)| {
-            if matches!(open, Open::Timer(_)) { TIMER_BYTES } else { OUTCOME_BYTES }
+        let reserve = |(_, open): &(u32, PendingOperation)| {
+            if matches!(open, PendingOperation::Timer(_)) { TIMER_BYTES } else { OUTCOME_BYTES }
         };
         let reserved: usize = self.progress.open.iter().map(reserve).sum();
         (self.journal.len() + reserved + bytes) as u64
@@ -45,9 +45,9 @@ impl Keeper<'_, '_> {
 
     /// Counts the operations that take a place. A child may run for years, so it takes none in format 2.
     pub(super) fn in_flight(&self) -> u64 {
-        let takes_place = |open: &Open| match open {
-            Open::Timer(_) => false,
-            Open::Child(_) => !self.is_format_2(),
+        let takes_place = |open: &PendingOperation| match open {
+            PendingOperation::Timer(_) => false,
+            PendingOperation::Child(_) => !self.is_format_2(),
             _ => true,
         };
         self.progress.open.iter().filter(|(_, open)| takes_place(open)).count() as u64
