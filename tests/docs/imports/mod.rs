@@ -1,0 +1,175 @@
+//! Checks that the imports of the product follow the layers in docs/architecture.md, and form no cycle.
+
+mod rules;
+mod source;
+
+use crate::{read, root};
+use rules::{CRATES, EXCEPTIONS, Exception, LAYERS};
+use source::Import;
+use std::collections::BTreeSet;
+
+fn imports_of(package: &str) -> BTreeSet<Import> {
+    let directory = root().join(package).join("src");
+    source::imports(&|module| {
+        let candidates = match module {
+            "" => ["lib.rs".into(), "main.rs".into()],
+            _ => [format!("{module}.rs"), format!("{module}/mod.rs")],
+        };
+        let file = candidates.iter().map(|name| directory.join(name)).find(|file| file.exists());
+        read(file.unwrap_or_else(|| panic!("{package} has no file for the module `{module}`")))
+    })
+}
+
+fn is_within(file: &str, module: &str) -> bool {
+    std::path::Path::new(file).starts_with(module)
+}
+
+/// Returns the position of a file's layer, from the top.
+fn layer_of(file: &str) -> Option<usize> {
+    let name = file.strip_prefix("actors/")?;
+    let position = LAYERS.iter().position(|layer| is_within(name, layer));
+    Some(position.unwrap_or_else(|| panic!("{file} is in no layer: move it, or add it to `LAYERS`")))
+}
+
+/// Returns the imports in `vsr-actor` that lead to a higher layer, or from the runtime into `actors`.
+fn upward_imports(imports: &BTreeSet<Import>) -> Vec<String> {
+    let points_up = |Import { from, to }: &&Import| match (layer_of(from), layer_of(to)) {
+        (Some(importer), Some(imported)) => imported < importer,
+        _ => is_within(to, "actors") && !is_within(from, "actors") && !from.is_empty(),
+    };
+    imports.iter().filter(points_up).map(|Import { from, to }| format!("{from} -> {to}")).collect()
+}
+
+/// Returns cycles of files. A module and its children may import each other, so what a file takes from the
+/// modules that contain it does not count.
+fn cycles(imports: &BTreeSet<Import>) -> Vec<String> {
+    let counted = imports.iter().filter(|import| !is_within(&import.from, &import.to));
+    let mut search = CycleSearch { imports: counted.collect(), ..CycleSearch::default() };
+    for import in imports {
+        search.visit(&import.from);
+    }
+    search.cycles
+}
+
+#[derive(Default)]
+struct CycleSearch<'a> {
+    imports: Vec<&'a Import>,
+    visited: BTreeSet<&'a str>,
+    trail: Vec<&'a str>,
+    cycles: Vec<String>,
+}
+
+impl<'a> CycleSearch<'a> {
+    fn visit(&mut self, file: &'a str) {
+        if let Some(start) = self.trail.iter().position(|earlier| *earlier == file) {
+            self.cycles.push(format!("{} -> {file}", self.trail[start..].join(" -> ")));
+        }
+        if !self.visited.insert(file) {
+            return;
+        }
+
+        let outgoing: Vec<_> = self.imports.iter().copied().filter(|import| import.from == file).collect();
+        self.trail.push(file);
+        for import in outgoing {
+            self.visit(&import.to);
+        }
+        self.trail.pop();
+    }
+}
+
+/// Removes the imports that are allowed as exceptions, and reports those that no longer exist.
+fn remove_exceptions(imports: &mut BTreeSet<Import>, exceptions: &[Exception]) -> Vec<String> {
+    let mut unused = Vec::new();
+    for exception in exceptions {
+        for &(from, to) in exception.imports {
+            if !imports.remove(&Import { from: from.into(), to: to.into() }) {
+                unused.push(format!("remove the unused exception {from} -> {to} ({})", exception.reason));
+            }
+        }
+    }
+    unused
+}
+
+#[test]
+fn imports_point_down_and_form_no_cycle() {
+    let mut problems = Vec::new();
+    for package in CRATES {
+        let mut imports = imports_of(package);
+        if *package == "vsr-actor" {
+            problems.extend(remove_exceptions(&mut imports, EXCEPTIONS));
+            problems.extend(upward_imports(&imports).iter().map(|import| format!("upward import: {import}")));
+        }
+        problems.extend(cycles(&imports).iter().map(|cycle| format!("cycle in {package}: {cycle}")));
+    }
+
+    assert!(
+        problems.is_empty(),
+        "move what these files share into a file below them:\n{}",
+        problems.join("\n")
+    );
+}
+
+#[test]
+fn the_manual_lists_the_layers_in_order() {
+    let page = read(root().join("docs/architecture.md"));
+    let (_, table) = page.split_once("| layer |").expect("the page has a table of the layers");
+    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+    let listed: Vec<_> = rows.filter_map(|row| row.split(['`', '/', '.']).nth(1)).collect();
+    assert_eq!(listed, LAYERS);
+}
+
+/// Returns the imports of a small crate, in which `actors/model` and `util` have the given code.
+fn example(model: &str, util: &str) -> BTreeSet<Import> {
+    source::imports(&|module| {
+        String::from(match module {
+            "" => "mod actors; mod util; pub use actors::System;",
+            "actors" => "mod client; mod model; mod state; pub use client::System; struct Shared;",
+            "actors/client" => "use super::{Shared, state::State};",
+            "actors/state" => "use super::model::Id;",
+            "actors/model" => model,
+            _ => util,
+        })
+    })
+}
+
+#[test]
+fn a_wrong_import_is_found_however_it_is_written() {
+    for code in [
+        "use super::client::System;",
+        "use super::client::*;",
+        "use crate::System as Renamed;",
+        "use crate::actors::{self}; struct Id(actors::System);",
+        "fn f() { use crate::{actors::{System}}; }",
+        "fn f() { assert!(crate::System::is_up()); }",
+        "mod inner { use super::super::System; }",
+    ] {
+        let imports = example(code, "");
+        assert_eq!(upward_imports(&imports), ["actors/model -> actors/client"], "{code}");
+        assert_eq!(
+            cycles(&imports),
+            ["actors/client -> actors/state -> actors/model -> actors/client"],
+            "{code}"
+        );
+    }
+}
+
+#[test]
+fn the_runtime_may_not_import_the_actors() {
+    assert_eq!(upward_imports(&example("", "use crate::System;")), ["util -> actors/client"]);
+}
+
+#[test]
+fn parents_tests_and_doc_links_do_not_count() {
+    let imports = example(
+        "/// [crate::System]\nstruct Id(super::Shared);",
+        "#[cfg(test)] mod tests { use crate::System; }",
+    );
+    assert!(upward_imports(&imports).is_empty());
+    assert!(cycles(&imports).is_empty());
+}
+
+#[test]
+fn an_unused_exception_is_reported() {
+    let exception = Exception { reason: "", imports: &[("util", "actors/client")] };
+    assert_eq!(remove_exceptions(&mut example("", ""), &[exception]).len(), 1);
+}

@@ -1,0 +1,113 @@
+//! The crates that are checked, the layers of the actors, and the exceptions.
+
+pub(super) const CRATES: &[&str] = &[
+    "vsr-core",
+    "vsr-actor",
+    "vsr-actor/disk",
+    "vsr-actor/http",
+    "vsr-actor/server",
+    "vsr-kv",
+    "vsr-kv/store",
+    "vsr-kv/maelstrom",
+];
+
+/// The modules in `vsr-actor/src/actors`. Each may import only those after it.
+pub(super) const LAYERS: &[&str] = &[
+    "inject",
+    "doc_example",
+    "workflows",
+    "test_actor",
+    "effects",
+    "metrics",
+    "feed",
+    "reads",
+    "client",
+    "machine",
+    "format_1",
+    "execution",
+    "results",
+    "wire",
+    "handler",
+    "state",
+    "model",
+];
+
+/// Imports in `vsr-actor` that may point up or close a cycle.
+pub(super) struct Exception {
+    pub(super) reason: &'static str,
+    /// The importing file, and the imported one.
+    pub(super) imports: &'static [(&'static str, &'static str)],
+}
+
+pub(super) const EXCEPTIONS: &[Exception] = &[
+    Exception {
+        reason: "the public trait `Actor` names `ActorContext` and `Reads`, which are generic over an `Actor`",
+        imports: &[
+            ("actors/model/actor", "actors/handler/context"),
+            ("actors/model/actor", "actors/handler/declared"),
+        ],
+    },
+    Exception {
+        reason: "the public trait `StateMachine` names `Queries` and `ResultHooks`, which are generic over it",
+        imports: &[
+            ("state_machine/machine", "remote/port/queries"),
+            ("state_machine/machine", "state_machine/results"),
+        ],
+    },
+    Exception {
+        reason: "a woken task queues itself in its pool, and a thread records the task that it polls",
+        imports: &[("guard/task", "guard/pool"), ("guard/thread", "guard/task")],
+    },
+    Exception {
+        reason: "`Reads` also holds the updates of a workflow",
+        imports: &[("actors/handler/declared", "actors/workflows/state")],
+    },
+    Exception {
+        reason: "a replica answers reads of a workflow's status, so that the journal need not travel",
+        imports: &[
+            ("actors/wire/read", "actors/workflows/status"),
+            ("actors/machine/read", "actors/workflows/status"),
+            ("actors/machine/read", "actors/workflows/listing"),
+        ],
+    },
+    Exception {
+        reason: "a deletion, a discard or a new retention must not leave a workflow waiting for nothing",
+        imports: &[
+            ("actors/client", "actors/workflows/maintenance"),
+            ("actors/execution/deletion", "actors/workflows/maintenance"),
+            ("actors/execution/deliveries", "actors/workflows/maintenance"),
+            ("actors/execution/pass", "actors/workflows/maintenance"),
+        ],
+    },
+    Exception {
+        reason: "`Effects` holds the code of workflows, and its runner holds their replays",
+        imports: &[
+            ("actors/effects", "actors/workflows"),
+            ("actors/effects", "actors/workflows/context"),
+            ("actors/effects", "actors/workflows/replay"),
+            ("actors/effects", "actors/workflows/runner"),
+            ("actors/effects/runner", "actors/workflows/runner"),
+            ("actors/effects/shared", "actors/workflows/runner"),
+        ],
+    },
+    Exception {
+        reason: "`Retry::reject` carries the typed failure of a workflow's step",
+        imports: &[
+            ("actors/effects/config", "actors/workflows"),
+            ("actors/effects/config", "actors/workflows/reason"),
+        ],
+    },
+    Exception {
+        reason: "hooks for the simulator, which exist only with the feature `inject`",
+        imports: &[
+            ("actors/execution/deliveries", "actors/inject/journal"),
+            ("actors/execution/engine", "actors/inject/journal"),
+            ("actors/execution/pass", "actors/inject/journal"),
+            ("actors/format_1/engine", "actors/inject/journal"),
+            ("actors/handler/format_1", "actors/inject/journal"),
+            ("actors/handler/run", "actors/inject/journal"),
+            ("actors/workflows/runner", "actors/workflows/simulated"),
+            ("actors/workflows/simulated", "actors/inject/input"),
+        ],
+    },
+];
