@@ -9,8 +9,8 @@ use std::{
     sync::{Arc, Mutex},
 };
 use vsr_disk::{
-    Bytes, CACHED_TABLE, Change, Checkpoint, DirectoryShelf, EngineError, Home, Keep, ReadError, Records,
-    RewriteStep, Rewritten,
+    Bytes, CACHED_TABLE, Change, Checkpoint, DirectoryEngineSet, EngineError, ReadError, Records,
+    RecordsConfig, Retention, RewriteStep, Rewritten,
 };
 use vsr_test_support::Directory;
 
@@ -18,7 +18,7 @@ pub(super) const KEYS: u8 = 18;
 
 const NAME: u64 = 1;
 const VALUE_BYTES: usize = 500;
-const FOREVER: Keep = Keep { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
+const FOREVER: Retention = Retention { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
 
 /// Reads of this table reach the engine.
 const TABLE: u8 = CACHED_TABLE + 1;
@@ -45,7 +45,7 @@ impl Image {
 
 pub(super) struct Store {
     directory: PathBuf,
-    home: Home,
+    records_config: RecordsConfig,
     records: Arc<Records>,
     pub(super) log: Arc<Mutex<Log>>,
     /// A crash right after the first call that has failed, before a retry can repair anything.
@@ -66,11 +66,13 @@ impl Store {
     /// Does not access the files before [`start`](Self::start).
     pub(super) fn new(image: &Image) -> Self {
         let directory = image.directory.canonicalize().unwrap();
-        let home =
-            Home { shelf: Arc::new(DirectoryShelf::new(directory.join("shelf"))), cache_bytes: 1 << 20 };
-        let records = Records::new(home.clone(), NAME);
+        let records_config = RecordsConfig {
+            engine_set: Arc::new(DirectoryEngineSet::new(directory.join("shelf"))),
+            cache_bytes: 1 << 20,
+        };
+        let records = Records::new(records_config.clone(), NAME);
         let log = Arc::new(Mutex::new(image.log.clone()));
-        Self { directory, home, records, log, after_error: OnceCell::new() }
+        Self { directory, records_config, records, log, after_error: OnceCell::new() }
     }
 
     pub(super) fn image(&self) -> Image {
@@ -80,13 +82,14 @@ impl Store {
     pub(super) fn start(&mut self) {
         self.records.close();
         let Some(encoded) = self.log.lock().unwrap().checkpoint.clone() else {
-            self.records = Records::new(self.home.clone(), NAME);
+            self.records = Records::new(self.records_config.clone(), NAME);
             return;
         };
 
-        let checkpoint = self.retry(|| self.no_damage(Checkpoint::open(&self.home, &mut &encoded[..], true)));
+        let checkpoint =
+            self.retry(|| self.no_damage(Checkpoint::open(&self.records_config, &mut &encoded[..], true)));
         self.records = checkpoint.records().clone();
-        self.home.shelf.remove_others(&[NAME]);
+        self.records_config.engine_set.remove_others(&[NAME]);
     }
 
     /// Makes a checkpoint durable, but does not commit it to the engine.
@@ -94,7 +97,7 @@ impl Store {
         let number = self.records.published() + 1;
         let changes: Vec<_> = keys.map(|key| change(key, number as u8)).collect();
         let checkpoint = self.retry(|| {
-            self.records.prepare(number, Bytes::default(), (changes.clone(), &|_| false), (0, [FOREVER; 2]))
+            self.records.prepare(number, Bytes::default(), changes.clone(), &|_| false, 0, [FOREVER; 2])
         });
 
         let mut log = self.log.lock().unwrap();
@@ -177,7 +180,7 @@ impl Store {
             assert!(found.as_ref() == model.get(&key), "{key:?} differs from the model");
         }
 
-        // This scan also compares the records with the checksum in their ledger.
+        // This scan also compares the records with the checksum in their totals.
         let (_, _, scan) = self.records.scan_all(u64::MAX).unwrap();
         assert_eq!(scan.collect::<Result<Vec<_>, _>>().unwrap().len(), model.len());
         self.check_undamaged();
@@ -186,7 +189,7 @@ impl Store {
     fn check_undamaged(&self) {
         let damage = self.records.fault().or(self.records.damage());
         assert!(damage.is_none(), "{damage:?}");
-        assert!(!self.home.shelf.is_damaged(NAME));
+        assert!(!self.records_config.engine_set.is_damaged(NAME));
     }
 
     fn no_damage<T>(&self, result: Result<T, EngineError>) -> Result<T, EngineError> {

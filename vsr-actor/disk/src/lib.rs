@@ -3,7 +3,7 @@
 //!
 //! An [`Engine`] has no write-ahead log and no threads. The replica's log already holds every change since the last
 //! checkpoint, and the caller decides where blocking calls run. [`Records`] adds a cache, [`Checkpoint`]s and a
-//! [`Stream`] to the engines of a [`Shelf`].
+//! [`Stream`] to the engines of an [`EngineSet`].
 
 mod error;
 #[cfg(feature = "lsm")]
@@ -13,11 +13,11 @@ mod records;
 
 pub use error::EngineError;
 #[cfg(feature = "lsm")]
-pub use lsm::{DirectoryShelf, LsmEngine};
-pub use memory::{MemoryEngine, MemoryShelf};
+pub use lsm::{DirectoryEngineSet, LsmEngine};
+pub use memory::{MemoryEngine, MemoryEngineSet};
 pub use records::{
-    CACHED_TABLE, Changes, Checkpoint, Class, Home, Keep, LOG_TABLE, Ledger, ReadError, Records, Stream, Sum,
-    Whole, merge, time_of,
+    CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals, Records,
+    RecordsConfig, Retention, Stream, Sum, merge, time_of,
 };
 
 use std::{
@@ -40,7 +40,7 @@ pub type Scan = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + S
 /// The longest key. The shortest has one byte.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
-/// The engines of a [`Shelf`] keep the keys that start with this byte for themselves.
+/// The engines of an [`EngineSet`] keep the keys that start with this byte for themselves.
 pub const RESERVED_TABLE: u8 = 0xff;
 
 /// A store of sorted records. Every method may block, and all may be called from several threads at once.
@@ -120,12 +120,12 @@ pub enum Rewritten {
     All,
 }
 
-/// The space of a [`Shelf`] on its volume, in bytes.
+/// The space of an [`EngineSet`] on its volume, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
     /// The files of the engines.
     pub engines: u64,
-    /// Those, and the files beside the shelf's directory.
+    /// Those, and the files beside the engine set's directory.
     pub files: u64,
     /// What this process can still write to the volume.
     pub free: u64,
@@ -134,7 +134,7 @@ pub struct Space {
 }
 
 /// The engines of one replica, each with a random name. There are several while a state is replaced.
-pub trait Shelf: fmt::Debug + RefUnwindSafe + Send + Sync {
+pub trait EngineSet: fmt::Debug + RefUnwindSafe + Send + Sync {
     /// Creates an engine without records, in place of any with this name.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! The engines in memory.
 
-use crate::{Bytes, Change, Engine, EngineError, Expired, Scan, Shelf, checked, lock};
+use crate::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan, checked, lock};
 use std::{
     collections::BTreeMap,
     iter,
@@ -64,9 +64,9 @@ impl Engine for MemoryEngine {
     }
 }
 
-/// A [`Shelf`] without files.
+/// An [`EngineSet`] without files.
 #[derive(Debug, Default)]
-pub struct MemoryShelf(Mutex<BTreeMap<u64, Entry>>);
+pub struct MemoryEngineSet(Mutex<BTreeMap<u64, Entry>>);
 
 #[derive(Debug)]
 struct Entry {
@@ -74,7 +74,7 @@ struct Entry {
     is_damaged: bool,
 }
 
-impl Shelf for MemoryShelf {
+impl EngineSet for MemoryEngineSet {
     fn create(&self, name: u64, _: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = Arc::new(MemoryEngine::default());
         lock(&self.0).insert(name, Entry { engine: engine.clone(), is_damaged: false });

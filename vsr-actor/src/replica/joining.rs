@@ -212,21 +212,21 @@ impl JoiningReplica {
         restored: &mut Restored,
         persisted: &Persisted,
     ) -> Result<Option<Box<Checkpoints>>, StorageError> {
-        let Some(shelf) = self.user.machine.on_disk().and_then(|_| self.storage.shelf()) else {
+        let Some(engine_set) = self.user.machine.on_disk().and_then(|_| self.storage.engine_set()) else {
             return Ok(None);
         };
-        let home = checkpoints::home(shelf.clone(), &self.config);
-        let opened = checkpoints::open(&home, restored, persisted).await?;
-        let erased_through = checkpoints::last_erasure(shelf.clone()).await;
+        let records_config = checkpoints::records_config(engine_set.clone(), &self.config);
+        let opened = checkpoints::open(&records_config, restored, persisted).await?;
+        let erased_through = checkpoints::last_erasure(engine_set.clone()).await;
         if let Some(machine) = self.user.machine.on_disk() {
             machine.disk_status().erased_through = erased_through;
         }
-        let checkpoints = Checkpoints::new(shelf, opened.as_deref());
+        let checkpoints = Checkpoints::new(engine_set, opened.as_deref());
         self.user
             .machine
             .on_disk()
             .into_iter()
-            .for_each(|machine| machine.attach(home.clone(), opened.clone()));
+            .for_each(|machine| machine.attach(records_config.clone(), opened.clone()));
         Ok(Some(Box::new(checkpoints)))
     }
 

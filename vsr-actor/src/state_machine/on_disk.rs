@@ -4,13 +4,13 @@
 #![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
 
 pub use crate::storage::BackupReader;
-pub use vsr_disk::{ReadError, Shelf};
+pub use vsr_disk::{EngineSet, ReadError};
 
 use crate::util::tasks::Boxed;
 use serde::{Deserialize, Serialize};
 use std::{error::Error, sync::Arc};
 use vsr_core::OpNumber;
-use vsr_disk::{Checkpoint, Home, Records};
+use vsr_disk::{Checkpoint, Records, RecordsConfig};
 
 pub type Failed = Box<dyn Error + Send + Sync>;
 
@@ -20,7 +20,7 @@ pub type Plan = Box<dyn FnOnce() -> Result<Arc<Checkpoint>, Failed> + Send>;
 /// None of its methods blocks.
 pub trait OnDisk {
     /// Says where records go, before the first restore. `opened` is the checkpoint that this will read.
-    fn attach(&mut self, home: Home, opened: Option<Arc<Checkpoint>>);
+    fn attach(&mut self, records_config: RecordsConfig, opened: Option<Arc<Checkpoint>>);
     /// Returns `None` until the first checkpoint.
     fn records(&self) -> Option<&Arc<Records>>;
     /// Freezes the changes, or returns `None` if the state still needs a whole snapshot.

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
-use vsr_disk::{MemoryShelf, Shelf};
+use vsr_disk::{EngineSet, MemoryEngineSet};
 
 /// A [`LogStorage`] that keeps everything in memory. Clones share their contents: give one to the replica,
 /// and keep another to restart the replica after a crash.
@@ -44,7 +44,7 @@ struct Stored {
     entries: VecDeque<Entry>,
     commit: OpNumber,
     log: LogState,
-    shelf: Arc<MemoryShelf>,
+    engine_set: Arc<MemoryEngineSet>,
 }
 
 impl Stored {
@@ -57,7 +57,8 @@ impl Stored {
         truncate_above: Option<OpNumber>,
     ) {
         if reset {
-            *self = Self { record: self.record.take(), shelf: self.shelf.clone(), ..Self::default() };
+            *self =
+                Self { record: self.record.take(), engine_set: self.engine_set.clone(), ..Self::default() };
         }
         if let Some(record) = record {
             self.record = Some(*record);
@@ -130,8 +131,8 @@ impl LogStorage for MemoryStorage {
         true
     }
 
-    fn shelf(&self) -> Option<Arc<dyn Shelf>> {
-        Some(self.stored().shelf.clone())
+    fn engine_set(&self) -> Option<Arc<dyn EngineSet>> {
+        Some(self.stored().engine_set.clone())
     }
 }
 

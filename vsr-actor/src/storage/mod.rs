@@ -138,7 +138,7 @@ pub trait LogStorage: Send + 'static {
 
     /// Returns where actors keep their records. With `None`, they stay in memory and take whole snapshots.
     #[doc(hidden)]
-    fn shelf(&self) -> Option<Arc<dyn vsr_disk::Shelf>> {
+    fn engine_set(&self) -> Option<Arc<dyn vsr_disk::EngineSet>> {
         None
     }
 

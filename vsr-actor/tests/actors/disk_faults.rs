@@ -15,7 +15,7 @@ use vsr_actor::{
     StorageError,
     vsr_core::{Restored, Write},
 };
-use vsr_disk::{Bytes, Change, Engine, EngineError, Expired, Scan, Shelf};
+use vsr_disk::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 enum Fault {
@@ -45,7 +45,7 @@ impl Control {
     }
 }
 
-/// A storage, a shelf or an engine with faults.
+/// A storage, an engine set or an engine with faults.
 #[derive(Debug)]
 struct Faulty<T>(T, Arc<Control>);
 
@@ -59,12 +59,12 @@ impl LogStorage for Faulty<MemoryStorage> {
         self.0.append(write)
     }
 
-    fn shelf(&self) -> Option<Arc<dyn Shelf>> {
-        Some(Arc::new(Faulty(self.0.shelf()?, self.1.clone())))
+    fn engine_set(&self) -> Option<Arc<dyn EngineSet>> {
+        Some(Arc::new(Faulty(self.0.engine_set()?, self.1.clone())))
     }
 }
 
-impl Shelf for Faulty<Arc<dyn Shelf>> {
+impl EngineSet for Faulty<Arc<dyn EngineSet>> {
     fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         Ok(Arc::new(Faulty(self.0.create(name, cache_bytes)?, self.1.clone())))
     }

@@ -1,12 +1,12 @@
 //! The engine on disk.
 
+mod engine_set;
 mod expiry;
 mod files;
 mod generations;
 mod rewrite;
-mod shelf;
 
-pub use shelf::DirectoryShelf;
+pub use engine_set::DirectoryEngineSet;
 
 use crate::{Bytes, Change, Engine, EngineError, Expired, KEY_BYTES_MAX, Scan, checked, lock};
 use expiry::Expiry;

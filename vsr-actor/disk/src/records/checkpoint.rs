@@ -1,8 +1,8 @@
 //! What has changed in the records since the previous checkpoint, and its encoding in a snapshot.
 
 use super::{
-    BUFFER_BYTES, CACHED_TABLE, Current, Home, Keep, Ledger, NUMBER_KEY, ReadError, Records,
-    cursors::Cursors, stream::read_into,
+    BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records, RecordsConfig,
+    Retention, cursors::Cursors, stream::read_into,
 };
 use crate::{Bytes, Change, Engine, EngineError, error::invalid, lock};
 use bincode::config::standard;
@@ -39,7 +39,8 @@ pub(super) struct Header {
     pub(super) number: u64,
     /// The checkpoint that the changes apply to, or 0 if they are all records.
     base: u64,
-    pub(super) ledger: Arc<Ledger>,
+    #[serde(rename = "ledger")]
+    pub(super) totals: Arc<RecordTotals>,
     changes: u64,
 }
 
@@ -53,23 +54,25 @@ impl Records {
         self: &Arc<Self>,
         number: u64,
         head: Bytes,
-        (changes, is_new): (Vec<Change>, IsNew<'_>),
-        (now, keep): (u64, [Keep; 2]),
+        changes: Vec<Change>,
+        is_new: IsNew<'_>,
+        now: u64,
+        retention: [Retention; 2],
     ) -> Result<Arc<Checkpoint>, Box<dyn std::error::Error + Send + Sync>> {
         self.flush()?;
         let current = self.current(number - 1)?;
 
-        let mut ledger = Ledger::clone(&current.ledger);
-        let unpublished = self.subtract_replaced(changes, is_new, current.number, &mut ledger)?;
-        ledger.start_over(keep);
-        ledger.add_all(&unpublished.changes, keep);
-        ledger.expire(now, keep);
+        let mut totals = RecordTotals::clone(&current.totals);
+        let unpublished = self.subtract_replaced(changes, is_new, current.number, &mut totals)?;
+        totals.start_over(retention);
+        totals.add_all(&unpublished.changes, retention);
+        totals.expire(now, retention);
 
         let header = Header {
             name: self.name,
             number,
             base: current.number,
-            ledger: Arc::new(ledger),
+            totals: Arc::new(totals),
             changes: unpublished.changes.len() as u64,
         };
         Ok(Checkpoint::new(self.clone(), header, head, Some(unpublished)))
@@ -81,7 +84,7 @@ impl Records {
         mut changes: Vec<Change>,
         is_new: IsNew<'_>,
         base: u64,
-        ledger: &mut Ledger,
+        totals: &mut RecordTotals,
     ) -> Result<Unpublished, ReadError> {
         let mut to_cache = Vec::new();
         let mut failure = None;
@@ -94,7 +97,7 @@ impl Records {
 
             match self.old_value(key, base) {
                 Ok(old) if old == *new => return false,
-                Ok(Some(old)) => ledger.remove(key, &old),
+                Ok(Some(old)) => totals.remove(key, &old),
                 Ok(None) => {}
                 Err(error) => failure = Some(error),
             }
@@ -175,20 +178,24 @@ impl Checkpoint {
     ///
     /// # Errors
     /// If the engine is damaged, missing or of another time, or if either cannot be read.
-    pub fn open(home: &Home, from: &mut dyn Read, heeds_damage: bool) -> Result<Arc<Self>, EngineError> {
+    pub fn open(
+        config: &RecordsConfig,
+        from: &mut dyn Read,
+        heeds_damage: bool,
+    ) -> Result<Arc<Self>, EngineError> {
         let Decoded { header, head, changes } = decode(from).map_err(EngineError::of_source)?;
         let Header { name, number, base, .. } = header;
         let mut current =
-            Current { number, ledger: header.ledger.clone(), pending: Some(changes.into()), engine: None };
-        let damaged = |reason| Records::new(home.clone(), name).damaged(reason);
+            Current { number, totals: header.totals.clone(), pending: Some(changes.into()), engine: None };
+        let damaged = |reason| Records::new(config.clone(), name).damaged(reason);
 
         // The first checkpoint has all records, so its engine is simply made again.
         if base > 0 {
-            if heeds_damage && home.shelf.is_damaged(name) {
+            if heeds_damage && config.engine_set.is_damaged(name) {
                 return Err(damaged("an earlier run could not read them".into()));
             }
 
-            let engine = home.shelf.open(name, home.cache_bytes)?;
+            let engine = config.engine_set.open(name, config.cache_bytes)?;
             let found = stored_number(&*engine, number)?;
             if found == number {
                 current.pending = None;
@@ -198,7 +205,7 @@ impl Checkpoint {
             current.engine = Some(engine);
         }
 
-        let checkpoint = Self::new(Records::with(home.clone(), name, current), header, head, None);
+        let checkpoint = Self::new(Records::with(config.clone(), name, current), header, head, None);
         *lock(&checkpoint.records.changing) = Arc::downgrade(&checkpoint);
         Ok(checkpoint)
     }
@@ -219,7 +226,7 @@ impl Checkpoint {
         if let Some(current) = &mut *lock(&records.current) {
             *current = Arc::new(Current {
                 number,
-                ledger: self.header.ledger.clone(),
+                totals: self.header.totals.clone(),
                 pending: Some(changes),
                 engine: current.engine.clone(),
             });

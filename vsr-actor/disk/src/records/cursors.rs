@@ -1,6 +1,6 @@
 //! The open scans from which the readers of a checkpoint's stream get their chunks.
 
-use super::{Changes, ledger::put_frame, stream::END};
+use super::{Changes, stream::END, totals::put_frame};
 use crate::{EngineError, lock};
 use std::sync::{
     Arc, Mutex,

@@ -12,21 +12,21 @@
 mod cache;
 mod checkpoint;
 mod cursors;
-mod ledger;
+mod full_snapshot;
 mod merge;
 mod scans;
 mod stall;
 mod stream;
+mod totals;
 mod upkeep;
-mod whole;
 
 pub use checkpoint::Checkpoint;
-pub use ledger::{Class, Keep, LOG_TABLE, Ledger, Sum, time_of};
+pub use full_snapshot::FullSnapshot;
 pub use merge::{Changes, merge};
 pub use stream::Stream;
-pub use whole::Whole;
+pub use totals::{Class, LOG_TABLE, RecordTotals, Retention, Sum, time_of};
 
-use crate::{Bytes, Change, Engine, EngineError, Shelf, lock};
+use crate::{Bytes, Change, Engine, EngineError, EngineSet, lock};
 use cache::Cache;
 use stall::{FailedRead, Stall};
 use std::{
@@ -53,9 +53,9 @@ const ATTEMPTS: usize = 3;
 
 /// Where records are kept, and how much memory they may use.
 #[derive(Clone, Debug)]
-pub struct Home {
+pub struct RecordsConfig {
     /// The engines.
-    pub shelf: Arc<dyn Shelf>,
+    pub engine_set: Arc<dyn EngineSet>,
     /// The size of each of the two caches: for records, and for the engine's blocks.
     pub cache_bytes: u64,
 }
@@ -75,7 +75,7 @@ pub enum ReadError {
 ///
 /// A reader passes its `view`: the number of the newest checkpoint whose changes it expects or has in memory.
 pub struct Records {
-    home: Home,
+    config: RecordsConfig,
     name: u64,
     /// `None` once closed.
     current: Mutex<Option<Arc<Current>>>,
@@ -95,7 +95,7 @@ pub struct Records {
 #[derive(Clone, Default)]
 struct Current {
     number: u64,
-    ledger: Arc<Ledger>,
+    totals: Arc<RecordTotals>,
     /// The changes that the engine may not have yet.
     pending: Option<Arc<Vec<Change>>>,
     /// `None` before the first flush.
@@ -113,7 +113,7 @@ impl Current {
             None
         };
 
-        Ok(value.filter(|value| !self.ledger.has_expired(key, value)))
+        Ok(value.filter(|value| !self.totals.has_expired(key, value)))
     }
 
     /// Returns the live records in a range: the engine's, with the pending changes applied.
@@ -126,9 +126,9 @@ impl Current {
         let indexes = index_of(from)..end.map_or(pending.len(), index_of);
         let changes = indexes.map(move |index| pending[index].clone());
 
-        let ledger = self.ledger.clone();
+        let totals = self.totals.clone();
         Box::new(merge(changes, stored).filter(move |record| match record {
-            Ok((key, Some(value))) => !ledger.has_expired(key, value),
+            Ok((key, Some(value))) => !totals.has_expired(key, value),
             Ok((_, None)) => false,
             Err(_) => true,
         }))
@@ -136,25 +136,25 @@ impl Current {
 }
 
 impl Records {
-    /// Creates empty records under a random name, without accessing the shelf.
+    /// Creates empty records under a random name, without accessing the engine set.
     #[must_use]
-    pub fn new(home: Home, name: u64) -> Arc<Self> {
-        Self::with(home, name, Current::default())
+    pub fn new(config: RecordsConfig, name: u64) -> Arc<Self> {
+        Self::with(config, name, Current::default())
     }
 
-    fn with(home: Home, name: u64, current: Current) -> Arc<Self> {
+    fn with(config: RecordsConfig, name: u64, current: Current) -> Arc<Self> {
         Arc::new(Self {
             name,
             newest: current.number.into(),
             published: current.number.into(),
             current: Mutex::new(Some(Arc::new(current))),
-            cache: Mutex::new(Cache::new(home.cache_bytes)),
+            cache: Mutex::new(Cache::new(config.cache_bytes)),
             changing: Mutex::default(),
             flushing: Mutex::default(),
             stall: Mutex::default(),
             fault: OnceLock::new(),
             damage: OnceLock::new(),
-            home,
+            config,
         })
     }
 
@@ -170,11 +170,11 @@ impl Records {
         self.published.load(SeqCst)
     }
 
-    /// Returns the number and the ledger of the published checkpoint, unless another is being published. It does not
+    /// Returns the number and the totals of the published checkpoint, unless another is being published. It does not
     /// block.
     #[must_use]
-    pub fn ledger(&self) -> Option<(u64, Arc<Ledger>)> {
-        self.current(self.published()).ok().map(|current| (current.number, current.ledger.clone()))
+    pub fn totals(&self) -> Option<(u64, Arc<RecordTotals>)> {
+        self.current(self.published()).ok().map(|current| (current.number, current.totals.clone()))
     }
 
     /// Returns the damage after which the replica must stop.
@@ -212,13 +212,13 @@ impl Records {
 
     fn damaged(&self, reason: String) -> EngineError {
         EngineError::Damaged {
-            directory: self.home.shelf.directory().unwrap_or("memory".as_ref()).into(),
+            directory: self.config.engine_set.directory().unwrap_or("memory".as_ref()).into(),
             reason,
         }
     }
 
     fn fail(&self, error: EngineError) -> ReadError {
-        self.home.shelf.mark_damaged(self.name);
+        self.config.engine_set.mark_damaged(self.name);
         drop(self.fault.set(Arc::new(error)));
         ReadError::Failed
     }

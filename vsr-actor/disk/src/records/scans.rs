@@ -1,6 +1,8 @@
 //! Scans of the records: resumed after errors for operations, or verified against the totals for copies.
 
-use super::{ATTEMPTS, Changes, Current, FIRST_KEY, Ledger, ReadError, Records, Sum, stall::FailedRead};
+use super::{
+    ATTEMPTS, Changes, Current, FIRST_KEY, ReadError, RecordTotals, Records, Sum, stall::FailedRead,
+};
 use crate::{Bytes, Change, EngineError};
 use std::{
     ops::Range,
@@ -26,7 +28,7 @@ impl Records {
         }
     }
 
-    /// Returns the ledger, and the records from one key on and before another. They end after an error. Without
+    /// Returns the totals, and the records from one key on and before another. They end after an error. Without
     /// `end`, finding the next record could mean reading millions that have expired or were deleted.
     ///
     /// # Errors
@@ -36,7 +38,7 @@ impl Records {
         from: &[u8],
         end: &[u8],
         view: u64,
-    ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
+    ) -> Result<(Arc<RecordTotals>, Changes<'static, ReadError>), ReadError> {
         let (current, scan) = self.open_scan(from, Some(end), view)?;
         let resuming = ResumingScan {
             scan: Some(scan),
@@ -46,7 +48,7 @@ impl Records {
             last_key: None,
             attempts: 1,
         };
-        Ok((current.ledger.clone(), Box::new(resuming)))
+        Ok((current.totals.clone(), Box::new(resuming)))
     }
 
     /// Like [`scan`](Self::scan), for work in the background. An error is not retried, and is no [`fault`](Self::fault).
@@ -63,20 +65,20 @@ impl Records {
         Ok(Box::new(scan.map(|record| record.map_err(|_| ReadError::Failed))))
     }
 
-    /// Returns the checkpoint's number, its ledger, and all its records. They end with an error unless they add up
-    /// to the ledger. Damage is noted as [`damage`](Self::damage), and stops nothing. It reads nothing yet.
+    /// Returns the checkpoint's number, its totals, and all its records. They end with an error unless they add up
+    /// to the totals. Damage is noted as [`damage`](Self::damage), and stops nothing. It reads nothing yet.
     ///
     /// # Errors
     /// If the view is outdated.
-    pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<Ledger>, Verified), ReadError> {
+    pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<RecordTotals>, Verified), ReadError> {
         let (current, scan) = self.open_scan(&FIRST_KEY, None, view)?;
         let verifying = VerifyingScan {
             scan: Some(scan),
             records: self.clone(),
-            expected: current.ledger.total(),
+            expected: current.totals.total(),
             found: Sum::default(),
         };
-        Ok((current.number, current.ledger.clone(), Box::new(verifying)))
+        Ok((current.number, current.totals.clone(), Box::new(verifying)))
     }
 }
 

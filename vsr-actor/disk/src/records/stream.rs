@@ -1,10 +1,11 @@
 //! The stream in which all records travel: to another replica, into a backup, or into a new group.
 //!
-//! It is a magic and a list of frames: the outline of the ledger, the head in parts, the records in the order of
+//! It is a magic and a list of frames: the outline of the totals, the head in parts, the records in the order of
 //! their keys, and an empty frame. No file of an engine ever leaves its replica.
 
 use super::{
-    BUFFER_BYTES, Changes, Current, FIRST_KEY, Home, Keep, Ledger, Records, ledger::put_frame, number_record,
+    BUFFER_BYTES, Changes, Current, FIRST_KEY, RecordTotals, Records, RecordsConfig, Retention,
+    number_record, totals::put_frame,
 };
 use crate::{Bytes, Change, EngineError, error::invalid};
 use bincode::config::standard;
@@ -28,10 +29,10 @@ const GROWTH_BYTES_MAX: u64 = 1 << 20;
 pub(super) const END: [u8; 4] = [0; 4];
 
 /// Returns the bytes in front of the records.
-pub(super) fn start(ledger: &Ledger, head: &[u8]) -> Vec<u8> {
+pub(super) fn start(totals: &RecordTotals, head: &[u8]) -> Vec<u8> {
     let mut bytes = StateDigest::RECORDS_MAGIC.to_vec();
     let outline =
-        bincode::serde::encode_to_vec(ledger.outline(), standard()).expect("a ledger can always be encoded");
+        bincode::serde::encode_to_vec(totals.outline(), standard()).expect("totals can always be encoded");
     put_frame(&OUTLINE_KEY, &outline, &mut bytes);
 
     for (index, part) in (0_u32..).zip(head.chunks(HEAD_PART_BYTES)) {
@@ -67,8 +68,8 @@ fn split_frame(body: &[u8]) -> Option<(&[u8], &[u8])> {
 pub struct Stream<'a> {
     /// The head.
     pub head: Vec<u8>,
-    /// The ledger, without sums.
-    pub outline: Ledger,
+    /// The totals, without sums.
+    pub outline: RecordTotals,
     from: BufReader<&'a mut dyn Read>,
     buffer: Vec<u8>,
     /// The frame that was read ahead. `None` at the end, and after an error.
@@ -84,12 +85,12 @@ impl<'a> Stream<'a> {
     /// # Errors
     /// Those of `records` and of `to`.
     pub fn write(
-        ledger: &Ledger,
+        totals: &RecordTotals,
         head: &[u8],
         records: Changes<'_, io::Error>,
         to: &mut dyn Write,
     ) -> io::Result<()> {
-        let mut bytes = start(ledger, head);
+        let mut bytes = start(totals, head);
         for record in records {
             if let (key, Some(value)) = record? {
                 put_frame(&key, &value, &mut bytes);
@@ -111,7 +112,7 @@ impl<'a> Stream<'a> {
     pub fn read(from: &'a mut dyn Read) -> Result<Self, EngineError> {
         let from = BufReader::with_capacity(BUFFER_BYTES, from);
         let mut stream =
-            Self { head: Vec::new(), outline: Ledger::default(), from, buffer: Vec::new(), next: None };
+            Self { head: Vec::new(), outline: RecordTotals::default(), from, buffer: Vec::new(), next: None };
         stream.read_start().map_err(EngineError::of_source)?;
         Ok(stream)
     }
@@ -165,17 +166,17 @@ impl<'a> Stream<'a> {
     /// The first error of `check`, of the stream or of the engine.
     pub fn load<E: From<EngineError>>(
         mut self,
-        home: &Home,
+        config: &RecordsConfig,
         name: u64,
         mut check: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<Arc<Records>, E> {
-        let mut ledger = self.outline.outline();
-        let engine = home.shelf.create(name, home.cache_bytes)?;
+        let mut totals = self.outline.outline();
+        let engine = config.engine_set.create(name, config.cache_bytes)?;
 
         let mut accept = |record: Result<(Bytes, Bytes), EngineError>| -> Result<Change, E> {
             let (key, value) = record?;
             check(&key, &value)?;
-            ledger.add(&key, &value, [Keep::ALL; 2]);
+            totals.add(&key, &value, [Retention::ALL; 2]);
             Ok((key, Some(value)))
         };
         let mut failure = None;
@@ -194,8 +195,8 @@ impl<'a> Stream<'a> {
         }
         committed?;
 
-        let current = Current { number: 1, ledger: Arc::new(ledger), pending: None, engine: Some(engine) };
-        Ok(Records::with(home.clone(), name, current))
+        let current = Current { number: 1, totals: Arc::new(totals), pending: None, engine: Some(engine) };
+        Ok(Records::with(config.clone(), name, current))
     }
 }
 

@@ -19,7 +19,7 @@ impl Records {
         let Some(pending) = &current.pending else { return Ok(()) };
         let engine = match &current.engine {
             Some(engine) => engine.clone(),
-            None => self.home.shelf.create(self.name, self.home.cache_bytes)?,
+            None => self.config.engine_set.create(self.name, self.config.cache_bytes)?,
         };
 
         let mut changes = iter::once(number_record(current.number)).chain(pending.iter().cloned());
@@ -69,7 +69,7 @@ impl Records {
     ) -> Option<Result<T, EngineError>> {
         let current = self.current(u64::MAX).ok()?;
         let engine = current.engine.clone()?;
-        let expired = current.ledger.expired();
+        let expired = current.totals.expired();
         // `current` may hold the changes of a checkpoint, whose memory long work must not keep in use.
         drop(current);
 

@@ -9,7 +9,7 @@ use std::{
     thread,
 };
 use tempfile::{TempDir, tempdir};
-use vsr_disk::{DirectoryShelf, Engine, EngineError, Expired, RewriteStep, Rewritten, Shelf};
+use vsr_disk::{DirectoryEngineSet, Engine, EngineError, EngineSet, Expired, RewriteStep, Rewritten};
 
 /// Has the format "record directories 2", and is in the middle of a rewrite.
 const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/record_directories_v2");
@@ -22,8 +22,8 @@ const KEYS: u32 = 100;
 const STEP: RewriteStep = RewriteStep { bytes: 750, is_short_of_space: false, ends_scans: false };
 const SHORT_OF_SPACE: RewriteStep = RewriteStep { is_short_of_space: true, ends_scans: true, ..STEP };
 
-fn shelf(directory: impl AsRef<Path>) -> DirectoryShelf {
-    DirectoryShelf::new(directory.as_ref().into())
+fn engine_set(directory: impl AsRef<Path>) -> DirectoryEngineSet {
+    DirectoryEngineSet::new(directory.as_ref().into())
 }
 
 fn tree(directory: &TempDir, name: &str) -> PathBuf {
@@ -40,7 +40,7 @@ fn store(engine: &dyn Engine, records: Records) {
 
 /// Stores the records in several files, so that a rewrite can free some of them early.
 fn filled(directory: impl AsRef<Path>) -> Arc<dyn Engine> {
-    let engine = shelf(directory).create(NAME, CACHE).unwrap();
+    let engine = engine_set(directory).create(NAME, CACHE).unwrap();
     for first in (0..KEYS).step_by(25) {
         store(&*engine, records(first..first + 25));
     }
@@ -170,7 +170,7 @@ fn compaction_does_not_expire_the_position_of_a_rewrite() {
     compact_fully(&*engine, &expired);
     drop(engine);
 
-    assert_holds(&*shelf(&directory).open(NAME, CACHE).unwrap(), &records(0..KEYS));
+    assert_holds(&*engine_set(&directory).open(NAME, CACHE).unwrap(), &records(0..KEYS));
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_missing_tree_is_damage() {
         rewrite_half(&*filled(&directory), SHORT_OF_SPACE);
         fs::remove_dir_all(tree(&directory, missing)).unwrap();
 
-        let error = shelf(&directory).open(NAME, CACHE).err();
+        let error = engine_set(&directory).open(NAME, CACHE).err();
         assert!(matches!(error, Some(EngineError::Damaged { .. })), "without {missing}: {error:?}");
     }
 }
@@ -190,7 +190,7 @@ fn a_rewrite_that_is_short_of_space_frees_old_files_as_it_goes() {
     const FILE_BYTES: usize = 100_000;
 
     let directory = tempdir().unwrap();
-    let engine = shelf(&directory).create(NAME, CACHE).unwrap();
+    let engine = engine_set(&directory).create(NAME, CACHE).unwrap();
     let expected: Records =
         (0..10).map(|number| (key(number), vec![number as u8; FILE_BYTES].into())).collect();
     for record in expected.clone() {
@@ -210,7 +210,7 @@ fn a_rewrite_that_is_short_of_space_frees_old_files_as_it_goes() {
 fn write_the_fixture() {
     assert!(!Path::new(FIXTURE).exists(), "a released fixture must not change");
     let engine = filled(FIXTURE);
-    shelf(FIXTURE).note_erased(NAME, FIXTURE_ERASURE).unwrap();
+    engine_set(FIXTURE).note_erased(NAME, FIXTURE_ERASURE).unwrap();
     rewrite_half(&*engine, SHORT_OF_SPACE);
 
     // Each tree gets one deletion.
@@ -233,9 +233,9 @@ fn a_directory_of_format_2_opens_whole_and_finishes_its_rewrite() {
     let directory = copy_of_fixture();
     let mut expected = records(2..KEYS - 1);
     expected.insert(key(0), b"changed"[..].into());
-    assert_eq!(shelf(&directory).erased(), Some(FIXTURE_ERASURE));
+    assert_eq!(engine_set(&directory).erased(), Some(FIXTURE_ERASURE));
 
-    let engine = shelf(&directory).open(NAME, CACHE).unwrap();
+    let engine = engine_set(&directory).open(NAME, CACHE).unwrap();
     assert!(engine.is_rewriting());
     assert_eq!(engine.last_begun().unwrap().as_deref(), Some(&b"changed"[..]));
     assert_holds(&*engine, &expected);

@@ -9,7 +9,7 @@ use std::{
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
-use vsr_disk::{Bytes, Change, Engine, EngineError, Expired, MemoryShelf, Scan, Shelf};
+use vsr_disk::{Bytes, Change, Engine, EngineError, EngineSet, Expired, MemoryEngineSet, Scan};
 
 #[derive(Debug, Default)]
 pub(super) struct Faults {
@@ -46,11 +46,11 @@ impl Faults {
 }
 
 #[derive(Debug)]
-pub(super) struct FaultyShelf(pub(super) MemoryShelf, pub(super) Arc<Faults>);
+pub(super) struct FaultyEngineSet(pub(super) MemoryEngineSet, pub(super) Arc<Faults>);
 
 struct FaultyEngine(Arc<dyn Engine>, Arc<Faults>);
 
-impl Shelf for FaultyShelf {
+impl EngineSet for FaultyEngineSet {
     fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         Ok(Arc::new(FaultyEngine(self.0.create(name, cache_bytes)?, self.1.clone())))
     }

@@ -4,7 +4,7 @@
 //! has a drawn size, from 0, and its reads fail now and then. It must always equal the copy that has everything in
 //! memory.
 
-use super::faulty_disk::{Faults, FaultyShelf};
+use super::faulty_disk::{Faults, FaultyEngineSet};
 use crate::{
     Commit, Snapshot,
     actors::{
@@ -17,14 +17,14 @@ use crate::{
 };
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use vsr_core::StateDigest;
-use vsr_disk::{Checkpoint, Home, MemoryShelf};
+use vsr_disk::{Checkpoint, MemoryEngineSet, RecordsConfig};
 
 /// Records are read again after this many failures in a row.
 const SURVIVED_FAILURES: u64 = 2;
 
 pub struct Twin<T, const VERSION: u32> {
     pub actors: Actors<T, VERSION>,
-    home: Home,
+    records_config: RecordsConfig,
     faults: Arc<Faults>,
     /// The durable snapshot, and the results behind it.
     snapshot: Vec<u8>,
@@ -43,11 +43,12 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
     /// Starts from a whole snapshot of `original`, as a migration does.
     pub fn of(original: &Actors<T, VERSION>, seed: u64) -> Result<Self, Failed> {
         let faults = Arc::new(Faults::new(seed));
-        let shelf = Arc::new(FaultyShelf(MemoryShelf::default(), faults.clone()));
-        let home = Home { shelf, cache_bytes: [0, 0, 3000, 1 << 20][faults.below(4) as usize] };
+        let engine_set = Arc::new(FaultyEngineSet(MemoryEngineSet::default(), faults.clone()));
+        let records_config =
+            RecordsConfig { engine_set, cache_bytes: [0, 0, 3000, 1 << 20][faults.below(4) as usize] };
         let mut twin = Self {
             actors: Actors::default(),
-            home,
+            records_config,
             faults,
             snapshot: Vec::new(),
             log: Vec::new(),
@@ -105,9 +106,10 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         self.actors.records().inspect(|records| records.close());
         (self.actors, self.next) = (Actors::default(), None);
         let is_checkpoint = self.snapshot.starts_with(&Checkpoint::MAGIC);
-        self.durable =
-            is_checkpoint.then(|| Checkpoint::open(&self.home, &mut &self.snapshot[..], true)).transpose()?;
-        self.actors.attach(self.home.clone(), self.durable.clone());
+        self.durable = is_checkpoint
+            .then(|| Checkpoint::open(&self.records_config, &mut &self.snapshot[..], true))
+            .transpose()?;
+        self.actors.attach(self.records_config.clone(), self.durable.clone());
         self.actors.restore(&mut &self.snapshot[..])?;
         for (commit, result) in &self.log {
             self.actors.state.apply(commit, result)?;
@@ -143,7 +145,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
     fn settle(&mut self) -> Option<&'static str> {
         let (checkpoint, steps) = (self.durable.as_ref()?, self.faults.below(8));
         checkpoint.publish();
-        self.home.shelf.remove_others(&[checkpoint.records().name()]);
+        self.records_config.engine_set.remove_others(&[checkpoint.records().name()]);
         let is_flushed = steps & 1 == 0 && checkpoint.records().flush().is_ok();
         drop((steps & 2 == 0).then(|| checkpoint.records().compact()));
         drop((steps & 4 == 0).then(|| self.actors.release()));
@@ -152,7 +154,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
 
     /// Starts over from the stream of the durable checkpoint, as another replica would.
     fn transfer(&mut self) -> Result<Option<&'static str>, Failed> {
-        let Some(whole) = self.durable.as_ref().map(Checkpoint::whole) else { return Ok(None) };
+        let Some(whole) = self.durable.as_ref().map(Checkpoint::full_snapshot) else { return Ok(None) };
         self.faults.run_max.store(0, Relaxed);
         let (mut bytes, mut digest, chunk) =
             (Vec::new(), StateDigest::new(), 1 + self.faults.below(2000) as usize);

@@ -8,11 +8,11 @@ use crate::{
 };
 use std::{io::Read, sync::Arc};
 use vsr_core::OpNumber;
-use vsr_disk::{Checkpoint, Home, Records, Stream};
+use vsr_disk::{Checkpoint, Records, RecordsConfig, Stream};
 
 /// Where the checkpoints of the actors go.
 pub(in crate::actors) struct Disk {
-    home: Home,
+    records_config: RecordsConfig,
     /// The checkpoint that the next restore reads.
     opened: Option<Arc<Checkpoint>>,
 }
@@ -30,10 +30,14 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         let mut state = match &mut self.disk {
             Some(disk) if start == Checkpoint::MAGIC => {
                 let opened = disk.opened.take().map(Ok);
-                State::of_checkpoint(&*opened.unwrap_or_else(|| Checkpoint::open(&disk.home, from, false))?)?
+                State::of_checkpoint(
+                    &*opened.unwrap_or_else(|| Checkpoint::open(&disk.records_config, from, false))?,
+                )?
             }
             None if start == Checkpoint::MAGIC => return Err(NO_RECORDS.into()),
-            Some(disk) if start == Stream::MAGIC => State::load(Stream::read(from)?, &disk.home, entropy())?,
+            Some(disk) if start == Stream::MAGIC => {
+                State::load(Stream::read(from)?, &disk.records_config, entropy())?
+            }
             None if start == Stream::MAGIC => State::read_stream(Stream::read(from)?)?,
             _ => State::read(from)?,
         };
@@ -49,9 +53,9 @@ const NO_RECORDS: &str = "this snapshot has only the changes to actors on disk. 
     directory with a `FileLog` and the feature `disk` of vsr-actor";
 
 impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
-    fn attach(&mut self, home: Home, opened: Option<Arc<Checkpoint>>) {
-        self.state.is_on_disk = home.shelf.directory().is_some();
-        self.disk = Some(Disk { home, opened });
+    fn attach(&mut self, records_config: RecordsConfig, opened: Option<Arc<Checkpoint>>) {
+        self.state.is_on_disk = records_config.engine_set.directory().is_some();
+        self.disk = Some(Disk { records_config, opened });
     }
 
     fn records(&self) -> Option<&Arc<Records>> {
@@ -61,7 +65,7 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
     fn checkpoint(&mut self) -> Option<Plan> {
         // Until the switch to format 2, the previous release must be able to read every snapshot.
         let disk = self.disk.as_ref().filter(|_| self.state.has_results)?;
-        Some(self.state.checkpoint(&|| Records::new(disk.home.clone(), entropy())))
+        Some(self.state.checkpoint(&|| Records::new(disk.records_config.clone(), entropy())))
     }
 
     fn release(&mut self) -> Option<Box<dyn Send>> {

@@ -16,7 +16,7 @@ use crate::{
     encoding::on_disk::{Failed, Plan},
 };
 use std::{io, iter, sync::Arc};
-use vsr_disk::{Changes, Checkpoint, Home, Keep, ReadError, Records, Stream, Sum, merge};
+use vsr_disk::{Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum, merge};
 
 impl State {
     /// Returns a copy without the tables.
@@ -55,16 +55,16 @@ impl State {
         }
     }
 
-    fn keep(&self) -> [Keep; 2] {
+    fn keep(&self) -> [Retention; 2] {
         let [keys, events] = self.budgets();
         [
-            Keep {
+            Retention {
                 time: nanoseconds(self.head.limits.idempotency_retention),
                 bytes: keys,
                 evicts: false,
                 starts_over: false,
             },
-            Keep {
+            Retention {
                 time: nanoseconds(self.head.disk_limits.event_retention),
                 bytes: events,
                 evicts: true,
@@ -85,9 +85,9 @@ impl State {
     pub(in crate::actors) fn event_usage(&self) -> (u64, u64) {
         let (below, dropped) = (self.below.as_deref(), Some(self.events.last_dropped));
         // Reads follow a checkpoint that has dropped events before its layers are released.
-        let (number, ledger) = below.map(LowerLayers::published).unwrap_or_default();
+        let (number, totals) = below.map(LowerLayers::published).unwrap_or_default();
         let stored =
-            Some(&ledger.classes[EVENT_CLASS]).filter(|it| it.last().and_then(keys::position_in) > dropped);
+            Some(&totals.classes[EVENT_CLASS]).filter(|it| it.last().and_then(keys::position_in) > dropped);
         let Sum { count, bytes, .. } = stored.map(|class| class.newer_than(None)).unwrap_or_default();
         let frozen = below.into_iter().flat_map(|below| &below.frozen).filter(|layer| layer.number > number);
         let layers = frozen.map(|layer| &layer.events).chain([&self.events]);
@@ -98,12 +98,12 @@ impl State {
 
     /// Returns the size of the stored records.
     pub(in crate::actors) fn stored_bytes(&self) -> u64 {
-        self.below.as_ref().map_or(0, |below| below.ledger.total().bytes)
+        self.below.as_ref().map_or(0, |below| below.totals.total().bytes)
     }
 
     /// Returns the time of the first stored idempotency keys that the last tick has not seen expire.
     pub(super) fn next_stored_keys(&self, retention: u64) -> Option<u64> {
-        self.below.as_ref()?.ledger.classes[KEY_CLASS]
+        self.below.as_ref()?.totals.classes[KEY_CLASS]
             .first_end_after(self.head.last_tick.checked_sub(retention))
     }
 
@@ -139,9 +139,9 @@ impl State {
             // A ring that has dropped an event has made all older ones useless.
             let (now, mut keep) = expiry;
             let stored =
-                below.records.ledger().and_then(|(_, it)| keys::position_in(it.classes[EVENT_CLASS].last()?));
+                below.records.totals().and_then(|(_, it)| keys::position_in(it.classes[EVENT_CLASS].last()?));
             keep[EVENT_CLASS].starts_over = stored.is_some_and(|last| last <= dropped);
-            below.records.prepare(below.number, head.encode()?.into(), (changes, &is_new), (now, keep))
+            below.records.prepare(below.number, head.encode()?.into(), changes, &is_new, now, keep)
         })
     }
 
@@ -155,7 +155,7 @@ impl State {
         let (store, keys, events) = (self.store.clone(), self.idempotency_keys.clone(), self.events.clone());
         let newest = Layer { number: u64::MAX, store, keys, events };
         Frozen::new(move |to| {
-            let (number, ledger, stored) = scan.map_err(io::Error::other)?;
+            let (number, totals, stored) = scan.map_err(io::Error::other)?;
             let mut records: Changes<'_, _> = Box::new(stored.map(|record| record.map_err(io::Error::other)));
             for layer in
                 below.frozen.iter().map(|it| &**it).chain(iter::once(&newest)).filter(|it| it.number > number)
@@ -165,7 +165,7 @@ impl State {
             let dropped = head.events.last_dropped;
             let kept =
                 records.filter(|it| !it.as_ref().is_ok_and(|(key, _)| keys::is_event_through(key, dropped)));
-            Stream::write(&ledger, &head.encode()?, Box::new(kept), to)
+            Stream::write(&totals, &head.encode()?, Box::new(kept), to)
         })
     }
 
@@ -181,9 +181,13 @@ impl State {
     }
 
     /// Loads a stream into a new engine.
-    pub(in crate::actors) fn load(mut stream: Stream<'_>, home: &Home, name: u64) -> Result<Self, Failed> {
+    pub(in crate::actors) fn load(
+        mut stream: Stream<'_>,
+        records_config: &RecordsConfig,
+        name: u64,
+    ) -> Result<Self, Failed> {
         let head = std::mem::take(&mut stream.head);
-        let records = stream.load(home, name, |key, value| {
+        let records = stream.load(records_config, name, |key, value| {
             let is_valid =
                 key[0] != keys::ACTORS || keys::actor_in(key).is_some() && ActorRecord::parse(value).is_ok();
             if is_valid {
@@ -248,7 +252,7 @@ impl State {
 
 impl LowerLayers {
     pub(in crate::actors) fn key_usage(&self, now: u64, retention: u64) -> (u64, u64) {
-        let Sum { count, bytes, .. } = self.ledger.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
+        let Sum { count, bytes, .. } = self.totals.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
         self.frozen
             .iter()
             .fold((count, bytes), |(count, bytes), it| (count + it.keys.by_time.len(), bytes + it.keys.bytes))

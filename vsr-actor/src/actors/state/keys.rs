@@ -15,7 +15,7 @@ pub(super) const IDEMPOTENCY_KEYS: u8 = 0x40;
 pub(super) const EVENTS_BY_ACTOR: u8 = 0x80;
 pub(super) const EVENTS: u8 = LOG_TABLE;
 
-/// The classes of the ledger.
+/// The classes of the totals.
 pub(super) const KEY_CLASS: usize = 0;
 pub(super) const EVENT_CLASS: usize = 1;
 

@@ -16,7 +16,7 @@ use crate::{
     encoding::on_disk::{Reading, Unsaved},
 };
 use std::{iter, sync::Arc};
-use vsr_disk::{Bytes, Change, Ledger, ReadError, Records};
+use vsr_disk::{Bytes, Change, ReadError, RecordTotals, Records};
 
 /// The tables at one checkpoint.
 #[derive(Debug)]
@@ -34,20 +34,20 @@ pub(in crate::actors) struct LowerLayers {
     pub(in crate::actors) records: Arc<Records>,
     /// The number of the last checkpoint that was begun.
     pub(super) number: u64,
-    /// The number and the ledger of the records without `frozen`.
+    /// The number and the totals of the records without `frozen`.
     released: u64,
-    pub(super) ledger: Arc<Ledger>,
+    pub(super) totals: Arc<RecordTotals>,
 }
 
 impl LowerLayers {
     pub(super) fn of(records: Arc<Records>) -> Self {
-        let (number, ledger) = records.ledger().unwrap_or_default();
-        Self { frozen: Vec::new(), records, number, released: number, ledger }
+        let (number, totals) = records.totals().unwrap_or_default();
+        Self { frozen: Vec::new(), records, number, released: number, totals }
     }
 
-    /// Returns the number and the ledger of the checkpoint that reads see.
-    pub(super) fn published(&self) -> (u64, Arc<Ledger>) {
-        self.records.ledger().unwrap_or_else(|| (self.released, self.ledger.clone()))
+    /// Returns the number and the totals of the checkpoint that reads see.
+    pub(super) fn published(&self) -> (u64, Arc<RecordTotals>) {
+        self.records.totals().unwrap_or_else(|| (self.released, self.totals.clone()))
     }
 
     fn find(&self, actor: &ActorId) -> Option<Found<'_>> {
@@ -237,10 +237,10 @@ impl State {
     /// Takes out the layers that the records show by now. Dropping them takes a while.
     pub(in crate::actors) fn release(&mut self) -> Option<Arc<LowerLayers>> {
         let below = self.below.as_mut().filter(|it| it.records.published() > it.released)?;
-        let (number, ledger) = below.records.ledger()?;
+        let (number, totals) = below.records.totals()?;
         let frozen = below.frozen.iter().filter(|layer| layer.number > number).cloned().collect();
         let rest =
-            LowerLayers { frozen, records: below.records.clone(), ledger, released: number, ..**below };
+            LowerLayers { frozen, records: below.records.clone(), totals, released: number, ..**below };
         Some(std::mem::replace(below, Arc::new(rest)))
     }
 
@@ -285,13 +285,17 @@ impl Layer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use vsr_disk::{Home, MemoryShelf};
+    use vsr_disk::{MemoryEngineSet, RecordsConfig};
 
     /// A backup replica never reads an actor, and a busy actor is patched before each checkpoint reaches it.
     #[test]
     fn the_patches_of_a_busy_actor_are_freed_once_they_are_stored() {
-        let create =
-            || Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 1 << 20 }, 1);
+        let create = || {
+            Records::new(
+                RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 1 << 20 },
+                1,
+            )
+        };
         let actor = ActorId { key: "busy".into(), type_name: "probe".into() };
         let bytes = |round: u8| (0..=255).chain(0..=255).chain([round]).collect::<Vec<u8>>();
         let mut state = State { has_results: true, ..State::default() };

@@ -13,7 +13,7 @@ use crate::{
 };
 use smol_str::SmolStr;
 use std::{convert::Infallible, ops::Range, sync::Arc};
-use vsr_disk::{Bytes, Changes, Ledger, ReadError, merge};
+use vsr_disk::{Bytes, Changes, ReadError, RecordTotals, merge};
 
 /// A stored event, which the index of an actor does not have itself.
 type Indexed = (Position, Option<Event>);
@@ -24,7 +24,7 @@ impl LowerLayers {
         &self,
         prefix: Vec<u8>,
         from: &[u8],
-    ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
+    ) -> Result<(Arc<RecordTotals>, Changes<'static, ReadError>), ReadError> {
         self.records.scan(from, &keys::end_of(prefix), self.number)
     }
 
@@ -84,7 +84,7 @@ impl LowerLayers {
     }
 
     pub(super) fn last_stored_event(&self) -> Option<Position> {
-        self.ledger.classes[EVENT_CLASS].last().and_then(keys::position_in)
+        self.totals.classes[EVENT_CLASS].last().and_then(keys::position_in)
     }
 
     /// Returns whether none has expired behind `after`, and the positions of the stored events from there on that
@@ -94,9 +94,9 @@ impl LowerLayers {
         actor: Option<&ActorId>,
         after: Position,
     ) -> Result<(bool, impl Iterator<Item = Result<Indexed, ReadError>>), ReadError> {
-        let (ledger, records) =
+        let (totals, records) =
             self.scan(keys::of_events(actor), &keys::after(keys::of_event(actor, after)))?;
-        let is_whole = ledger.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
+        let is_whole = totals.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
         let (last, is_index) = (self.last_stored_event(), actor.is_some());
         let events = records.map(move |record| match record? {
             (key, _) if is_index => {

@@ -90,8 +90,8 @@ impl Checkpoints {
                 self.erasing.job.due = Some(now.after(COMPACTION_RETRY));
             }
             None if self.erasing.job.is_due(now) => {
-                let shelf = self.shelf.clone();
-                self.erasing.job.start(move || shelf.note_erased(engine, erasure));
+                let engine_set = self.engine_set.clone();
+                self.erasing.job.start(move || engine_set.note_erased(engine, erasure));
             }
             None => {}
         }

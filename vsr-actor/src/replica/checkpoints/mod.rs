@@ -27,7 +27,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Now, OpNumber, Replica, Snapshot, Time};
-use vsr_disk::{Checkpoint, EngineError, Home, Records, Shelf, Whole};
+use vsr_disk::{Checkpoint, EngineError, EngineSet, FullSnapshot, Records, RecordsConfig};
 
 /// Each of the two caches gets one part in this many of the memory. As much again is set aside, because several
 /// threads fill it, and the allocator keeps the evicted entries of each.
@@ -65,17 +65,17 @@ fn retry_pause(error: &EngineError) -> Duration {
     if error.may_pass() { COMPACTION_RETRY } else { DAMAGE_RETRY }
 }
 
-pub(super) fn home(shelf: Arc<dyn Shelf>, config: &Config) -> Home {
-    Home { shelf, cache_bytes: config.actor_memory_bytes / CACHE_SHARE }
+pub(super) fn records_config(engine_set: Arc<dyn EngineSet>, config: &Config) -> RecordsConfig {
+    RecordsConfig { engine_set, cache_bytes: config.actor_memory_bytes / CACHE_SHARE }
 }
 
 pub(super) fn checkpoint_of(snapshot: &Arc<Snapshot>) -> Option<&Arc<Checkpoint>> {
     let blob: &dyn Any = &**snapshot.whole().state().blob();
-    blob.downcast_ref().map(Whole::checkpoint)
+    blob.downcast_ref().map(FullSnapshot::checkpoint)
 }
 
 pub(super) struct Checkpoints {
-    shelf: Arc<dyn Shelf>,
+    engine_set: Arc<dyn EngineSet>,
     /// Those of the state machine.
     records: Option<Arc<Records>>,
     /// The durable snapshot that was last seen.
@@ -99,9 +99,9 @@ pub(super) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(super) fn new(shelf: Arc<dyn Shelf>, opened: Option<&Checkpoint>) -> Self {
+    pub(super) fn new(engine_set: Arc<dyn EngineSet>, opened: Option<&Checkpoint>) -> Self {
         Self {
-            shelf,
+            engine_set,
             records: opened.map(|checkpoint| checkpoint.records().clone()),
             seen: OpNumber(0),
             flushed: OpNumber(0),
@@ -123,7 +123,7 @@ impl Checkpoints {
     }
 
     pub(super) fn is_on_disk(&self) -> bool {
-        self.shelf.directory().is_some()
+        self.engine_set.directory().is_some()
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
@@ -166,9 +166,9 @@ impl Checkpoints {
 
     /// Removes what a failed restore has written.
     pub(super) fn remove_unneeded(&self) -> Job<()> {
-        let shelf = self.shelf.clone();
+        let engine_set = self.engine_set.clone();
         let needed = self.needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Job::start(move || shelf.remove_others(&needed))
+        Job::start(move || engine_set.remove_others(&needed))
     }
 
     /// Notices a new durable snapshot, and new records.
@@ -235,7 +235,7 @@ impl Checkpoints {
         }
         status.rewritten_bytes.take_if(|_| self.rewriting.is_idle());
         let engine_bytes = self.space.take_outcome(status, config);
-        self.space.start_job(&self.shelf, status, time, core.last_applied());
+        self.space.start_job(&self.engine_set, status, time, core.last_applied());
 
         if (status.is_nearly_full() || self.rewriting.awaits_scans.is_some())
             && time >= self.next_eager_checkpoint
@@ -266,13 +266,13 @@ impl Checkpoints {
 
     fn start_jobs(&mut self, core: &Replica, now: Time) {
         if self.flush.is_due(now) {
-            let (shelf, needed) = (self.shelf.clone(), self.needed.clone());
+            let (engine_set, needed) = (self.engine_set.clone(), self.needed.clone());
             let checkpoint = core.durable_snapshot().and_then(checkpoint_of).cloned();
             let op = self.seen;
             self.flush.start(move || {
                 checkpoint.iter().for_each(Checkpoint::publish);
                 let needed = needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                shelf.remove_others(&needed);
+                engine_set.remove_others(&needed);
                 checkpoint.map_or(Ok(OpNumber(0)), |checkpoint| checkpoint.records().flush().map(|()| op))
             });
         }

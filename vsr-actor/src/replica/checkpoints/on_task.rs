@@ -26,7 +26,7 @@ impl ReplicaTask {
         Some(Box::new(move || {
             previous.iter().for_each(Checkpoint::publish);
             let checkpoint = plan().map_err(|error| BlobError::new(ErrorChain(&*error).to_string()))?;
-            let whole = checkpoint.whole();
+            let whole = checkpoint.full_snapshot();
             Ok((Frozen::new(move |to| checkpoint.write(to)), Some(whole)))
         }))
     }

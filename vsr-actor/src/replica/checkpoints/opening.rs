@@ -6,7 +6,7 @@ use crate::{
 };
 use std::{io, sync::Arc};
 use vsr_core::{LogState, Restored, Snapshot, State};
-use vsr_disk::{Checkpoint, EngineError, Home, Shelf};
+use vsr_disk::{Checkpoint, EngineError, EngineSet, RecordsConfig};
 
 /// Returns whether a state has only changes. It may block.
 pub(in crate::replica) fn is_checkpoint(state: &State) -> Result<bool, EngineError> {
@@ -18,23 +18,25 @@ pub(in crate::replica) fn is_checkpoint(state: &State) -> Result<bool, EngineErr
 /// Returns the checkpoint, if the snapshot is one. A replica whose records are damaged gives up its log, so that it
 /// fetches the state from the others.
 pub(in crate::replica) async fn open(
-    home: &Home,
+    records_config: &RecordsConfig,
     restored: &mut Restored,
     persisted: &Persisted,
 ) -> Result<Option<Arc<Checkpoint>>, StorageError> {
     let Some(snapshot) = restored.snapshot.clone() else { return Ok(None) };
     let membership = restored.record.as_ref().and_then(|record| record.membership.as_ref());
-    let (home, has_peers) = (home.clone(), membership.is_some_and(|it| it.members.len() > 1));
+    let (records_config, has_peers) =
+        (records_config.clone(), membership.is_some_and(|it| it.members.len() > 1));
     let mut job = Job::start(move || {
         let open = || {
-            let checkpoint = Checkpoint::open(&home, &mut StateReader::new(snapshot.state()), has_peers)?;
-            Ok((Snapshot::clone(&snapshot).with_whole_state(checkpoint.whole()), checkpoint))
+            let checkpoint =
+                Checkpoint::open(&records_config, &mut StateReader::new(snapshot.state()), has_peers)?;
+            Ok((Snapshot::clone(&snapshot).with_whole_state(checkpoint.full_snapshot()), checkpoint))
         };
         if is_checkpoint(snapshot.state())? {
             return open().map(Some);
         }
         // A whole state is loaded into a new engine, which may need the space of those that earlier starts have left.
-        home.shelf.remove_others(&[]);
+        records_config.engine_set.remove_others(&[]);
         Ok(None)
     });
     job.done().await;
@@ -59,9 +61,9 @@ pub(in crate::replica) async fn open(
     }
 }
 
-pub(in crate::replica) async fn last_erasure(shelf: Arc<dyn Shelf>) -> Option<u64> {
-    shelf.directory()?;
-    let mut job = Job::start(move || shelf.erased());
+pub(in crate::replica) async fn last_erasure(engine_set: Arc<dyn EngineSet>) -> Option<u64> {
+    engine_set.directory()?;
+    let mut job = Job::start(move || engine_set.erased());
     job.done().await;
     job.take().flatten().flatten()
 }

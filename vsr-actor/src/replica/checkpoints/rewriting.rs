@@ -60,8 +60,8 @@ impl Rewriting {
 
     /// Asks for a rewrite if the files are too large, or if an earlier process has left one unfinished.
     pub(super) fn consider(&mut self, records: &Records, file_bytes: u64, status: &DiskStatus) {
-        let Some((_, ledger)) = records.ledger() else { return };
-        let live = ledger.total().bytes;
+        let Some((_, totals)) = records.totals() else { return };
+        let live = totals.total().bytes;
         let excess = file_bytes.saturating_sub(live);
         self.overhead = self.overhead.min(excess).min(live);
 

@@ -99,11 +99,14 @@ fn read_some(mut scan: Scan) -> Progress {
 mod tests {
     use super::*;
     use std::{future::poll_fn, io, iter, task::Poll};
-    use vsr_disk::{Home, MemoryShelf};
+    use vsr_disk::{MemoryEngineSet, RecordsConfig};
 
     #[tokio::test]
     async fn a_block_that_stays_unreadable_is_reported_as_damage() {
-        let records = Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 0 }, 1);
+        let records = Records::new(
+            RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 0 },
+            1,
+        );
         let mut scrub = Scrub::new(true);
         for _ in 0..5 {
             let error =
@@ -119,7 +122,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_scan_repeats_each_week() {
-        let records = Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 0 }, 1);
+        let records = Records::new(
+            RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 0 },
+            1,
+        );
         let mut scrub = Scrub::new(true);
         for week in 0..3 {
             let now = Time(0).after(INTERVAL * week);

@@ -4,7 +4,7 @@ use super::background_job::BackgroundJob;
 use crate::{Config, encoding::on_disk::DiskStatus};
 use std::{io, sync::Arc, time::Duration};
 use vsr_core::{OpNumber, Time};
-use vsr_disk::{Shelf, Space};
+use vsr_disk::{EngineSet, Space};
 
 /// The pause between two measurements while operations arrive or the volume is nearly full, and otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(500);
@@ -77,7 +77,7 @@ impl SpaceWatch {
 
     pub(super) fn start_job(
         &mut self,
-        shelf: &Arc<dyn Shelf>,
+        engine_set: &Arc<dyn EngineSet>,
         status: &DiskStatus,
         now: Time,
         applied: OpNumber,
@@ -88,9 +88,9 @@ impl SpaceWatch {
         }));
 
         if self.job.is_due(now) {
-            let shelf = shelf.clone();
+            let engine_set = engine_set.clone();
             self.measured = Some((now, applied));
-            self.job.start(move || shelf.space());
+            self.job.start(move || engine_set.space());
         }
     }
 }

@@ -5,7 +5,7 @@ mod file_log;
 
 use super::{
     background::{Job, write_state},
-    checkpoints::{home, is_checkpoint},
+    checkpoints::{is_checkpoint, records_config},
     machine::{Machine, MachineType, StateReader, freeze, restore},
 };
 use crate::{
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use vsr_core::{
     ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored, StartError,
 };
-use vsr_disk::Shelf;
+use vsr_disk::EngineSet;
 
 impl From<RemainsError> for ReplicaError {
     fn from(error: RemainsError) -> Self {
@@ -35,7 +35,7 @@ struct Source {
     entries: Vec<Entry>,
     description: Description,
     /// The records that its snapshot needs if that is a checkpoint.
-    shelf: Option<Arc<dyn Shelf>>,
+    engine_set: Option<Arc<dyn EngineSet>>,
 }
 
 impl Source {
@@ -44,7 +44,7 @@ impl Source {
             entries: restored.entries.clone(),
             remains: Remains::new(restored)?,
             description,
-            shelf: FileLog::shelf_of(from),
+            engine_set: FileLog::engine_set_of(from),
         })
     }
 
@@ -54,7 +54,7 @@ impl Source {
             remains: Remains::empty(config),
             entries: Vec::new(),
             description: Description::default(),
-            shelf: None,
+            engine_set: None,
         }
     }
 }
@@ -71,7 +71,7 @@ pub(crate) fn check_version(own: &MachineType, membership: Option<&Membership>) 
 
 /// Creates a group of one in an empty storage. Returns once it is durable.
 async fn found(
-    Source { mut remains, entries, description, shelf }: Source,
+    Source { mut remains, entries, description, engine_set }: Source,
     mut machine: Machine,
     cluster: ClusterId,
     replica: ReplicaId,
@@ -85,7 +85,7 @@ async fn found(
     let mut config = Config::new(replica, Vec::new());
     (config.cluster, config.group) = (cluster, remains.record().group);
     config.identity_seed = Some(entropy());
-    let (stage, types_file, scratch) = (storage.stage(), storage.types_file(), storage.shelf());
+    let (stage, types_file, scratch) = (storage.stage(), storage.types_file(), storage.engine_set());
     let mut job = Job::start(move || {
         let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
         let version = remains.record().membership.as_ref().map(|it| it.version);
@@ -94,9 +94,9 @@ async fn found(
             let has_only_changes = is_checkpoint(state)
                 .map_err(|error| StorageError::caused_by("cannot read the snapshot", error))?;
             // A whole state may not fit into memory, so it passes through an engine in the new directory.
-            let shelf = if has_only_changes { shelf } else { scratch.clone() };
-            if let Some((machine, shelf)) = machine.on_disk().zip(shelf) {
-                machine.attach(home(shelf, &crate::Config::default()), None);
+            let engine_set = if has_only_changes { engine_set } else { scratch.clone() };
+            if let Some((machine, engine_set)) = machine.on_disk().zip(engine_set) {
+                machine.attach(records_config(engine_set, &crate::Config::default()), None);
             }
             restore(machine.get_mut(), &types, StateReader::new(state))?;
         }
@@ -113,7 +113,7 @@ async fn found(
         let stored_type = frozen.stored_type;
         let state = write_state(frozen, stage)?;
         drop(machine);
-        scratch.inspect(|shelf| shelf.remove_others(&[]));
+        scratch.inspect(|engine_set| engine_set.remove_others(&[]));
         types.check_written(&state, stored_type)?;
         types_file.map(|file| types.keep_in(file)).transpose()?;
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))

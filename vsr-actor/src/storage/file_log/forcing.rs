@@ -77,9 +77,9 @@ impl FileLog {
     }
 
     /// Returns the records of actors that belong to a replica's directory, or to a snapshot file in one.
-    pub(crate) fn shelf_of(from: &Path) -> Option<Arc<dyn vsr_disk::Shelf>> {
+    pub(crate) fn engine_set_of(from: &Path) -> Option<Arc<dyn vsr_disk::EngineSet>> {
         let directory = if from.is_dir() { from } else { from.parent()? };
-        super::shelf_at(replacement::current_path(directory, ACTOR_RECORDS))
+        super::engine_set_at(replacement::current_path(directory, ACTOR_RECORDS))
     }
 
     fn described(&self, found: Option<Inspection>) -> Result<(Restored, Description), StorageError> {

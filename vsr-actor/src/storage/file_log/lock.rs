@@ -1,9 +1,9 @@
 //! Locks a directory for one replica. The operating system releases the lock when the process exits.
 
 use super::{
+    engine_set_at,
     files::{failed_at, owner_only},
     names::ACTOR_RECORDS,
-    shelf_at,
 };
 use crate::StorageError;
 use std::{
@@ -46,8 +46,8 @@ pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
 
 /// Waits for the commits and compactions of a stopped replica, which continue after it has released the lock.
 pub(super) fn wait_for_engines(directory: &Path) -> Result<(), StorageError> {
-    let Some(shelf) = shelf_at(directory.join(ACTOR_RECORDS)) else { return Ok(()) };
-    let check = || if shelf.is_in_use() { Err(TryLockError::WouldBlock) } else { Ok(()) };
+    let Some(engine_set) = engine_set_at(directory.join(ACTOR_RECORDS)) else { return Ok(()) };
+    let check = || if engine_set.is_in_use() { Err(TryLockError::WouldBlock) } else { Ok(()) };
     wait(&check, directory, "try again when it has finished writing its actors")
 }
 

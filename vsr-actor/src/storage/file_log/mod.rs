@@ -47,7 +47,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
-use vsr_disk::Shelf;
+use vsr_disk::EngineSet;
 use work::Work;
 use writer::Writer;
 
@@ -97,7 +97,7 @@ struct Open {
     hold: Option<Hold>,
     stages: Stages,
     erasures: Arc<erasing::Erasures>,
-    shelf: Option<Arc<dyn Shelf>>,
+    engine_set: Option<Arc<dyn EngineSet>>,
     persisted: Persisted,
 }
 
@@ -266,10 +266,10 @@ impl LogStorage for FileLog {
         Some(self.directory.join(names::TYPES))
     }
 
-    fn shelf(&self) -> Option<Arc<dyn Shelf>> {
-        let shelf = match &self.open {
-            Some(open) => open.shelf.clone()?,
-            None => shelf_at(self.directory.join(names::ACTOR_RECORDS))?,
+    fn engine_set(&self) -> Option<Arc<dyn EngineSet>> {
+        let engine_set = match &self.open {
+            Some(open) => open.engine_set.clone()?,
+            None => engine_set_at(self.directory.join(names::ACTOR_RECORDS))?,
         };
         if let Some(open) = self.open.as_ref().filter(|_| self.durability != Durability::Sync) {
             open.persisted.note(
@@ -277,7 +277,7 @@ impl LogStorage for FileLog {
                  must fetch all actors from the others again",
             );
         }
-        Some(shelf)
+        Some(engine_set)
     }
 
     fn begin_erasure(&mut self) {
@@ -295,9 +295,9 @@ impl LogStorage for FileLog {
     }
 }
 
-fn shelf_at(_directory: PathBuf) -> Option<Arc<dyn Shelf>> {
+fn engine_set_at(_directory: PathBuf) -> Option<Arc<dyn EngineSet>> {
     #[cfg(feature = "disk")]
-    return Some(Arc::new(vsr_disk::DirectoryShelf::new(_directory)));
+    return Some(Arc::new(vsr_disk::DirectoryEngineSet::new(_directory)));
     #[cfg(not(feature = "disk"))]
     None
 }
@@ -331,15 +331,15 @@ fn open(
     let hold = paused::is_paused().then(Hold::default);
     let erasures = opened.engine.erasing.counts.clone();
     let stages = Stages::new(files);
-    let shelf = shelf_at(directory.join(names::ACTOR_RECORDS));
-    let (used_stages, used_shelf) = (stages.clone(), shelf.clone());
+    let engine_set = engine_set_at(directory.join(names::ACTOR_RECORDS));
+    let (used_stages, used_engine_set) = (stages.clone(), engine_set.clone());
     let release = move || {
         used_stages.close();
-        used_shelf.inspect(|shelf| shelf.close());
+        used_engine_set.inspect(|engine_set| engine_set.close());
         drop(lock);
     };
     let writer =
         Writer::start(&pool::POOL, Work::new(opened.engine, persisted.clone(), hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
-    Ok((Open { writer, hold, stages, erasures, shelf, persisted }, opened.restored))
+    Ok((Open { writer, hold, stages, erasures, engine_set, persisted }, opened.restored))
 }

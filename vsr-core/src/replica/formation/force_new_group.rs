@@ -25,7 +25,8 @@ use crate::{
 use alloc::{
     boxed::Box,
     sync::Arc,
-    vec::{self, IntoIter, Vec},
+    vec,
+    vec::{IntoIter, Vec},
 };
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;

@@ -3,21 +3,21 @@
 use super::super::names::ACTOR_RECORDS;
 use crate::{FileLog, LogStorage, Persisted};
 use std::sync::Arc;
-use vsr_disk::Shelf;
+use vsr_disk::EngineSet;
 use vsr_test_support::Directory;
 
-async fn open(directory: &Directory) -> (FileLog, Arc<dyn Shelf>) {
+async fn open(directory: &Directory) -> (FileLog, Arc<dyn EngineSet>) {
     let mut log = FileLog::new(directory.to_path_buf());
     log.open(Persisted::default()).await.unwrap();
-    let shelf = log.shelf().unwrap();
-    (log, shelf)
+    let engine_set = log.engine_set().unwrap();
+    (log, engine_set)
 }
 
 #[tokio::test]
 async fn a_wipe_removes_nothing_while_an_engine_is_in_use() {
     let directory = Directory::default();
-    let (log, shelf) = open(&directory).await;
-    let engine = shelf.create(1, 1 << 20).unwrap();
+    let (log, engine_set) = open(&directory).await;
+    let engine = engine_set.create(1, 1 << 20).unwrap();
     drop(log);
     let error = FileLog::new(directory.to_path_buf()).wipe().unwrap_err().to_string();
     assert!(error.contains("in use"), "{error}");

@@ -117,7 +117,7 @@ async fn actors_on_a_log_without_fsyncs_get_a_warning() {
     for (durability, warns) in [(Durability::Sync, false), (Durability::None, true)] {
         let (mut log, persisted) = (FileLog::new(&directory).durability(durability), Persisted::default());
         log.open(persisted.clone()).await.expect("it is new");
-        assert!(log.shelf().is_some());
+        assert!(log.engine_set().is_some());
         let notes = persisted.take_events().map(|events| events.notes).unwrap_or_default();
         assert_eq!(notes.iter().any(|note| note.contains("must fetch all actors")), warns);
         log.close().await;

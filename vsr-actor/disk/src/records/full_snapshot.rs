@@ -14,24 +14,24 @@ use vsr_core::{Blob, BlobError, State, StateDigest};
 /// A reader that goes on in order can finish although later checkpoints replace this one, and may repeat its last
 /// read. Any other offset starts a new scan, which is possible only until then.
 #[derive(Debug)]
-pub struct Whole {
+pub struct FullSnapshot {
     checkpoint: Arc<Checkpoint>,
     bytes: u64,
 }
 
 impl Checkpoint {
-    /// Returns the stream as a state. Its length and digest follow from the ledger.
+    /// Returns the stream as a state. Its length and digest follow from the totals.
     #[must_use]
-    pub fn whole(self: &Arc<Self>) -> State {
-        let start = start(&self.header.ledger, &self.head);
-        let records = self.header.ledger.total();
+    pub fn full_snapshot(self: &Arc<Self>) -> State {
+        let start = start(&self.header.totals, &self.head);
+        let records = self.header.totals.total();
 
         let mut digest = StateDigest::new();
         digest.update(&start);
         digest.update(&END);
 
         let bytes = (start.len() + END.len()) as u64 + records.bytes;
-        let snapshot = Whole { checkpoint: self.clone(), bytes };
+        let snapshot = FullSnapshot { checkpoint: self.clone(), bytes };
         State::new(Arc::new(snapshot), digest.finish().wrapping_add(records.hash))
     }
 
@@ -50,8 +50,8 @@ impl Checkpoint {
 
     fn new_cursor(&self) -> Result<Cursor, BlobError> {
         let outdated = |_| BlobError::new("a newer checkpoint has replaced the one that was being sent");
-        let (_, ledger, records) = self.records.scan_all(self.header.number).map_err(outdated)?;
-        Ok(Cursor { offset: 0, bytes: start(&ledger, &self.head), records: Some(records) })
+        let (_, totals, records) = self.records.scan_all(self.header.number).map_err(outdated)?;
+        Ok(Cursor { offset: 0, bytes: start(&totals, &self.head), records: Some(records) })
     }
 
     /// Opens a scan for each reader that has been announced, while that is still possible.
@@ -61,7 +61,7 @@ impl Checkpoint {
     }
 }
 
-impl Whole {
+impl FullSnapshot {
     /// Returns the checkpoint.
     #[must_use]
     pub fn checkpoint(&self) -> &Arc<Checkpoint> {
@@ -69,7 +69,7 @@ impl Whole {
     }
 }
 
-impl Blob for Whole {
+impl Blob for FullSnapshot {
     fn len(&self) -> u64 {
         self.bytes
     }

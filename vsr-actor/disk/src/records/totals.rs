@@ -103,7 +103,7 @@ fn class_of(key: &[u8]) -> Option<usize> {
 
 /// How long the records of a class stay.
 #[derive(Clone, Copy, Debug)]
-pub struct Keep {
+pub struct Retention {
     /// The retention in nanoseconds.
     pub time: u64,
     /// The budget.
@@ -114,7 +114,7 @@ pub struct Keep {
     pub starts_over: bool,
 }
 
-impl Keep {
+impl Retention {
     pub(super) const ALL: Self = Self { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
 }
 
@@ -149,8 +149,8 @@ impl Segment {
     }
 
     /// Returns whether the segment may grow to include a later time.
-    fn has_room_for(&self, time: u64, keep: Keep) -> bool {
-        time - self.oldest() < keep.time / TIME_SHARE && self.sum.bytes < keep.bytes / BYTES_SHARE
+    fn has_room_for(&self, time: u64, retention: Retention) -> bool {
+        time - self.oldest() < retention.time / TIME_SHARE && self.sum.bytes < retention.bytes / BYTES_SHARE
     }
 
     fn extend_to(&mut self, time: u64) {
@@ -203,7 +203,7 @@ impl Class {
     }
 
     /// Records with new times must be added in the order of those.
-    fn add(&mut self, key: &Bytes, value: &[u8], keep: Keep) {
+    fn add(&mut self, key: &Bytes, value: &[u8], retention: Retention) {
         let time = time_of(value);
         let log_key = (key[0] == LOG_TABLE).then(|| key.clone());
         self.last = self.last.take().max(log_key.clone());
@@ -216,7 +216,7 @@ impl Class {
 
         match self.segments.back_mut() {
             Some(last) if time <= last.newest() => {}
-            Some(last) if last.has_room_for(time, keep) => last.extend_to(time),
+            Some(last) if last.has_room_for(time, retention) => last.extend_to(time),
             _ => self.segments.push_back(Segment { times: (time, time), sum: Sum::default(), keys: None }),
         }
 
@@ -233,8 +233,8 @@ impl Class {
         }
     }
 
-    fn expire(&mut self, now: u64, keep: Keep) {
-        while let Some(segment) = self.pop_expired(now, keep) {
+    fn expire(&mut self, now: u64, retention: Retention) {
+        while let Some(segment) = self.pop_expired(now, retention) {
             self.sum = self.sum.minus(segment.sum);
             self.expired_through = Some(segment.newest());
 
@@ -243,10 +243,10 @@ impl Class {
         }
     }
 
-    fn pop_expired(&mut self, now: u64, keep: Keep) -> Option<Segment> {
+    fn pop_expired(&mut self, now: u64, retention: Retention) -> Option<Segment> {
         let first = self.segments.front()?;
-        let is_too_old = first.newest().saturating_add(keep.time) <= now;
-        let is_evicted = keep.evicts && self.sum.bytes > keep.bytes;
+        let is_too_old = first.newest().saturating_add(retention.time) <= now;
+        let is_evicted = retention.evicts && self.sum.bytes > retention.bytes;
 
         if is_too_old || is_evicted { self.segments.pop_front() } else { None }
     }
@@ -267,14 +267,14 @@ impl Class {
 
 /// What the records of one checkpoint add up to.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Ledger {
+pub struct RecordTotals {
     /// The permanent records.
     pub permanent: Sum,
     /// The expiring records.
     pub classes: [Class; 2],
 }
 
-impl Ledger {
+impl RecordTotals {
     /// Returns the sum of all records that have not expired.
     #[must_use]
     pub fn total(&self) -> Sum {
@@ -285,15 +285,15 @@ impl Ledger {
         class_of(key).is_some_and(|class| Some(time_of(value)) <= self.classes[class].expired_through)
     }
 
-    pub(super) fn add(&mut self, key: &Bytes, value: &[u8], keep: [Keep; 2]) {
+    pub(super) fn add(&mut self, key: &Bytes, value: &[u8], retention: [Retention; 2]) {
         match class_of(key) {
-            Some(class) => self.classes[class].add(key, value, keep[class]),
+            Some(class) => self.classes[class].add(key, value, retention[class]),
             None => self.permanent = self.permanent.plus(Sum::of(key, value)),
         }
     }
 
     /// Adds the new values among changes that are sorted by key.
-    pub(super) fn add_all(&mut self, changes: &[Change], keep: [Keep; 2]) {
+    pub(super) fn add_all(&mut self, changes: &[Change], retention: [Retention; 2]) {
         let mut added: Vec<_> =
             changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
 
@@ -302,7 +302,7 @@ impl Ledger {
         added[first_expiring..].sort_by_cached_key(|(_, value)| time_of(value));
 
         for (key, value) in added {
-            self.add(key, value, keep);
+            self.add(key, value, retention);
         }
     }
 
@@ -316,17 +316,17 @@ impl Ledger {
     }
 
     /// Expires all records of the classes that start over. It must be called before the new records are added.
-    pub(super) fn start_over(&mut self, keep: [Keep; 2]) {
-        for (class, keep) in self.classes.iter_mut().zip(keep) {
-            if keep.starts_over {
-                class.expire(u64::MAX, keep);
+    pub(super) fn start_over(&mut self, retention: [Retention; 2]) {
+        for (class, retention) in self.classes.iter_mut().zip(retention) {
+            if retention.starts_over {
+                class.expire(u64::MAX, retention);
             }
         }
     }
 
-    pub(super) fn expire(&mut self, now: u64, keep: [Keep; 2]) {
-        for (class, keep) in self.classes.iter_mut().zip(keep) {
-            class.expire(now, keep);
+    pub(super) fn expire(&mut self, now: u64, retention: [Retention; 2]) {
+        for (class, retention) in self.classes.iter_mut().zip(retention) {
+            class.expire(now, retention);
         }
     }
 
@@ -346,8 +346,8 @@ impl Ledger {
     pub(super) fn expired(self: &Arc<Self>) -> Expired {
         let mut expired = Expired::default();
         if self.classes.iter().any(|class| class.expired_through.is_some()) {
-            let ledger = self.clone();
-            expired.records = Some(Arc::new(move |key, value| ledger.has_expired(key, value)));
+            let totals = self.clone();
+            expired.records = Some(Arc::new(move |key, value| totals.has_expired(key, value)));
         }
 
         let [_, log_class] = &self.classes;

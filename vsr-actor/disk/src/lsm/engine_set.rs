@@ -4,7 +4,7 @@ use super::{
     files::{failed, sync_directory, unless},
     generations::{Generations, tree_in, tree_numbers},
 };
-use crate::{Engine, EngineError, Shelf, Space, lock};
+use crate::{Engine, EngineError, EngineSet, Space, lock};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind},
@@ -18,12 +18,12 @@ const DAMAGED: &str = "damaged";
 /// Has the last finished erasure, as a number in a line of text.
 const ERASED: &str = "erased";
 
-/// A force moves the earlier files to a directory beside the shelf, whose name starts like this.
+/// A force moves the earlier files to a directory beside the engine set, whose name starts like this.
 const BEFORE_FORCE: &str = "before-e";
 
-/// A [`Shelf`] in a directory, which it creates with its first engine.
+/// An [`EngineSet`] in a directory, which it creates with its first engine.
 #[derive(Debug)]
-pub struct DirectoryShelf {
+pub struct DirectoryEngineSet {
     directory: PathBuf,
     /// Held while an engine exists without its lock.
     creating: Mutex<()>,
@@ -31,8 +31,8 @@ pub struct DirectoryShelf {
     is_closed: Mutex<bool>,
 }
 
-impl DirectoryShelf {
-    /// Creates a shelf without accessing the directory.
+impl DirectoryEngineSet {
+    /// Creates an engine set without accessing the directory.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
         Self { directory, creating: Mutex::default(), is_closed: Mutex::default() }
@@ -71,7 +71,7 @@ impl DirectoryShelf {
         Ok(paths)
     }
 
-    /// Fails if the shelf is closed, and otherwise keeps it open until the guard is dropped.
+    /// Fails if the engine set is closed, and otherwise keeps it open until the guard is dropped.
     fn keep_open(&self) -> io::Result<MutexGuard<'_, bool>> {
         let is_closed = lock(&self.is_closed);
         if *is_closed { Err(io::Error::other("the replica has stopped")) } else { Ok(is_closed) }
@@ -133,7 +133,7 @@ fn readable_entries(directory: &Path) -> impl Iterator<Item = fs::DirEntry> {
     fs::read_dir(directory).into_iter().flatten().flatten()
 }
 
-impl Shelf for DirectoryShelf {
+impl EngineSet for DirectoryEngineSet {
     fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let place = self.place(name);
         let lock = self.create_place(&place).map_err(|error| failed(place.clone(), error))?;
