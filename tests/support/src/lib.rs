@@ -13,7 +13,7 @@ mod waiting;
 
 pub use directory::Directory;
 pub use disk::{Disk, Fault};
-pub use network::{free_ports, get, http};
+pub use network::{free_ports, get, http, probe_port};
 pub use process::{Process, command};
 pub use random::Random;
 pub use waiting::{PATIENCE, until, until_some};

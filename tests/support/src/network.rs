@@ -8,6 +8,7 @@ use std::{
     sync::Mutex,
     time::Instant,
 };
+use tokio::net::TcpSocket;
 
 /// Below the ports of `vsr-test chaos`, of the fixtures, and those that the system assigns.
 const PORTS: Range<u16> = 10_000..19_984;
@@ -29,10 +30,21 @@ pub fn free_ports(count: u16) -> u16 {
             continue;
         };
         left.start += count;
-        if (left.start - count..left.start).all(|port| bind(port).is_some()) {
+        if (left.start - count..left.start).all(|port| probe_port(port).is_ok()) {
             return left.start - count;
         }
     }
+}
+
+/// Fails if the port is taken.
+///
+/// The socket does not listen. A child that another thread starts has a copy of it for a moment,
+/// and a copy that listens would keep the port from its test.
+pub fn probe_port(port: u16) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(([127, 0, 0, 1], port).into())?;
+    Ok(socket)
 }
 
 /// Sends raw HTTP, and reads until the answer ends or contains `enough`.

@@ -123,3 +123,15 @@ pub(crate) fn json<T: serde::de::DeserializeOwned>(port: u16, path: &str) -> Res
     let answer = get(("127.0.0.1", port), path).map_err(|error| error.to_string())?;
     serde_json::from_str(answer.split_once("\r\n\r\n").unwrap_or_default().1).map_err(|_| answer)
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_probe_that_lives_on_in_a_child_leaves_the_port_free() {
+    use vsr_test_support::probe_port;
+
+    let port = free_ports(1);
+    let _probe = probe_port(port).unwrap();
+
+    let _listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+    assert!(probe_port(port).is_err());
+}

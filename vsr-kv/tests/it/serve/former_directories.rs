@@ -4,7 +4,7 @@ use super::{
     members::remove,
     process::{Group, Replica},
 };
-use std::{fs, net::TcpListener, path::Path, process::Command};
+use std::{fs, path::Path, process::Command};
 use vsr_test_support::until_some;
 
 /// Keys that all of them have.
@@ -48,9 +48,10 @@ fn directories_of_format_3_start_with_their_old_flags() {
         .expect("it exists");
     turn.lock().expect("files can be locked");
     // The directories of the fixtures store these ports.
-    let addresses = [24_500, 24_501, 24_502].map(|port| format!("127.0.0.1:{port}"));
+    let ports = [24_500, 24_501, 24_502];
+    let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
     for (name, more, keys) in [("members", "", 255), ("restored", " --cluster-id 6694764529502817141", 256)] {
-        let are_free = || addresses.iter().all(|address| TcpListener::bind(address).is_ok()).then_some(());
+        let are_free = || ports.iter().all(|port| vsr_test_support::probe_port(*port).is_ok()).then_some(());
         until_some(are_free, || format!("another program uses one of {addresses:?}"));
         let group = Group::new();
         unpack(name, &group);
