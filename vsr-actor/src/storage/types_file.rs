@@ -38,6 +38,15 @@ pub(crate) fn write(file: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     write().map_err(|error| failed_at(&file.display(), "write", error))
 }
 
+/// Returns the path of another file of the same replica.
+pub(crate) fn beside(types_file: &Path, name: &str) -> std::path::PathBuf {
+    match types_file.file_name().filter(|own| *own != "types") {
+        None => types_file.with_file_name(name),
+        // A custom storage may keep the files of several replicas in one directory.
+        Some(own) => types_file.with_file_name(format!("{}.{name}", own.to_string_lossy())),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,14 +60,5 @@ mod tests {
             assert!(error.to_string().contains("/dev/null/types (check the path)"), "{error}");
             assert!(error.needs_a_person());
         }
-    }
-}
-
-/// Returns the path of another file of the same replica.
-pub(crate) fn beside(types_file: &Path, name: &str) -> std::path::PathBuf {
-    match types_file.file_name().filter(|own| *own != "types") {
-        None => types_file.with_file_name(name),
-        // A custom storage may keep the files of several replicas in one directory.
-        Some(own) => types_file.with_file_name(format!("{}.{name}", own.to_string_lossy())),
     }
 }

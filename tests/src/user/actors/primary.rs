@@ -10,7 +10,7 @@ use vsr_actor::{
     actors::inject::{self, Fork, Handling, Input},
     encoding::{
         on_disk::ReadError,
-        results::{Executor, Lent, Slice},
+        results::{ExecutionBudget, Executor, Lent},
     },
 };
 use vsr_core::Work;
@@ -86,7 +86,7 @@ impl Primary {
 }
 
 impl Executor for Primary {
-    fn execute(&mut self, work: &mut Work, committed: Lent, _: &Slice) -> Result<(), ReadError> {
+    fn execute(&mut self, work: &mut Work, committed: Lent, _: &ExecutionBudget) -> Result<(), ReadError> {
         let Some(item) = work.next_request() else { return Ok(()) };
         let commit = self.status.begin(&Commit::of_work(work, &item));
         let submitted =
