@@ -35,7 +35,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut replicas = Vec::new();
     for (id, mut end) in ids.into_iter().zip(ends) {
         let wires = Wires(wires.clone());
-        let replica = ReplicaBuilder::new(id, ids, Counter::default()).transport(wires).start().await?;
+        let replica =
+            ReplicaBuilder::new(id, ids, Counter::default()).transport(wires).start().await?;
         replicas.push(replica.clone());
         tokio::spawn(async move {
             while let Some(bytes) = end.recv().await {

@@ -37,7 +37,9 @@ struct Line {
 
 impl Line {
     fn from_write(write: Write) -> io::Result<Self> {
-        let Write { record, reset, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
+        let Write {
+            record, reset, snapshot, truncate_above, entries, trim_through, commit, ..
+        } = write;
         let snapshot = snapshot.as_deref().map(encode_snapshot).transpose()?;
         let entries = entries.into_vec();
         Ok(Self { record, reset, snapshot, truncate_above, entries, trim_through, commit })
@@ -146,7 +148,8 @@ impl LogStorage for LogOnDisk {
     }
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let writer = self.writer.as_ref().ok_or_else(|| StorageError::new("the log is not open"))?;
+        let writer =
+            self.writer.as_ref().ok_or_else(|| StorageError::new("the log is not open"))?;
         writer.send(write).map_err(|_| StorageError::new("the log's thread has ended"))?;
         Ok(Appended::Pending)
     }
@@ -158,7 +161,8 @@ fn write_all(path: &Path, mut file: File, writes: mpsc::Receiver<Write>, persist
         let id = write.id;
         if let Err(error) = append_durably(&mut file, write) {
             // The file's content is now unknown, so the replica stops. It reads the file again when it restarts.
-            persisted.fail(StorageError::caused_by(format!("cannot write {}", path.display()), error));
+            persisted
+                .fail(StorageError::caused_by(format!("cannot write {}", path.display()), error));
             return;
         }
         persisted.advance(id);
@@ -210,8 +214,11 @@ async fn set_and_count(directory: &Path, value: &str) -> Result<(Reply, Reply), 
     for id in ids {
         let log = LogOnDisk::new(directory.join(format!("replica-{}.log", id.0)));
         let (transport, mut arrivals) = network.connect(id, 1024);
-        let replica =
-            ReplicaBuilder::new(id, ids, Store::default()).transport(transport).storage(log).start().await?;
+        let replica = ReplicaBuilder::new(id, ids, Store::default())
+            .transport(transport)
+            .storage(log)
+            .start()
+            .await?;
         replicas.push(replica.clone());
 
         deliveries.spawn(async move {
@@ -224,7 +231,13 @@ async fn set_and_count(directory: &Path, value: &str) -> Result<(Reply, Reply), 
     let client = replicas[0].client();
     let key = Bytes::from_static(b"greeting");
     let value = Bytes::copy_from_slice(value.as_bytes());
-    let set = Operation::Set { key, value, condition: Condition::Always, get: true, expiry: Expiry::Clear };
+    let set = Operation::Set {
+        key,
+        value,
+        condition: Condition::Always,
+        get: true,
+        expiry: Expiry::Clear,
+    };
     let old = client.request(set).await?;
     let count = client.request(Operation::Add { key: "runs".into(), delta: 1 }).await?;
 
@@ -241,17 +254,24 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert_eq!(set_and_count(&directory, "hello").await?, (Reply::Nil, Reply::Int(1)));
 
     // All replicas have stopped. Only their three files remain.
-    assert_eq!(set_and_count(&directory, "again").await?, (Reply::Bulk("hello".into()), Reply::Int(2)));
+    assert_eq!(
+        set_and_count(&directory, "again").await?,
+        (Reply::Bulk("hello".into()), Reply::Int(2))
+    );
 
     // A crash during a write leaves half a line. That write was never acknowledged, so nothing is lost.
     let torn = directory.join("replica-0.log");
     OpenOptions::new().append(true).open(&torn)?.write_all(b"0123456789abcdef {\"rec")?;
-    assert_eq!(set_and_count(&directory, "still").await?, (Reply::Bulk("again".into()), Reply::Int(3)));
+    assert_eq!(
+        set_and_count(&directory, "still").await?,
+        (Reply::Bulk("again".into()), Reply::Int(3))
+    );
 
     // Damage in the middle of the log is an error that says what to do.
     let text = fs::read_to_string(&torn)?.replacen("\"reset\":false", "\"reset\":true ", 1);
     fs::write(&torn, text)?;
-    let error = set_and_count(&directory, "never").await.expect_err("the line does not match its checksum");
+    let error =
+        set_and_count(&directory, "never").await.expect_err("the line does not match its checksum");
     println!("refused, as expected: {error}");
 
     fs::remove_dir_all(&directory)?;

@@ -32,11 +32,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let addresses = ids.map(|id| (id, ([127, 0, 0, 1], 7400 + id.0 as u16).into()));
     let (_, own_address) = addresses[id.0 as usize];
-    let tcp = Tcp::bind(own_address, TcpConfig::new(id, ids), StaticAddresses::new(addresses)).await?;
+    let tcp =
+        Tcp::bind(own_address, TcpConfig::new(id, ids), StaticAddresses::new(addresses)).await?;
 
     // With a directory, the total survives when the process is killed and started again.
     let directory = env::temp_dir().join(format!("three_processes/{}", id.0));
-    let replica = tcp.start(ReplicaBuilder::new(id, ids, Counter::default()).data_dir(directory)).await?;
+    let replica =
+        tcp.start(ReplicaBuilder::new(id, ids, Counter::default()).data_dir(directory)).await?;
 
     // The request has no deadline, because the other replicas may be started much later.
     let client = replica.client().with_deadline(Duration::MAX);

@@ -81,12 +81,14 @@ pub async fn run_during<C: Caller>(
         tasks.spawn(repeat(caller, number, histogram()?, phase.clone()));
     }
     tokio::time::sleep(warm_up).await;
-    let (allocated, processor, begun) = (allocations.map(|count| count()), processor_time(), Instant::now());
+    let (allocated, processor, begun) =
+        (allocations.map(|count| count()), processor_time(), Instant::now());
     phase.store(MEASURING, Ordering::Relaxed);
     measurement.await?;
     phase.store(OVER, Ordering::Relaxed);
     let (took, processor) = (begun.elapsed(), processor_time() - processor);
-    let allocations = allocations.map(|count| count()).zip(allocated).map(|(after, before)| after - before);
+    let allocations =
+        allocations.map(|count| count()).zip(allocated).map(|(after, before)| after - before);
     let (mut all, mut acknowledged, mut longest) = (histogram()?, 0, Duration::ZERO);
     while let Some(ended) = tasks.join_next().await {
         let (latencies, count, max) = ended.map_err(|error| error.to_string())??;

@@ -7,8 +7,8 @@ use std::{
 };
 
 fn this(wrapper: &[&str], arguments: &[String]) -> Result<Command, String> {
-    let program =
-        std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
+    let program = std::env::current_exe()
+        .map_err(|error| format!("cannot find the current binary: {error}"))?;
     let mut command = Command::new(wrapper.first().map_or(program.as_path(), Path::new));
     if let [_, flags @ ..] = wrapper {
         command.args(flags).arg(program);

@@ -73,7 +73,11 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
 }
 
 /// Starts a system once, and runs all loads on it.
-async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
+async fn measure(
+    system: &System,
+    round: usize,
+    options: &Options,
+) -> Result<Vec<Measured>, String> {
     let directory = options.places.disk.fresh()?;
     let running = Running::start(system, directory.path()).await?;
     running.fill().await?;
@@ -123,15 +127,20 @@ async fn benchmark(
         ("-t", command.to_lowercase()),
     ]);
     let before = running.processor_time();
-    let said = Command::new(BENCHMARK).args(arguments).arg("--csv").kill_on_drop(true).output().await;
+    let said =
+        Command::new(BENCHMARK).args(arguments).arg("--csv").kill_on_drop(true).output().await;
     let said = said.map_err(|error| format!("{BENCHMARK}: {error}"))?;
     let spent = running.processor_time().zip(before).map(|(after, before)| after - before);
     let text = String::from_utf8_lossy(&said.stdout);
     let mut figures = figures(&text, command).ok_or_else(|| {
-        format!("cannot parse the output of {BENCHMARK}: {text} {}", String::from_utf8_lossy(&said.stderr))
+        format!(
+            "cannot parse the output of {BENCHMARK}: {text} {}",
+            String::from_utf8_lossy(&said.stderr)
+        )
     })?;
     if let Some(spent) = spent {
-        figures.insert("cpu_us_per_operation".to_owned(), spent.as_secs_f64() * 1e6 / requests as f64);
+        figures
+            .insert("cpu_us_per_operation".to_owned(), spent.as_secs_f64() * 1e6 / requests as f64);
     }
     Ok(figures)
 }
@@ -143,7 +152,8 @@ fn figures(text: &str, command: &str) -> Option<BTreeMap<String, f64>> {
     };
     let names = words(text.lines().find(|line| line.starts_with("\"test\""))?);
     let values = words(text.lines().find(|line| line.starts_with(&format!("\"{command}\"")))?);
-    let value = |name: &str| values.get(names.iter().position(|it| it == name)?)?.parse::<f64>().ok();
+    let value =
+        |name: &str| values.get(names.iter().position(|it| it == name)?)?.parse::<f64>().ok();
     Some(BTreeMap::from([
         ("operations_per_second".to_owned(), value("rps")?),
         ("p50_ms".to_owned(), value("p50_latency_ms")?),

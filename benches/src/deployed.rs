@@ -90,8 +90,11 @@ impl Client for RemoteClient<Store> {
 /// A request failed, a replica did not apply every operation, or the view changed.
 pub fn run(options: &Options) -> Result<(), String> {
     println!("3 processes, TCP, FileLog; Put {{ 16-byte key, 64-byte value }} over 16 384 keys");
-    println!("CPU time is that of the callers' process, which includes the primary unless they are remote");
-    let arguments = vec!["deployed-primary".into(), "--directory".into(), options.directory.clone().into()];
+    println!(
+        "CPU time is that of the callers' process, which includes the primary unless they are remote"
+    );
+    let arguments =
+        vec!["deployed-primary".into(), "--directory".into(), options.directory.clone().into()];
     let mut subjects = vec![Subject::new(OURS, arguments)?];
     if options.remote {
         subjects[0].arguments.push("--remote".into());
@@ -118,13 +121,18 @@ pub fn run(options: &Options) -> Result<(), String> {
 pub fn primary(options: &Primary) -> Fallible<()> {
     let directory = tempfile::tempdir_in(&options.directory)?;
     let runtime = Runtime::new()?;
-    let mut group = runtime.block_on(Deployment::<Store>::start(&["deployed-backup"], directory.path()))?;
+    let mut group =
+        runtime.block_on(Deployment::<Store>::start(&["deployed-backup"], directory.path()))?;
 
     let (figures, acknowledged) = if options.remote {
         run_remote_callers(group.address, options)?
     } else {
         let clients = vec![group.primary.handle.client(); options.clients];
-        runtime.block_on(callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None))?
+        runtime.block_on(callers::run(
+            clients,
+            Duration::try_from_secs_f64(options.seconds)?,
+            None,
+        ))?
     };
 
     runtime.block_on(check(&group.primary, acknowledged))?;
@@ -139,8 +147,11 @@ fn run_remote_callers(
     address: SocketAddr,
     Primary { clients, seconds, .. }: &Primary,
 ) -> Fallible<(Figures, u64)> {
-    let flags =
-        [format!("--address={address}"), format!("--clients={clients}"), format!("--seconds={seconds}")];
+    let flags = [
+        format!("--address={address}"),
+        format!("--clients={clients}"),
+        format!("--seconds={seconds}"),
+    ];
     let output = Command::new(current_binary()?)
         .arg("deployed-callers")
         .args(flags)
@@ -158,7 +169,8 @@ fn run_remote_callers(
 /// The primary cannot be reached, or a request failed.
 pub fn remote_callers(options: &Callers) -> Fallible<()> {
     let runtime = Runtime::new()?;
-    let connect = RemoteClient::<Store>::connect([options.address.as_str()], ClientSecurity::none());
+    let connect =
+        RemoteClient::<Store>::connect([options.address.as_str()], ClientSecurity::none());
     let clients = vec![runtime.block_on(connect)?; options.clients];
     let load = callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None);
     println!("{}", serde_json::to_string(&runtime.block_on(load)?)?);
@@ -187,10 +199,15 @@ async fn check(replica: &Replica<Store>, acknowledged: u64) -> Fallible<()> {
         applied = client.read_stale(|store| store.0.puts).await?.value;
     }
     if applied != acknowledged {
-        return Err(format!("{id} applied {applied} operations, but {acknowledged} were acknowledged").into());
+        return Err(format!(
+            "{id} applied {applied} operations, but {acknowledged} were acknowledged"
+        )
+        .into());
     }
     if replica.view_changes() > 0 {
-        return Err(format!("{id} changed its view during the run; repeat it on an idle machine").into());
+        return Err(
+            format!("{id} changed its view during the run; repeat it on an idle machine").into()
+        );
     }
     Ok(())
 }

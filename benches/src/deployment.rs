@@ -63,7 +63,9 @@ impl<M: StateMachine + Default> Deployment<M> {
     pub async fn start(subcommand: &[&str], directory: &Path) -> Fallible<Self> {
         let is_new = !directory.join("replica-0").exists();
         let listeners = Listeners::bind(None).await?;
-        let start = |index| BackupProcess::start(&mut BackupProcess::command(subcommand, index, directory)?);
+        let start = |index| {
+            BackupProcess::start(&mut BackupProcess::command(subcommand, index, directory)?)
+        };
         let mut backups = [start(1)?, start(2)?];
         let [second, third] = [backups[0].receive()?, backups[1].receive()?];
         let addresses =
@@ -88,7 +90,10 @@ impl<M: StateMachine + Default> Deployment<M> {
     ///
     /// # Errors
     /// It did not start, or `meanwhile` failed.
-    pub fn restart_backup(&mut self, meanwhile: impl FnOnce() -> Fallible<()>) -> Fallible<Duration> {
+    pub fn restart_backup(
+        &mut self,
+        meanwhile: impl FnOnce() -> Fallible<()>,
+    ) -> Fallible<Duration> {
         self.backups[1].kill();
         meanwhile()?;
         let begun = Instant::now();
@@ -120,8 +125,10 @@ pub fn serve_backup<M: StateMachine + Default>(
     let mut lines = io::stdin().lines();
     let runtime = Runtime::new()?;
     let id = IDS[usize::from(options.index)];
-    let known: Option<[Addresses; 3]> = options.addresses.as_deref().map(serde_json::from_str).transpose()?;
-    let listeners = runtime.block_on(Listeners::bind(known.map(|all| all[usize::from(options.index)])))?;
+    let known: Option<[Addresses; 3]> =
+        options.addresses.as_deref().map(serde_json::from_str).transpose()?;
+    let listeners =
+        runtime.block_on(Listeners::bind(known.map(|all| all[usize::from(options.index)])))?;
     let addresses = match known {
         Some(addresses) => addresses,
         None => {
@@ -152,7 +159,10 @@ impl Listeners {
     async fn bind(at: Option<Addresses>) -> io::Result<Self> {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let Addresses { peers, clients } = at.unwrap_or(Addresses { peers: any, clients: any });
-        Ok(Self { peers: TcpListener::bind(peers).await?, clients: TcpListener::bind(clients).await? })
+        Ok(Self {
+            peers: TcpListener::bind(peers).await?,
+            clients: TcpListener::bind(clients).await?,
+        })
     }
 
     fn addresses(&self) -> io::Result<Addresses> {
@@ -179,17 +189,22 @@ impl<M: StateMachine + Default> Replica<M> {
         let peers = StaticAddresses::new(IDS.into_iter().zip(addresses.map(|it| it.peers)));
         let tcp = Tcp::listen(listeners.peers, TcpConfig::new(id, IDS), peers)?;
         let (log, replica) = (log_of(directory, id), ReplicaBuilder::new(id, IDS, M::default()));
-        let replica =
-            if directory.ends_with(IN_MEMORY) { replica.storage(OnlyLog(log)) } else { replica.storage(log) };
+        let replica = if directory.ends_with(IN_MEMORY) {
+            replica.storage(OnlyLog(log))
+        } else {
+            replica.storage(log)
+        };
         let handle = tcp.start(replica).await?;
         let port = ClientPort::new(&handle)
             .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
             .listen_on(listeners.clients, ClientSecurity::none())?;
         let ready = async {
             // A group of actors begins a new epoch with its first operation, which is no view change.
-            let is_new =
-                |status: &vsr_actor::Status| M::RESULT_HOOKS.is_some() && status.protocol.commit.0 == 0;
-            while !Some(handle.status()).is_some_and(|status| status.is_ready() && !is_new(&status)) {
+            let is_new = |status: &vsr_actor::Status| {
+                M::RESULT_HOOKS.is_some() && status.protocol.commit.0 == 0
+            };
+            while !Some(handle.status()).is_some_and(|status| status.is_ready() && !is_new(&status))
+            {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
@@ -235,7 +250,10 @@ struct BackupProcess(Child);
 impl BackupProcess {
     fn command(subcommand: &[&str], index: u8, directory: &Path) -> Fallible<Command> {
         let mut command = Command::new(current_binary()?);
-        command.args(subcommand).args(["--index", &index.to_string(), "--directory"]).arg(directory);
+        command
+            .args(subcommand)
+            .args(["--index", &index.to_string(), "--directory"])
+            .arg(directory);
         Ok(command)
     }
 

@@ -75,13 +75,18 @@ fn print(results: &Results, options: &Options, absent: &[Absent]) {
 }
 
 /// Starts a system once, and runs all loads on it.
-async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
+async fn measure(
+    system: &System,
+    round: usize,
+    options: &Options,
+) -> Result<Vec<Measured>, String> {
     let directory = options.places.disk.fresh()?;
     let running = Running::start(system, directory.path()).await?;
     let mut all = Vec::new();
     for count in &options.loads.clients {
         let time = Duration::from_secs(options.seconds);
-        let load = Load { work: Work::Put, clients: *count, connections: options.loads.connections, time };
+        let load =
+            Load { work: Work::Put, clients: *count, connections: options.loads.connections, time };
         let before = probe(directory.path()).await?;
         let flushes_before = running.flushes().await?;
         let watch = Watch::start();
@@ -96,8 +101,10 @@ async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec
         figures.more.insert("flush_before_us".to_owned(), before);
         figures.more.insert("flush_after_us".to_owned(), probe(directory.path()).await?);
         let parameters = [("clients", *count), ("connections", system.connections(&load))];
-        let parameters: BTreeMap<String, String> =
-            parameters.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect();
+        let parameters: BTreeMap<String, String> = parameters
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value.to_string()))
+            .collect();
         all.push(Measured {
             bench: "durable".to_owned(),
             system: system.to_string(),

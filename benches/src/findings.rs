@@ -35,5 +35,9 @@ pub(crate) fn rounded(value: f64) -> String {
 
 /// Formats a count with spaces between the thousands.
 pub(crate) fn grouped(count: u64) -> String {
-    if count < 1000 { count.to_string() } else { format!("{} {:03}", grouped(count / 1000), count % 1000) }
+    if count < 1000 {
+        count.to_string()
+    } else {
+        format!("{} {:03}", grouped(count / 1000), count % 1000)
+    }
 }

@@ -43,7 +43,8 @@ impl Watch {
             while !is_over.load(Ordering::Relaxed) {
                 let lay_down = Instant::now();
                 thread::sleep(NAP);
-                still += Some(lay_down.elapsed() - NAP).filter(|late| *late > LATE).unwrap_or_default();
+                still +=
+                    Some(lay_down.elapsed() - NAP).filter(|late| *late > LATE).unwrap_or_default();
             }
             still.as_secs_f64() / begun.elapsed().as_secs_f64()
         });
@@ -65,8 +66,12 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     println!("{}", Machine::this());
     println!("reading the clock                               {:>7.0} ns", look_at_the_clock());
     println!("round trip between two cores                    {:>7.0} ns", round_trip());
-    let flush = disk::probe(&options.directory).map_err(|error| format!("cannot probe the disk: {error}"))?;
-    println!("4 KiB write over zeros, with fsync              {:>7.0} µs", flush.as_secs_f64() * 1e6);
+    let flush = disk::probe(&options.directory)
+        .map_err(|error| format!("cannot probe the disk: {error}"))?;
+    println!(
+        "4 KiB write over zeros, with fsync              {:>7.0} µs",
+        flush.as_secs_f64() * 1e6
+    );
     for writers in [0, WRITERS] {
         let still = stands_still(options, writers) * 100.0;
         println!("stalled: all cores busy, {writers} threads fsync        {still:>7.1} %");

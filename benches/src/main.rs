@@ -144,8 +144,12 @@ enum Command {
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Deployed(options) => deployed::run(&options),
-        Command::DeployedPrimary(options) => deployed::primary(&options).map_err(|error| error.to_string()),
-        Command::DeployedBackup(options) => deployed::backup(&options).map_err(|error| error.to_string()),
+        Command::DeployedPrimary(options) => {
+            deployed::primary(&options).map_err(|error| error.to_string())
+        }
+        Command::DeployedBackup(options) => {
+            deployed::backup(&options).map_err(|error| error.to_string())
+        }
         Command::DeployedCallers(options) => {
             deployed::remote_callers(&options).map_err(|error| error.to_string())
         }
@@ -154,22 +158,48 @@ fn main() -> ExitCode {
         Command::SizesOnce(options) => sizes::once(&options).map_err(|error| error.to_string()),
         Command::SizesBackup(options) => sizes::backup(&options).map_err(|error| error.to_string()),
         Command::Actors(options) => actors::run(&options),
-        Command::ActorsOnce(options) => actors::once::run(&options).map_err(|error| error.to_string()),
-        Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),
-        Command::ActorsOnDisk(options) => actors::disk::run(&options).map_err(|error| error.to_string()),
+        Command::ActorsOnce(options) => {
+            actors::once::run(&options).map_err(|error| error.to_string())
+        }
+        Command::ActorsBackup(options) => {
+            actors::backup(&options).map_err(|error| error.to_string())
+        }
+        Command::ActorsOnDisk(options) => {
+            actors::disk::run(&options).map_err(|error| error.to_string())
+        }
         Command::IdempotencyKeys(options) => {
             actors::disk::run_keys(&options).map_err(|error| error.to_string())
         }
-        Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
-        Command::StuckWorkflow(options) => actors::stuck::run(&options).map_err(|error| error.to_string()),
-        Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
-        Command::Migration(options) => actors::migration::run(&options).map_err(|error| error.to_string()),
-        Command::Rewrite(options) => actors::rewrite::run(&options).map_err(|error| error.to_string()),
-        Command::Ageing(options) => actors::ageing::run(&options).map_err(|error| error.to_string()),
-        Command::Verify(options) => actors::verify::run(&options).map_err(|error| error.to_string()),
-        Command::VerifyOnce(options) => actors::verify::once(&options).map_err(|error| error.to_string()),
-        Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),
-        Command::GatewayLimits(options) => gateway_limits::run(&options).map_err(|error| error.to_string()),
+        Command::Workflows(options) => {
+            actors::workflows::run(&options).map_err(|error| error.to_string())
+        }
+        Command::StuckWorkflow(options) => {
+            actors::stuck::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Indexes(options) => {
+            actors::indexes::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Migration(options) => {
+            actors::migration::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Rewrite(options) => {
+            actors::rewrite::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Ageing(options) => {
+            actors::ageing::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Verify(options) => {
+            actors::verify::run(&options).map_err(|error| error.to_string())
+        }
+        Command::VerifyOnce(options) => {
+            actors::verify::once(&options).map_err(|error| error.to_string())
+        }
+        Command::Gateway(options) => {
+            actors::gateway::run(&options).map_err(|error| error.to_string())
+        }
+        Command::GatewayLimits(options) => {
+            gateway_limits::run(&options).map_err(|error| error.to_string())
+        }
         Command::Serve { .. } => return gateway_limits::service::serve(),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
@@ -178,8 +208,12 @@ fn main() -> ExitCode {
         Command::Failover(options) => on_runtime(failover::run(options)),
         Command::Reads(options) => on_runtime(reads::run(options)),
         Command::Floor(options) => floor::run(&options),
-        Command::ManyGroups(options) => many_groups::run(&options).map_err(|error| error.to_string()),
-        Command::ManyGroupsNode(options) => many_groups::node(&options).map_err(|error| error.to_string()),
+        Command::ManyGroups(options) => {
+            many_groups::run(&options).map_err(|error| error.to_string())
+        }
+        Command::ManyGroupsNode(options) => {
+            many_groups::node(&options).map_err(|error| error.to_string())
+        }
         Command::CatchUp(options) => on_runtime(catch_up::run(options)),
         Command::Machine(options) => machine::run(&options),
         Command::All(options) => all::run(&options).map_err(|error| error.to_string()),
@@ -196,6 +230,7 @@ fn main() -> ExitCode {
 
 /// Runs a server, or a benchmark that drives servers, on two threads.
 fn on_runtime(run: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| format!("cannot start the runtime: {error}"))?.block_on(run)
 }

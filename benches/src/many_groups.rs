@@ -20,8 +20,8 @@ use std::{
 };
 use tokio::{net::TcpListener, runtime::Runtime, task::JoinSet, time::timeout};
 use vsr_actor::{
-    Client, Commit, Handle, Node, ReplicaBuilder, ReplicaId, StateMachine, StaticAddresses, Tcp, TcpConfig,
-    vsr_core::GroupId,
+    Client, Commit, Handle, Node, ReplicaBuilder, ReplicaId, StateMachine, StaticAddresses, Tcp,
+    TcpConfig, vsr_core::GroupId,
 };
 use vsr_benches::{
     callers::{self, Caller, Figures},
@@ -106,7 +106,11 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             bench: "many-groups".into(),
             system: "vsr".into(),
             parameters: [("groups".into(), groups.to_string())].into(),
-            figures: [("operations_per_second".into(), figures.operations as f64 / figures.seconds)].into(),
+            figures: [(
+                "operations_per_second".into(),
+                figures.operations as f64 / figures.seconds,
+            )]
+            .into(),
             round,
         })
     });
@@ -148,7 +152,9 @@ fn count(process: u32, directory: &str) -> usize {
 fn allocated(path: &Path) -> io::Result<u64> {
     let metadata = fs::metadata(path)?;
     let below = match metadata.is_dir() {
-        true => fs::read_dir(path)?.map(|entry| allocated(&entry?.path())).sum::<io::Result<_>>()?,
+        true => {
+            fs::read_dir(path)?.map(|entry| allocated(&entry?.path())).sum::<io::Result<_>>()?
+        }
         false => 0,
     };
     Ok(metadata.blocks() * 512 + below)
@@ -177,7 +183,8 @@ impl Nodes {
         let (done, is_done) = mpsc::channel::<()>();
         let sampler = thread::spawn(move || {
             let mut most = 0;
-            while is_done.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout) {
+            while is_done.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout)
+            {
                 most = ids.iter().map(|id| count(*id, "task")).fold(most, usize::max);
             }
             most
@@ -241,8 +248,10 @@ pub(crate) fn node(options: &NodeOptions) -> Fallible<()> {
             tokio::time::sleep(Duration::from_secs_f64(seconds)).await;
             Ok(())
         };
-        let callers = replicas.iter().cycle().take(callers).map(|replica| Putting(replica.client()));
-        let run = async { callers::run_during(callers.collect(), WARM_UP, measurement, None).await };
+        let callers =
+            replicas.iter().cycle().take(callers).map(|replica| Putting(replica.client()));
+        let run =
+            async { callers::run_during(callers.collect(), WARM_UP, measurement, None).await };
         println!("{}", serde_json::to_string(&runtime.block_on(run)?.0)?);
     }
     Ok(())
@@ -262,7 +271,8 @@ async fn start(options: &NodeOptions) -> Fallible<(Tcp, Node, Vec<Handle<Table>>
         for group in (0..count).map(GroupId) {
             let node = node.clone();
             groups.spawn(async move {
-                let started = node.start(group, ReplicaBuilder::new(id, IDS, Table::default())).await;
+                let started =
+                    node.start(group, ReplicaBuilder::new(id, IDS, Table::default())).await;
                 apply(started.map_err(|error| error.to_string())?, KEYS).await
             });
         }
@@ -289,7 +299,11 @@ async fn apply(replica: Handle<Table>, key: u64) -> Result<Handle<Table>, String
             if status.protocol.is_primary && client.request((key, String::new())).await.is_ok() {
                 return Ok(replica);
             }
-            if client.read_stale(move |table| table.0.contains_key(&key)).await.is_ok_and(|it| it.value) {
+            if client
+                .read_stale(move |table| table.0.contains_key(&key))
+                .await
+                .is_ok_and(|it| it.value)
+            {
                 return Ok(replica);
             }
         }

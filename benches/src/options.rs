@@ -38,8 +38,9 @@ pub(crate) struct Disk {
 impl Disk {
     /// Creates a temporary directory for one start of a system.
     pub(crate) fn fresh(&self) -> Result<TempDir, String> {
-        tempfile::tempdir_in(&self.directory)
-            .map_err(|error| format!("cannot create a directory in {}: {error}", self.directory.display()))
+        tempfile::tempdir_in(&self.directory).map_err(|error| {
+            format!("cannot create a directory in {}: {error}", self.directory.display())
+        })
     }
 }
 

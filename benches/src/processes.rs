@@ -61,7 +61,8 @@ pub(crate) struct Program {
 impl Program {
     pub(crate) fn start(&self) -> Result<Process, String> {
         let log = File::options().create(true).append(true).open(&self.output);
-        let log = log.map_err(|error| format!("cannot write {}: {error}", self.output.display()))?;
+        let log =
+            log.map_err(|error| format!("cannot write {}: {error}", self.output.display()))?;
         let errors = log.try_clone().map_err(|error| error.to_string())?;
         let child = Command::new(&self.path)
             .args(&self.arguments)

@@ -47,25 +47,33 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         "linearizable: a quorum confirms each read, in both systems. leased: VSR.READ LEASED, which etcd lacks. stale: the connected replica answers alone (READONLY in vsr-kv, serializable in etcd)"
     );
     absent.iter().for_each(|absent| println!("{absent}"));
-    let load = |it: &Measured| format!("{} clients, {}", it.parameters["clients"], it.parameters["reads"]);
+    let load =
+        |it: &Measured| format!("{} clients, {}", it.parameters["clients"], it.parameters["reads"]);
     print!("{}", Table::new(&results.measured, load).text());
     options.places.write(&results)
 }
 
 /// Starts a system once, and runs all loads on it.
-async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
+async fn measure(
+    system: &System,
+    round: usize,
+    options: &Options,
+) -> Result<Vec<Measured>, String> {
     let directory = options.places.disk.fresh()?;
     let running = Running::start(system, directory.path()).await?;
     running.fill().await?;
     let mut all = Vec::new();
     for clients in &options.loads.clients {
         let has_leases = matches!(system, System::VsrKv { .. });
-        for (work, reads) in KINDS.into_iter().filter(|(work, _)| has_leases || *work != Work::LeasedGet) {
+        for (work, reads) in
+            KINDS.into_iter().filter(|(work, _)| has_leases || *work != Work::LeasedGet)
+        {
             let time = Duration::from_secs(options.seconds);
-            let load = Load { work, clients: *clients, connections: options.loads.connections, time };
+            let load =
+                Load { work, clients: *clients, connections: options.loads.connections, time };
             let figures = running.load(load).await;
-            let figures =
-                figures.map_err(|error| format!("{system}, {clients} clients, {reads}: {error}"))?;
+            let figures = figures
+                .map_err(|error| format!("{system}, {clients} clients, {reads}: {error}"))?;
             let parameters = BTreeMap::from([
                 ("clients".to_owned(), clients.to_string()),
                 ("connections".to_owned(), system.connections(&load).to_string()),

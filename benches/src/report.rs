@@ -26,12 +26,16 @@ impl Table {
         all.sort_by(f64::total_cmp);
         let usual = all.get(all.len() / 4).copied().unwrap_or(f64::NAN);
         let usable = |it: &Measured| flushes(it).iter().all(|flush| *flush < usual * THROTTLED);
-        let (count, throttled) = (self.measured.len(), self.measured.iter().filter(|it| !usable(it)).count());
+        let (count, throttled) =
+            (self.measured.len(), self.measured.iter().filter(|it| !usable(it)).count());
         let mut said = format!("4 KiB write over zeros with fsync, without load: {usual:.0} µs; ");
         if 2 * throttled > count {
             said += "the disk was throttled most of the time: THESE FIGURES ARE INVALID\n";
         } else {
-            let _ = writeln!(said, "{throttled} of {count} loads omitted because the disk was throttled");
+            let _ = writeln!(
+                said,
+                "{throttled} of {count} loads omitted because the disk was throttled"
+            );
             self.measured.retain(usable);
         }
         (self, said)
@@ -51,8 +55,12 @@ impl Table {
 
     /// A figure by rounds.
     pub fn rounds(&self, system: &str, load: &str, figure: &str) -> BTreeMap<usize, f64> {
-        let of_both = self.measured.iter().filter(|it| it.system == system && (self.load)(it) == load);
-        of_both.map(|it| (it.round, it.figure(figure))).filter(|(_, value)| value.is_finite()).collect()
+        let of_both =
+            self.measured.iter().filter(|it| it.system == system && (self.load)(it) == load);
+        of_both
+            .map(|it| (it.round, it.figure(figure)))
+            .filter(|(_, value)| value.is_finite())
+            .collect()
     }
 
     pub fn middle(&self, system: &str, load: &str, figure: &str) -> f64 {

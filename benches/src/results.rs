@@ -57,10 +57,11 @@ impl Machine {
         let model = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").ok();
         // The benchmarks themselves write to the manual.
-        let dirty = said("git", &["status", "--porcelain", "--untracked-files=no", ":/", ":/!docs"])
-            .is_some_and(|it| !it.is_empty());
-        let revision =
-            said("git", &["rev-parse", "--short", "HEAD"]).map(|it| if dirty { it + "+" } else { it });
+        let dirty =
+            said("git", &["status", "--porcelain", "--untracked-files=no", ":/", ":/!docs"])
+                .is_some_and(|it| !it.is_empty());
+        let revision = said("git", &["rev-parse", "--short", "HEAD"])
+            .map(|it| if dirty { it + "+" } else { it });
         let unknown = || "unknown".to_owned();
         Self {
             processor: model.map_or_else(unknown, |(_, it)| it.trim().to_owned()),
@@ -86,7 +87,8 @@ impl Results {
     /// The file cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), String> {
         let text = serde_json::to_string_pretty(self).map_err(|error| error.to_string())?;
-        fs::write(path, text + "\n").map_err(|error| format!("cannot write {}: {error}", path.display()))
+        fs::write(path, text + "\n")
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }
 
@@ -103,7 +105,9 @@ pub fn median(mut values: Vec<f64>) -> f64 {
 /// Returns the lowest and the highest value.
 #[must_use]
 pub fn spread(values: &[f64]) -> (f64, f64) {
-    values.iter().fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), it| (low.min(*it), high.max(*it)))
+    values
+        .iter()
+        .fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), it| (low.min(*it), high.max(*it)))
 }
 
 fn said(program: &str, arguments: &[&str]) -> Option<String> {

@@ -52,9 +52,13 @@ impl Subject {
 
     pub(crate) fn measure(&self, clients: usize, seconds: f64) -> Result<Figures, String> {
         let mut command = Command::new(&self.program);
-        command.args(&self.arguments).arg(format!("--clients={clients}")).arg(format!("--seconds={seconds}"));
+        command
+            .args(&self.arguments)
+            .arg(format!("--clients={clients}"))
+            .arg(format!("--seconds={seconds}"));
         let output = command.stderr(Stdio::inherit()).output();
-        let output = output.map_err(|error| format!("cannot run {}: {error}", self.program.display()))?;
+        let output =
+            output.map_err(|error| format!("cannot run {}: {error}", self.program.display()))?;
         if !output.status.success() {
             return Err(format!("{} with {clients} clients failed: {}", self.name, output.status));
         }
@@ -83,10 +87,12 @@ impl Rounds {
         for round in 1..=self.rounds {
             for &clients in &self.clients {
                 eprintln!("round {round} of {}: {clients} clients", self.rounds);
-                let load = [("clients", clients.to_string()), ("seconds", self.seconds.to_string())];
+                let load =
+                    [("clients", clients.to_string()), ("seconds", self.seconds.to_string())];
                 for subject in &subjects {
                     let figures = subject.measure(clients, self.seconds)?;
-                    let longest = (figures.max_us > 0.0).then_some(("max_ms", figures.max_us / 1e3));
+                    let longest =
+                        (figures.max_us > 0.0).then_some(("max_ms", figures.max_us / 1e3));
                     let figures = [
                         ("operations_per_second", figures.operations as f64 / figures.seconds),
                         ("p50_us", figures.p50_us),
@@ -98,7 +104,9 @@ impl Rounds {
                     measured.push(Measured {
                         bench: bench.to_owned(),
                         system: subject.name.to_owned(),
-                        parameters: parameters.map(|(name, value)| (name.to_owned(), value)).collect(),
+                        parameters: parameters
+                            .map(|(name, value)| (name.to_owned(), value))
+                            .collect(),
                         figures: figures.map(|(name, value)| (name.to_owned(), value)).collect(),
                         round,
                     });
@@ -113,7 +121,10 @@ impl Rounds {
     /// Prints the medians and the per-round ratios, and writes the JSON file.
     pub(crate) fn report(&self, measured: Vec<Measured>) -> Result<(), String> {
         let machine = Machine::this();
-        println!("{machine}\nclosed loop, {} interleaved rounds of {} s", self.rounds, self.seconds);
+        println!(
+            "{machine}\nclosed loop, {} interleaved rounds of {} s",
+            self.rounds, self.seconds
+        );
         let table = Table::new(&measured, |it| format!("{} clients", it.parameters["clients"]));
         for load in table.loads() {
             println!(
@@ -128,7 +139,8 @@ impl Rounds {
 
 fn print_row(table: &Table, system: &str, load: &str) {
     let of = |figure| table.middle(system, load, figure);
-    let rates: Vec<f64> = table.rounds(system, load, "operations_per_second").into_values().collect();
+    let rates: Vec<f64> =
+        table.rounds(system, load, "operations_per_second").into_values().collect();
     let (low, high) = spread(&rates);
     print!(
         "{system:<24} {:>8.0} {:>17} {:>8.1} {:>8.1} {:>7} {:>9.0} {:>9}",

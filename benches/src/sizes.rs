@@ -134,7 +134,9 @@ impl<M: Map> StateMachine for Store<M> {
                 self.map.put(key, value);
                 self.puts += 1;
             }
-            Operation::Fill(entries) => entries.into_iter().for_each(|(key, value)| self.map.put(key, value)),
+            Operation::Fill(entries) => {
+                entries.into_iter().for_each(|(key, value)| self.map.put(key, value))
+            }
         }
     }
 }
@@ -197,9 +199,11 @@ fn measure_group<M: Map>(options: &Once, directory: &Path) -> Fallible<Figures> 
     let (runtime, Sizes { keys, value_bytes, .. }) = (Runtime::new()?, &options.sizes);
     let subcommand = ["sizes-backup", &options.kind.flag()];
     let mut group = runtime.block_on(Deployment::<Store<M>>::start(&subcommand, directory))?;
-    let (primary, time) = (group.primary.handle.clone(), Duration::try_from_secs_f64(options.seconds)?);
+    let (primary, time) =
+        (group.primary.handle.clone(), Duration::try_from_secs_f64(options.seconds)?);
     let client = primary.client();
-    let (value, at_once) = (M::Value::from(vec![7; *value_bytes]), FILL_BYTES.div_ceil(value_bytes + 16));
+    let (value, at_once) =
+        (M::Value::from(vec![7; *value_bytes]), FILL_BYTES.div_ceil(value_bytes + 16));
     for from in (0..*keys).step_by(at_once) {
         let entries = (from..*keys).take(at_once).map(|key| (key, value.clone()));
         runtime.block_on(client.request(Operation::Fill(entries.collect())))?;
@@ -213,7 +217,8 @@ fn measure_group<M: Map>(options: &Once, directory: &Path) -> Fallible<Figures> 
         }
         Ok(())
     };
-    let load = callers::run_during((0..options.clients).map(putter).collect(), WARM_UP, measurement, None);
+    let load =
+        callers::run_during((0..options.clients).map(putter).collect(), WARM_UP, measurement, None);
     let (figures, acknowledged) = runtime.block_on(load)?;
     runtime.block_on(check(&group.primary, acknowledged))?;
     group.ask_backups(&acknowledged.to_string())?;
@@ -280,7 +285,10 @@ async fn check<M: Map>(replica: &Replica<Store<M>>, acknowledged: u64) -> Fallib
     let (id, client) = (replica.handle.id(), replica.handle.client().with_deadline(TIMEOUT));
     let applied = client.read_linearizable(|store| store.puts).await?;
     if applied != acknowledged {
-        return Err(format!("{id} applied {applied} operations, but {acknowledged} were acknowledged").into());
+        return Err(format!(
+            "{id} applied {applied} operations, but {acknowledged} were acknowledged"
+        )
+        .into());
     }
     if replica.view_changes() > 0 {
         return Err(format!("{id} changed its view during the run").into());

@@ -28,7 +28,11 @@ impl Bank {
     pub fn books_balance(&self) -> Result<(), String> {
         let in_accounts: u64 = self.accounts.values().sum();
         let same = in_accounts == self.paid_in;
-        if same { Ok(()) } else { Err(format!("{in_accounts} in accounts, {} paid in", self.paid_in)) }
+        if same {
+            Ok(())
+        } else {
+            Err(format!("{in_accounts} in accounts, {} paid in", self.paid_in))
+        }
     }
 
     pub fn apply(&mut self, operation: Operation) -> Receipt {
@@ -39,7 +43,9 @@ impl Bank {
             }
             Operation::Transfer { from, to, cents } => {
                 let has = self.balance(&from);
-                let Some(left) = has.checked_sub(cents.into()) else { return Receipt::TooPoor { has } };
+                let Some(left) = has.checked_sub(cents.into()) else {
+                    return Receipt::TooPoor { has };
+                };
                 self.accounts.insert(from, left);
                 self.add(to, cents)
             }

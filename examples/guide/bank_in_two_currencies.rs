@@ -64,7 +64,9 @@ impl StateMachine for Bank {
             }
             Operation::Transfer { from, to, cents } => {
                 let has = self.accounts.get(&from).copied().unwrap_or(0);
-                let Some(left) = has.checked_sub(cents.into()) else { return Receipt::TooPoor { has } };
+                let Some(left) = has.checked_sub(cents.into()) else {
+                    return Receipt::TooPoor { has };
+                };
                 self.accounts.insert(from, left);
                 self.add(to, cents)
             }
@@ -86,6 +88,7 @@ fn both_banks_agree_during_an_upgrade() -> Result<(), vsr_test::Failure> {
         let currency = random.pick(&[Currency::Euro, Currency::Dollar]);
         Operation::Deposit { to: "Ada".into(), cents: 5, currency }
     };
-    let simulation = vsr_test::Simulation::new(1, Bank::default).upgraded_from(crate::bank::Bank::default);
+    let simulation =
+        vsr_test::Simulation::new(1, Bank::default).upgraded_from(crate::bank::Bank::default);
     simulation.workload(deposit).seeds(10).run().map(drop)
 }

@@ -30,7 +30,8 @@ impl StateMachine for Plan {
     }
 
     fn handle_tick(&mut self, commit: &Commit) {
-        while let Some(due) = self.orders.first_entry().filter(|due| *due.key() <= commit.timestamp) {
+        while let Some(due) = self.orders.first_entry().filter(|due| *due.key() <= commit.timestamp)
+        {
             for operation in due.remove() {
                 self.bank.apply(operation);
             }

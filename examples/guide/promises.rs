@@ -11,7 +11,8 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     assert_eq!(bank.request(transfer("Ada", "Bob", 900)).await?, Receipt::TooPoor { has: 500 });
 
     let primary = cluster.primary().await?;
-    let (paid, crashed) = tokio::join!(bank.request(transfer("Ada", "Bob", 200)), cluster.crash(primary));
+    let (paid, crashed) =
+        tokio::join!(bank.request(transfer("Ada", "Bob", 200)), cluster.crash(primary));
     crashed?;
     assert_eq!(paid?, Receipt::Balance(200)); // once, whether or not the crash came first
 

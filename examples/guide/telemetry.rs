@@ -39,7 +39,8 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).init();
 
     let (sender, mut news) = mpsc::unbounded_channel();
-    let cluster = Cluster::builder(3, Bank::default).observer(Leaders(sender)).observer(slow).start().await?;
+    let cluster =
+        Cluster::builder(3, Bank::default).observer(Leaders(sender)).observer(slow).start().await?;
     cluster.client().request(deposit("Ada", 500)).await?;
     println!("chapter 15: {}", news.recv().await.expect("there is a primary"));
 

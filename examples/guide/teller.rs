@@ -38,7 +38,12 @@ impl VsrServer for Teller {}
 impl HandleCall<Operation> for Teller {
     type Answer = Receipt;
 
-    fn handle_call(&mut self, op: Operation, from: ReplyToken<Receipt>, ctx: &mut Context<Self>) -> Next {
+    fn handle_call(
+        &mut self,
+        op: Operation,
+        from: ReplyToken<Receipt>,
+        ctx: &mut Context<Self>,
+    ) -> Next {
         ctx.request(op, from, |receipt| receipt)
     }
 }
@@ -64,7 +69,12 @@ pub struct Savings {
 impl HandleCall<Savings> for Teller {
     type Answer = u64;
 
-    fn handle_call(&mut self, wanted: Savings, from: ReplyToken<u64>, _: &mut Context<Self>) -> Next {
+    fn handle_call(
+        &mut self,
+        wanted: Savings,
+        from: ReplyToken<u64>,
+        _: &mut Context<Self>,
+    ) -> Next {
         self.waiting.push(Waiting { wanted, from });
         self.answer_waiting();
         Next::Wait
@@ -74,7 +84,8 @@ impl HandleCall<Savings> for Teller {
 impl Teller {
     fn answer_waiting(&mut self) {
         let bank = &self.bank;
-        let rich = |waiting: &mut Waiting| bank.balance(&waiting.wanted.name) >= waiting.wanted.cents;
+        let rich =
+            |waiting: &mut Waiting| bank.balance(&waiting.wanted.name) >= waiting.wanted.cents;
         for Waiting { wanted, from } in self.waiting.extract_if(.., rich) {
             from.reply(bank.balance(&wanted.name));
         }

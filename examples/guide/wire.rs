@@ -2,7 +2,9 @@
 use crate::bank::{Bank, Operation, Receipt, deposit, transfer};
 use std::error::Error;
 use tokio::sync::mpsc;
-use vsr_actor::{Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*};
+use vsr_actor::{
+    Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*,
+};
 
 type Letters = mpsc::Sender<Vec<u8>>;
 
@@ -56,7 +58,8 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
 
     let (mut replicas, mut postmen) = (Vec::new(), tokio::task::JoinSet::new());
     for (id, mut end) in ids.into_iter().zip(ends) {
-        let branch = Branch { bank: Bank::default(), peers: peers.clone(), printer: printer.clone() };
+        let branch =
+            Branch { bank: Bank::default(), peers: peers.clone(), printer: printer.clone() };
         let replica = ReplicaBuilder::server(id, ids, branch).start().await?;
         replicas.push(replica.clone());
         postmen.spawn(async move {

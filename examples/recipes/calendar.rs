@@ -66,7 +66,12 @@ mod tests {
     use vsr_actor::actors::TestActor;
 
     fn first_of(year: i32, month: Month, hour: u8) -> SystemTime {
-        Date::from_calendar_date(year, month, 1).unwrap().with_hms(hour, 0, 0).unwrap().as_utc().into()
+        Date::from_calendar_date(year, month, 1)
+            .unwrap()
+            .with_hms(hour, 0, 0)
+            .unwrap()
+            .as_utc()
+            .into()
     }
 
     #[test]
@@ -79,7 +84,8 @@ mod tests {
         schedule.request(Message::Enable).unwrap();
         schedule.advance(std::time::Duration::from_secs(1)).unwrap();
 
-        let keys = Vec::from_iter(schedule.take_sent::<Run<Report>>().into_iter().map(|(key, _)| key));
+        let keys =
+            Vec::from_iter(schedule.take_sent::<Run<Report>>().into_iter().map(|(key, _)| key));
         assert_eq!(keys, ["sales/2031-12-01", "sales/2032-01-01", "sales/2032-02-01"]);
         assert_eq!(schedule.timers(), [("run".into(), first_of(2032, Month::March, 6))]);
     }

@@ -119,8 +119,10 @@ mod tests {
             "SALES_DATABASE=sales.db SALES_ID=0 SALES_DATA=data
              SALES_PEER=0={peer} SALES_CLIENTS={clients} SALES_ADMIN={admin} serve"
         );
-        let mut server =
-            Process::spawn(&mut command(env::current_exe().unwrap(), &line, &directory), &directory);
+        let mut server = Process::spawn(
+            &mut command(env::current_exe().unwrap(), &line, &directory),
+            &directory,
+        );
         await_total(&mut server, &admin, 0);
 
         tokio::runtime::Runtime::new().unwrap().block_on(sell(clients, 250));

@@ -81,7 +81,10 @@ mod tests {
 
     const SECRET: &[u8] = b"shared with the sender";
 
-    async fn two_instalments(_: Payment, cx: WorkflowContext<Payment>) -> Result<u64, WorkflowError> {
+    async fn two_instalments(
+        _: Payment,
+        cx: WorkflowContext<Payment>,
+    ) -> Result<u64, WorkflowError> {
         let first = cx.signal(AGE_MAX).await?.ok_or("unpaid")?;
         let second = cx.signal(AGE_MAX).await?.ok_or("partly paid")?;
         Ok(first + second)
@@ -89,10 +92,12 @@ mod tests {
 
     async fn send(system: &ActorSystem, secret: &[u8], sent_at: u64, cents: u64) -> StatusCode {
         let id = format!("event-{cents}");
-        let body = json!({ "id": id, "sent_at": sent_at, "payment": "17", "cents": cents }).to_string();
+        let body =
+            json!({ "id": id, "sent_at": sent_at, "payment": "17", "cents": cents }).to_string();
         let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), body.as_bytes());
 
-        let request = Request::post("/webhook").header("Signature", BASE64_STANDARD.encode(signature));
+        let request =
+            Request::post("/webhook").header("Signature", BASE64_STANDARD.encode(signature));
         router(system.clone(), SECRET).oneshot(request.body(body).unwrap()).await.unwrap().status()
     }
 

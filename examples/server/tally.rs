@@ -31,15 +31,22 @@ struct Add(u32);
 impl HandleCall<Add> for Tally {
     type Answer = u64;
 
-    fn handle_call(&mut self, Add(amount): Add, from: ReplyToken<u64>, ctx: &mut Context<Self>) -> Next {
+    fn handle_call(
+        &mut self,
+        Add(amount): Add,
+        from: ReplyToken<u64>,
+        ctx: &mut Context<Self>,
+    ) -> Next {
         ctx.request(amount, from, |total| total)
     }
 }
 
 /// Answers the admin route `/add`.
 async fn add(replica: Handle<Tally>, body: String) -> Result<String, String> {
-    let amount =
-        body.trim().parse().map_err(|_| format!("{body:?} is not an amount: give a whole number"))?;
+    let amount = body
+        .trim()
+        .parse()
+        .map_err(|_| format!("{body:?} is not an amount: give a whole number"))?;
     let total = replica.server().call(Add(amount)).await.map_err(|error| error.to_string())?;
     Ok(total.to_string())
 }

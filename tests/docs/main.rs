@@ -109,7 +109,8 @@ fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
     for (path, left) in unshown {
         // A reader's program begins without our headings, and what is named within the text is shown, too.
         let heading = |line: &str| line.starts_with("//!") || line.starts_with("#![expect(");
-        let shown = |line: &str| line.is_empty() || heading(line) || pages.contains(&format!("`{line}`"));
+        let shown =
+            |line: &str| line.is_empty() || heading(line) || pages.contains(&format!("`{line}`"));
         let left: Vec<_> = left.into_iter().map(str::trim).filter(|line| !shown(line)).collect();
         assert!(left.is_empty(), "{} is not shown whole: {left:#?}", path.display());
     }
@@ -118,11 +119,18 @@ fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
 #[test]
 fn the_diff_of_the_deploy_leads_to_the_account_that_is_deployed() {
     let page = read(root().join("docs/guide/5-tests-and-a-deploy.md"));
-    let diff = page.split("```diff\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has one");
+    let diff = page
+        .split("```diff\n")
+        .nth(1)
+        .and_then(|rest| rest.split("```").next())
+        .expect("it has one");
     let mut account = read(root().join("examples/guide/actors/account.rs"));
     for hunk in diff.split("@@\n") {
         let without = |sign| -> String {
-            hunk.split_inclusive('\n').filter(|line| !line.starts_with(sign)).map(|line| &line[1..]).collect()
+            hunk.split_inclusive('\n')
+                .filter(|line| !line.starts_with(sign))
+                .map(|line| &line[1..])
+                .collect()
         };
         assert_eq!(account.matches(&without('+')).count(), 1, "{hunk}");
         account = account.replace(&without('+'), &without('-'));
@@ -144,7 +152,10 @@ fn the_chapter_on_tcp_shows_what_is_compiled() {
     assert!(!blocks.is_empty());
     for block in blocks {
         let block: Vec<_> = block.lines().map(str::trim).collect();
-        assert!(compiled.windows(block.len()).any(|lines| lines == block), "in no example: {block:#?}");
+        assert!(
+            compiled.windows(block.len()).any(|lines| lines == block),
+            "in no example: {block:#?}"
+        );
     }
 }
 
@@ -169,7 +180,10 @@ fn the_index_lists_every_page() {
     for path in files(&root().join("docs"), ".md") {
         let name = path.file_name().and_then(|name| name.to_str()).expect("the name is text");
         let is_chapter = path.parent().is_some_and(|parent| parent.ends_with("guide"));
-        assert!(is_chapter || name == "README.md" || index.contains(&format!("({name})")), "{name}");
+        assert!(
+            is_chapter || name == "README.md" || index.contains(&format!("({name})")),
+            "{name}"
+        );
     }
 }
 

@@ -25,7 +25,8 @@ pub(crate) fn copy(original: &Path) -> Directory {
     let copy = Directory::default();
     for path in paths_in(original) {
         let target = copy.join(path.strip_prefix(original).unwrap());
-        let copied = if path.is_dir() { fs::create_dir(target) } else { fs::copy(&path, target).map(drop) };
+        let copied =
+            if path.is_dir() { fs::create_dir(target) } else { fs::copy(&path, target).map(drop) };
 
         // The rename of a temporary file is the one change that does not wait for a rule.
         if let Err(error) = copied {

@@ -63,7 +63,9 @@ impl Trace {
         let mut points = Vec::new();
         for same in seen.chunk_by(Kind::eq) {
             let step = same.len().div_ceil(sample);
-            points.extend((step / 2..same.len()).step_by(step).map(|index| Point { kind: same[0], index }));
+            points.extend(
+                (step / 2..same.len()).step_by(step).map(|index| Point { kind: same[0], index }),
+            );
         }
         println!("trying {} of {} operations", points.len(), seen.len());
 
@@ -112,7 +114,12 @@ impl Fault {
             _ = sender.send(operation.clone());
             self.verdict(operation.kind)
         });
-        Injection { rule: Some(rule), name: format!("{self:?} at {point:?}"), hits, first_hit: None }
+        Injection {
+            rule: Some(rule),
+            name: format!("{self:?} at {point:?}"),
+            hits,
+            first_hit: None,
+        }
     }
 
     fn verdict(self, kind: Kind) -> Verdict {

@@ -9,8 +9,8 @@ use std::{
 };
 use vsr_core::{
     Body, Bootstrap, ClusterId, DecodeError, Digest, Entry, EpochNumber, FORMAT_VERSION,
-    FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES, GroupId, Hash, Incarnation, Membership, Message,
-    Nonce, OpNumber, Record, RecoveryResponse, ReplicaId, Standing, ViewNumber, checksum,
+    FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES, GroupId, Hash, Incarnation, Membership,
+    Message, Nonce, OpNumber, Record, RecoveryResponse, ReplicaId, Standing, ViewNumber, checksum,
 };
 use vsr_test::{
     prng::Prng,
@@ -53,7 +53,8 @@ fn seal(frame: &mut [u8]) {
 #[test]
 fn bytes_of_messages_are_golden() {
     assert_eq!(FORMAT_VERSION, 4);
-    let head = "0100000000000000020000000000000000000000000000000300000000000000040000000500000000000000";
+    let head =
+        "0100000000000000020000000000000000000000000000000300000000000000040000000500000000000000";
     let cases = [
         (
             Body::Commit { commit: OpNumber(6), beat: 7, pace: 8, heard: 9 },
@@ -67,7 +68,11 @@ fn bytes_of_messages_are_golden() {
         ),
         (Body::StartViewChange, "05000000", ""),
         (Body::Wake, "11000000", ""),
-        (Body::Recovery { nonce: Nonce(10), boot: 11 }, "0b0000000a000000000000000b00000000000000", ""),
+        (
+            Body::Recovery { nonce: Nonce(10), boot: 11 },
+            "0b0000000a000000000000000b00000000000000",
+            "",
+        ),
         (recovery_response(Standing::Backup), "0c0000000a0000000000000001000000", ""),
         (
             recovery_response(Standing::Primary { op: OpNumber(6) }),
@@ -108,7 +113,11 @@ fn bytes_of_messages_are_golden() {
             "100000000a0000000000000006000000000000000900000000000000",
             "",
         ),
-        (Body::Bootstrap(Box::new(Bootstrap { membership: None, formed: false })), "000000000000", ""),
+        (
+            Body::Bootstrap(Box::new(Bootstrap { membership: None, formed: false })),
+            "000000000000",
+            "",
+        ),
     ];
     for (body, wanted, header) in cases {
         let name = body.name();
@@ -125,7 +134,8 @@ fn bytes_of_every_kind_are_kept() {
     for (version, kinds) in
         [(FORMAT_VERSION, 18), (FORMAT_VERSION_OF_CHANGES, 18), (FORMAT_VERSION_OF_HISTORIES, 1)]
     {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/messages_v{version}.txt"));
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/messages_v{version}.txt"));
         if std::env::var_os("UPDATE_EXPECT").is_some() && !path.exists() {
             fs::write(&path, fixtures(version)).expect("the file can be written");
         }
@@ -157,14 +167,16 @@ fn fixtures(version: u8) -> String {
     let mut kinds = BTreeMap::new();
     let changes = version >= FORMAT_VERSION_OF_CHANGES;
     for seed in 1..if changes { 30 } else { 6 } {
-        let options = Options { view_durable: seed == 3, changes: Some(changes), ..Options::default() };
+        let options =
+            Options { view_durable: seed == 3, changes: Some(changes), ..Options::default() };
         for message in messages(seed, options, if changes { 100_000 } else { 3000 }) {
             let bytes = message.encode();
             if bytes[0] != version {
                 continue;
             }
-            let longest =
-                kinds.entry(message.body.name()).or_insert_with(|| (bytes.clone(), message.clone()));
+            let longest = kinds
+                .entry(message.body.name())
+                .or_insert_with(|| (bytes.clone(), message.clone()));
             if bytes.len() > longest.0.len() && bytes.len() < 600 {
                 *longest = (bytes, message);
             }
@@ -180,12 +192,16 @@ fn fixtures(version: u8) -> String {
 fn messages_of_a_simulation_round_trip_through_the_codec() {
     let mut names = std::collections::BTreeSet::new();
     for seed in 1..6 {
-        let options = Options { view_durable: seed == 3, changes: Some(false), ..Options::default() };
+        let options =
+            Options { view_durable: seed == 3, changes: Some(false), ..Options::default() };
         for message in messages(seed, options, 3000) {
             names.insert(message.body.name());
             let encoded = message.encode();
             assert_eq!(Message::decode(encoded.clone()), Ok(message.clone()));
-            assert_eq!(Message::decode(encoded).expect("it was decoded before").encode(), message.encode());
+            assert_eq!(
+                Message::decode(encoded).expect("it was decoded before").encode(),
+                message.encode()
+            );
         }
     }
     assert_eq!(names.len(), 18, "all kinds of messages were tried: {names:?}");
@@ -261,7 +277,10 @@ fn stored_entries_and_records_round_trip_and_damaged_bytes_never_panic() {
         assert_eq!(Entry::decode(&mut bytes).as_ref(), Ok(&entry));
         assert_eq!(bytes, "what follows");
         for end in 0..length {
-            assert!(Entry::decode(&mut Bytes::copy_from_slice(&kept[..end])).is_err(), "cut at {end}");
+            assert!(
+                Entry::decode(&mut Bytes::copy_from_slice(&kept[..end])).is_err(),
+                "cut at {end}"
+            );
         }
         for _ in 0..200 {
             let mut damaged = kept.clone();
@@ -285,7 +304,10 @@ fn stored_entries_and_records_round_trip_and_damaged_bytes_never_panic() {
     let kept = record.encode();
     assert_eq!(Record::decode(&kept).as_ref(), Ok(&record));
     assert!((0..kept.len()).all(|end| Record::decode(&kept[..end]).is_err()));
-    assert!(matches!(Record::decode(&[&kept[..], b"more"].concat()), Err(DecodeError::Long { extra: 4 })));
+    assert!(matches!(
+        Record::decode(&[&kept[..], b"more"].concat()),
+        Err(DecodeError::Long { extra: 4 })
+    ));
     // If this fails the form has changed: then the version of every storage's files must change, too.
     let golden = "0100000000000000020000000000000003000000040000000000000001";
     assert_eq!(hex(&kept[..29]), golden);

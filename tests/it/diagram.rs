@@ -18,10 +18,13 @@ fn read(page: &str) -> Value {
 /// Where a message went, and the steps at which it arrived.
 fn flights(data: &Value, name: &str) -> Vec<(u64, Vec<usize>)> {
     let messages = data["messages"].as_array().expect("a list").iter().enumerate();
-    let named = messages.filter(|(_, it)| data["texts"][it[2].as_u64().expect("a text") as usize] == name);
+    let named =
+        messages.filter(|(_, it)| data["texts"][it[2].as_u64().expect("a text") as usize] == name);
     let moments = data["moments"].as_array().expect("a list");
     let arrivals = |number: usize| {
-        let hears = |moment: &Value| moment[2].as_array().is_some_and(|heard| heard.contains(&number.into()));
+        let hears = |moment: &Value| {
+            moment[2].as_array().is_some_and(|heard| heard.contains(&number.into()))
+        };
         moments.iter().enumerate().filter(|(_, moment)| hears(moment)).map(|(at, _)| at).collect()
     };
     named.map(|(number, it)| (it[1].as_u64().expect("a replica"), arrivals(number))).collect()
@@ -52,11 +55,13 @@ fn a_repeated_message_is_not_taken_for_the_lost_one() {
 
 #[test]
 fn the_diagram_records_the_log_changes_of_each_replica_step_by_step() {
-    let data = data("cluster 3\nclients c1\nrequest R0 c1 put x 1\nsettle\ncrash R1\nexpect R1 op 7\n");
+    let data =
+        data("cluster 3\nclients c1\nrequest R0 c1 put x 1\nsettle\ncrash R1\nexpect R1 op 7\n");
     let texts = &data["texts"];
     let mut held = vec![Vec::new(); 3];
     for moment in data["moments"].as_array().expect("a list") {
-        let change: Vec<_> = moment[6].as_array().expect("a list").iter().filter_map(Value::as_u64).collect();
+        let change: Vec<_> =
+            moment[6].as_array().expect("a list").iter().filter_map(Value::as_u64).collect();
         if let [_, stays, new @ ..] = &change[..] {
             let log = &mut held[moment[0].as_u64().expect("a replica") as usize];
             log.retain(|(op, _)| op <= stays);
@@ -75,16 +80,22 @@ fn the_diagram_shows_an_entry_in_the_log_only_after_its_flush() {
         "cluster 3\nclients c1\nstorage R1 manual\nrequest R0 c1 put x 1\ndeliver R0->R1 Prepare op2\npersist R1\n",
     );
     let moments = data["moments"].as_array().expect("a list");
-    let grows = |moment: &&Value| moment[0] == 1 && moment[6].as_array().is_some_and(|log| !log.is_empty());
+    let grows =
+        |moment: &&Value| moment[0] == 1 && moment[6].as_array().is_some_and(|log| !log.is_empty());
     let last = moments.iter().rfind(grows).expect("it has a log");
-    assert_eq!(last[2], Value::Array(Vec::new()), "the log grew with the message, not with the flush");
+    assert_eq!(
+        last[2],
+        Value::Array(Vec::new()),
+        "the log grew with the message, not with the flush"
+    );
 }
 
 #[test]
 fn a_failure_of_a_users_machine_is_drawn_on_request() {
     let file = env::temp_dir().join(format!("vsr-picture-{}.html", process::id()));
-    let small =
-        |sum: &Counter| if sum.total < 50 { Ok(()) } else { Err(format!("{} <is> too much", sum.total)) };
+    let small = |sum: &Counter| {
+        if sum.total < 50 { Ok(()) } else { Err(format!("{} <is> too much", sum.total)) }
+    };
     let simulation = || {
         Simulation::new(1, Counter::default)
             .workload(|random, _| random.below(9) as i64)
@@ -95,11 +106,17 @@ fn a_failure_of_a_users_machine_is_drawn_on_request() {
     assert!(failure.to_string().contains(&format!("picture: {}", file.display())), "{failure}");
     let data = read(&fs::read_to_string(&file).expect("a picture"));
     fs::remove_file(&file).expect("it is there");
-    assert_eq!((&data["property"], &data["what"]), (&"invariant".into(), &failure.what.as_str().into()));
-    let nowhere = simulation().picture("/no/such/directory/picture.html").run().expect_err("it grows");
+    assert_eq!(
+        (&data["property"], &data["what"]),
+        (&"invariant".into(), &failure.what.as_str().into())
+    );
+    let nowhere =
+        simulation().picture("/no/such/directory/picture.html").run().expect_err("it grows");
     assert!(
         nowhere.to_string().contains("picture: /no/such/directory/picture.html: No such file"),
         "{nowhere}"
     );
-    assert!(simulation().run().expect_err("it grows").to_string().contains("VSR_PICTURE=failure.html"));
+    assert!(
+        simulation().run().expect_err("it grows").to_string().contains("VSR_PICTURE=failure.html")
+    );
 }

@@ -32,9 +32,10 @@ fn an_error_says_what_caused_it_in_its_text() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files = Vec::new();
     let kv = ["vsr-kv/src", "vsr-kv/store/src", "vsr-kv/maelstrom/src"];
-    for directory in ["vsr-core/src", "vsr-actor/src", "vsr-actor/server/src", "tests/src", "examples"]
-        .into_iter()
-        .chain(kv)
+    for directory in
+        ["vsr-core/src", "vsr-actor/src", "vsr-actor/server/src", "tests/src", "examples"]
+            .into_iter()
+            .chain(kv)
     {
         sources(&root.join(directory), &mut files);
     }
@@ -46,7 +47,11 @@ fn an_error_says_what_caused_it_in_its_text() {
             // Up to the next variant, or the end of the type.
             let variant = variant.split("\n}").next().unwrap_or(variant);
             if has_a_source(variant) {
-                wrong.push(format!("{}: {}", path.display(), variant.lines().next().unwrap_or_default()));
+                wrong.push(format!(
+                    "{}: {}",
+                    path.display(),
+                    variant.lines().next().unwrap_or_default()
+                ));
             }
         }
     }

@@ -36,7 +36,8 @@ fn half_of_a_group_of_two_starts_views_that_lose_nothing() {
     assert!(report.states >= 1_000, "{report}");
     // Two quorums of one replica each have nobody in common.
     let mutations = Mutations::default().with(Mutation::HalfIsAQuorum);
-    let report = explore_group(2, 0, Bounds { mutations, ..bounds }).expect("there are groups of two");
+    let report =
+        explore_group(2, 0, Bounds { mutations, ..bounds }).expect("there are groups of two");
     assert_eq!(report.end, End::Violation, "{report}");
 }
 

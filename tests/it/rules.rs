@@ -8,7 +8,10 @@ use vsr_test::{
 };
 
 fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the tests are in the repository")
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the tests are in the repository")
 }
 
 fn known() -> BTreeSet<&'static str> {
@@ -20,7 +23,8 @@ fn every_scenario_says_which_rules_it_proves() {
     let known = known();
     let directory = scenario::directory();
     for name in scenario::names(&directory).expect("the scenarios are there") {
-        let text = fs::read_to_string(directory.join(&name).with_extension("txt")).expect("it was listed");
+        let text =
+            fs::read_to_string(directory.join(&name).with_extension("txt")).expect("it was listed");
         let named = rules::of_scenario(&text);
         assert!(!named.is_empty(), "{name} must begin with a line like `# Rules: C6, P4, X8.`");
         for rule in named {
@@ -34,11 +38,18 @@ fn every_mutant_breaks_a_rule_that_its_scenario_proves() {
     let (known, directory) = (known(), scenario::directory());
     for mutant in trials() {
         let (switch, killer) = (mutant.switch, mutant.scenario);
-        let text = fs::read_to_string(directory.join(killer).with_extension("txt")).expect("it is there");
+        let text =
+            fs::read_to_string(directory.join(killer).with_extension("txt")).expect("it is there");
         let proven = rules::of_scenario(&text);
         for rule in mutant.rule.split(", ") {
-            assert!(known.contains(rule), "{switch}: {rule} is not in tests/src/rules/catalogue.rs");
-            assert!(proven.contains(&rule), "{switch} breaks {rule}, which {killer} does not claim to prove");
+            assert!(
+                known.contains(rule),
+                "{switch}: {rule} is not in tests/src/rules/catalogue.rs"
+            );
+            assert!(
+                proven.contains(&rule),
+                "{switch} breaks {rule}, which {killer} does not claim to prove"
+            );
         }
     }
 }
@@ -52,7 +63,11 @@ fn every_rule_is_proven_or_says_why_not() {
         for test in rule.also {
             let (path, name) = test.split_once(": ").expect("a test is named `path: name`");
             let text = fs::read_to_string(root().join(path)).unwrap_or_default();
-            assert!(text.contains(&format!("fn {name}()")), "{}: there is no {name} in {path}", rule.id);
+            assert!(
+                text.contains(&format!("fn {name}()")),
+                "{}: there is no {name} in {path}",
+                rule.id
+            );
         }
     }
     assert_eq!(known().len(), RULES.len(), "no rule is listed twice");

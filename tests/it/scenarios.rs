@@ -21,7 +21,8 @@ fn scenarios_pass() {
 
 #[test]
 fn mutants_fail_their_scenarios() {
-    let outcomes = trials().map(|it| (it.switch, it.scenario, it.hunt().expect("the scenario is there")));
+    let outcomes =
+        trials().map(|it| (it.switch, it.scenario, it.hunt().expect("the scenario is there")));
     let wrong: Vec<_> = outcomes.filter(|(.., outcome)| !outcome.is_killed()).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
@@ -40,8 +41,8 @@ fn every_mutation_has_a_scenario() {
 #[test]
 fn a_crash_before_any_effect_is_survived() {
     for replica in 0..3 {
-        let effects =
-            crashes::everywhere(crashes::STORY, replica).unwrap_or_else(|failure| panic!("{failure}"));
+        let effects = crashes::everywhere(crashes::STORY, replica)
+            .unwrap_or_else(|failure| panic!("{failure}"));
         assert!(effects > 100, "R{replica} does something in the story: {effects} effects");
     }
 }
@@ -60,6 +61,7 @@ fn a_jump_of_time_is_found_in_a_group_that_logs_results() {
                  clock R0 86400s\nrun 2s\nrequest R0 c1 put x 2\nsettle\n";
     scenario::run(story, Mutations::default()).unwrap_or_else(|failure| panic!("{failure}"));
 
-    let failure = scenario::run(story, Mutations::default().with(Mutation::FollowAnyClock)).unwrap_err();
+    let failure =
+        scenario::run(story, Mutations::default().with(Mutation::FollowAnyClock)).unwrap_err();
     assert!(failure.to_string().contains("B8 steady time"), "{failure}");
 }

@@ -24,7 +24,11 @@ fn a_tick_has_all_its_consequences_in_the_turn_that_makes_it_due() {
         (484272811655, "it is due in a quiet group, and cannot be proposed yet"),
     ] {
         let report = run(seed, Options::default());
-        assert!(report.violation.is_none(), "{circumstance}: {}", report.violation.expect("there is one"));
+        assert!(
+            report.violation.is_none(),
+            "{circumstance}: {}",
+            report.violation.expect("there is one")
+        );
     }
 }
 
@@ -143,7 +147,10 @@ fn a_primary_hands_over_to_an_older_binary_in_the_turn_that_chooses_it() {
 #[test]
 fn a_primary_is_not_idle_while_committed_operations_wait_to_be_applied() {
     assert_eq!(run(912_271_823, Options::default()).violation, None);
-    assert_eq!(run(78_001_008, Options { changes: Some(true), ..Options::default() }).violation, None);
+    assert_eq!(
+        run(78_001_008, Options { changes: Some(true), ..Options::default() }).violation,
+        None
+    );
 }
 
 #[test]
@@ -170,6 +177,10 @@ pub(crate) fn fresh_seed() -> u64 {
 #[ignore = "its seeds change: see .ci/run"]
 fn fresh_seeds_hold_all_properties() {
     for seed in (fresh_seed()..).take(100) {
-        assert_eq!(run(seed, Options::default()).violation, None, "see `vsr-test shrink --seed {seed}`");
+        assert_eq!(
+            run(seed, Options::default()).violation,
+            None,
+            "see `vsr-test shrink --seed {seed}`"
+        );
     }
 }

@@ -28,7 +28,12 @@ fn is_a_scenario_of(mutation: Mutation, first: u64) {
     let mutations = Mutations::default().with(mutation);
     let Shrunk { violation, recorded, lines, text, .. } = shrunk(mutation, first);
     assert!(recorded > 100, "the recording is a long one: {recorded}");
-    assert!(lines.len() <= 60, "{} is left with {} commands:\n{text}", mutation.name(), lines.len());
+    assert!(
+        lines.len() <= 60,
+        "{} is left with {} commands:\n{text}",
+        mutation.name(),
+        lines.len()
+    );
     let failure = scenario::run(&text, mutations).expect_err("it fails without the rule");
     assert!(failure.what.starts_with(violation.property), "{failure}, instead of {violation}");
     let transcript = scenario::run(&text, Mutations::default()).expect("it passes with the rule");
@@ -39,7 +44,11 @@ fn is_a_scenario_of(mutation: Mutation, first: u64) {
         let mut fewer = lines.clone();
         let line = fewer.remove(dropped);
         let found = replay(&fewer, mutations).violation;
-        assert_ne!(found.map(|found| found.property), Some(violation.property), "{line} is not needed");
+        assert_ne!(
+            found.map(|found| found.property),
+            Some(violation.property),
+            "{line} is not needed"
+        );
     }
 }
 

@@ -10,7 +10,9 @@ use vsr_kv::{
 use vsr_test_support::{Directory, certificates::self_signed};
 
 async fn dev() -> Dev {
-    Dev::start(0, None, config(), Settings::default()).await.expect("free ports and a valid configuration")
+    Dev::start(0, None, config(), Settings::default())
+        .await
+        .expect("free ports and a valid configuration")
 }
 
 fn connect(port: u16, version: u8) -> Connection {
@@ -35,7 +37,8 @@ fn use_all_types(mut connection: Connection, prefix: &str) -> RedisResult<()> {
     let (first, all): (i64, Vec<String>) =
         pipe().cmd("INCR").arg(key("n")).cmd("MGET").arg(key("n")).query(&mut connection)?;
     assert_eq!((first, all), (6, vec!["6".to_owned()]));
-    let error = cmd("INCR").arg(key("a")).query::<i64>(&mut connection).expect_err("it is no number");
+    let error =
+        cmd("INCR").arg(key("a")).query::<i64>(&mut connection).expect_err("it is no number");
     assert!(error.to_string().contains("not an integer"), "{error}");
     // The connection goes on after an error.
     assert_eq!(connection.get::<_, String>(key("a"))?, "values");
@@ -86,8 +89,14 @@ fn expire_scan_and_transact(mut connection: Connection, prefix: &str) -> RedisRe
     let found = found?;
     assert_eq!((found.len(), found.iter().collect::<BTreeSet<_>>().len()), (300, 300));
     assert_eq!(connection.keys::<_, Vec<String>>(key("scan:*"))?.len(), 300);
-    let (set, number): (String, i64) =
-        pipe().atomic().cmd("SET").arg(key("t")).arg("7").cmd("INCR").arg(key("t")).query(&mut connection)?;
+    let (set, number): (String, i64) = pipe()
+        .atomic()
+        .cmd("SET")
+        .arg(key("t"))
+        .arg("7")
+        .cmd("INCR")
+        .arg(key("t"))
+        .query(&mut connection)?;
     assert_eq!((set.as_str(), number), ("OK", 8));
     for _ in 0..20 {
         add_one(&mut connection, &key("sum"))?;
@@ -157,7 +166,8 @@ async fn a_password_is_part_of_the_address() {
 #[tokio::test]
 async fn tls_is_part_of_the_address() {
     let (directory, (trusted, key)) = (Directory::default(), self_signed());
-    let (certificate, key) = (directory.write("cert.pem", &trusted), directory.write("key.pem", key));
+    let (certificate, key) =
+        (directory.write("cert.pem", &trusted), directory.write("key.pem", key));
     let anywhere = Some("127.0.0.1:0".to_owned());
     let flags = Flags {
         id: Some(0),
@@ -170,19 +180,23 @@ async fn tls_is_part_of_the_address() {
         tls_key_file: Some(key),
         ..Flags::default()
     };
-    let replica = Serve::start(flags.complete().expect("complete"), None).await.expect("free ports");
+    let replica =
+        Serve::start(flags.complete().expect("complete"), None).await.expect("free ports");
     let at = replica.redis();
     let used = tokio::task::spawn_blocking(move || {
         let root_cert = Some(trusted.into_bytes());
         let certificates = redis::TlsCertificates { client_tls: None, root_cert };
-        let client =
-            redis::Client::build_with_tls(format!("rediss://{at}/"), certificates).expect("an address");
-        use_all_types(client.get_connection().expect("it has that certificate"), "tls").expect("no error");
+        let client = redis::Client::build_with_tls(format!("rediss://{at}/"), certificates)
+            .expect("an address");
+        use_all_types(client.get_connection().expect("it has that certificate"), "tls")
+            .expect("no error");
         assert!(
-            redis::Client::open(format!("redis://{at}/")).and_then(|plain| plain.get_connection()).is_err()
+            redis::Client::open(format!("redis://{at}/"))
+                .and_then(|plain| plain.get_connection())
+                .is_err()
         );
-        let stranger =
-            redis::Client::open(format!("rediss://{at}/")).and_then(|client| client.get_connection());
+        let stranger = redis::Client::open(format!("rediss://{at}/"))
+            .and_then(|client| client.get_connection());
         assert!(stranger.is_err(), "it is signed by nobody whom the system knows");
     });
     used.await.expect("no panic");

@@ -29,7 +29,9 @@ impl Customer {
 
     pub(crate) fn order(&self, key: &str, item: &str) {
         let order = self.system.actor::<Order>(key);
-        self.runtime.block_on(order.request(OrderMessage::Place { item: item.into() })).expect("it is ready");
+        self.runtime
+            .block_on(order.request(OrderMessage::Place { item: item.into() }))
+            .expect("it is ready");
     }
 
     fn stock(&self, item: &str, added: u64) -> u64 {
@@ -63,7 +65,10 @@ impl Operator<'_> {
             .output()
             .expect("it starts");
         assert!(output.status.success(), "{line} {last:?}: {output:?}");
-        serde_json::Deserializer::from_slice(&output.stdout).into_iter().map(|it| it.expect("JSON")).collect()
+        serde_json::Deserializer::from_slice(&output.stdout)
+            .into_iter()
+            .map(|it| it.expect("JSON"))
+            .collect()
     }
 
     /// Waits until the effects have these statuses, and returns their ids.
@@ -88,11 +93,20 @@ fn any_key_is_listed_and_shown() {
     let site = Site::new(SHOP);
     let dev = start_dev(&site);
     let (customer, operator) = (Customer::of(&dev), Operator(&site, dev.ports));
-    let keys =
-        ["plain", "", "a b/../%2F?x#", "\"it's\" \\ `dev`", "-x", "Zoë 🦀", "\n\u{1b}[2J\u{9b}\u{202e}"];
+    let keys = [
+        "plain",
+        "",
+        "a b/../%2F?x#",
+        "\"it's\" \\ `dev`",
+        "-x",
+        "Zoë 🦀",
+        "\n\u{1b}[2J\u{9b}\u{202e}",
+    ];
     for key in keys {
         customer.order(key, key);
-        let [order] = &operator.json("actors show order --", &[key])[..] else { panic!("one value") };
+        let [order] = &operator.json("actors show order --", &[key])[..] else {
+            panic!("one value")
+        };
         assert_eq!((&order["key"], &order["state"]), (&json!(key), &json!({ "item": key })));
         let timer = &order["timers"][0];
         assert_eq!((&timer["name"], &timer["message"]), (&json!("archive"), &json!("Archive")));
@@ -133,20 +147,30 @@ fn dead_letters_and_failed_effects_are_retried_and_discarded_through_a_backup() 
         customer.order(key, item);
     }
     let [pen, ink, _] = operator.await_effects(["failed"; 3]);
-    assert!(operator.ok("actors limits dead-letters-max=2").contains("dead_letters_max            2\n"));
+    assert!(
+        operator.ok("actors limits dead-letters-max=2").contains("dead_letters_max            2\n")
+    );
     let list = operator.ok("dead-letters list");
     assert!(list.contains("stock pen  order 1  \"Take\"   \"panic: sold out"), "{list}");
     assert!(list.contains("no timer fires"), "{list}");
     await_output(&[&replicas[2]], "Check `shop dead-letters list`");
     for series in ["dead_letters", "failed_effects", "timers"] {
-        replicas[2].await_page("/metrics", &format!("vsr_actor_{series}{{group=\"0\",replica=\"2\"}} 3"));
+        replicas[2]
+            .await_page("/metrics", &format!("vsr_actor_{series}{{group=\"0\",replica=\"2\"}} 3"));
     }
     replicas[2].await_page("/live", r#"["dead letters","3"]"#);
 
     customer.stock("pen", 5);
-    assert_eq!(operator.ok("dead-letters retry 1 2"), "queued dead letter 1\nqueued dead letter 2\n");
+    assert_eq!(
+        operator.ok("dead-letters retry 1 2"),
+        "queued dead letter 1\nqueued dead letter 2\n"
+    );
     assert_eq!(customer.stock("pen", 0), 4);
-    operator.fails("dead-letters discard 2", 1, "dead letter 2 does not exist: see `shop dead-letters list`");
+    operator.fails(
+        "dead-letters discard 2",
+        1,
+        "dead letter 2 does not exist: see `shop dead-letters list`",
+    );
     assert_eq!(
         operator.json("dead-letters list --json", &[])[1]["to"],
         json!({"type": "stock", "key": "ink"})
@@ -169,10 +193,16 @@ fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type
     let site = Site::new(SHOP);
     let replica = site.start_alone("").ready();
     let operator = Operator(&site, replica.ports);
-    let order = |key| operator.json(&format!("actors send order {key}"), &[r#"{"Place": {"item": "pen"}}"#]);
+    let order = |key| {
+        operator.json(&format!("actors send order {key}"), &[r#"{"Place": {"item": "pen"}}"#])
+    };
     assert_eq!(order(1), [Value::Null]);
     operator.await_effects(["failed"]);
-    assert!(operator.ok("effects hold --type receipt").starts_with("held the effects of type receipt\n"));
+    assert!(
+        operator
+            .ok("effects hold --type receipt")
+            .starts_with("held the effects of type receipt\n")
+    );
     order(2);
     operator.await_effects(["failed", "held"]);
     assert_eq!(operator.json("effects list --failing --type receipt --json", &[]).len(), 1);
@@ -188,7 +218,10 @@ fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type
 
     assert!(operator.ok("effects retry --type receipt").starts_with("queued 1 effect\n"));
     let [first, second] = operator.await_effects(["held"; 2]);
-    assert_eq!(operator.ok(&format!("effects delete {first}")), format!("deleted effect {first}\n"));
+    assert_eq!(
+        operator.ok(&format!("effects delete {first}")),
+        format!("deleted effect {first}\n")
+    );
     assert!(operator.ok("effects discard --all").starts_with("discarded 0 effects\n"));
     let discarded = format!("discarded effect {second}\ndiscarded 1 effect\nThis includes");
     assert!(operator.ok("effects discard --type receipt").starts_with(&discarded));
@@ -199,7 +232,9 @@ fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type
     operator.ok("effects hold");
     let holds = "all effects, and separately those of type receipt";
     assert!(operator.ok("effects list").contains(&format!("An operator has held {holds}")));
-    assert!(operator.ok("effects resume").ends_with(&format!("This has ended the hold of {holds}.\n")));
+    assert!(
+        operator.ok("effects resume").ends_with(&format!("This has ended the hold of {holds}.\n"))
+    );
 }
 
 #[test]
@@ -212,7 +247,10 @@ fn effects_are_held_after_a_restore() {
     drop(original);
     let ports = site.ports[1];
     let flags = format!("--data restored --peer 7={}", ports.peers());
-    assert!(site.ok(&format!("restore --from monday {flags}")).contains("then run `shop effects resume`"));
+    assert!(
+        site.ok(&format!("restore --from monday {flags}"))
+            .contains("then run `shop effects resume`")
+    );
     fs::create_dir(site.directory.join("receipts")).expect("writable");
     let restored = site.serve(ports, &format!("--id 7 {flags}")).ready();
     let (customer, operator) = (Customer::of(&restored), Operator(&site, ports));
@@ -220,7 +258,9 @@ fn effects_are_held_after_a_restore() {
     restored.await_page("/metrics", "vsr_actor_effects_held{group=\"0\",replica=\"7\"} 1");
     restored.await_page("/live", "Effects are held");
 
-    assert!(operator.ok("effects discard --all").starts_with("discarded 1 effect\nEffects are held"));
+    assert!(
+        operator.ok("effects discard --all").starts_with("discarded 1 effect\nEffects are held")
+    );
     customer.order("2", "ink");
     operator.await_effects(["held"]);
     assert_eq!(receipts(&site), [""; 0]);
@@ -250,10 +290,13 @@ fn mistakes_are_explained_and_change_nothing() {
     site.directory.write("token", "0123456789abcdef0123456789abcdef");
     let replica = site.start_alone("--admin-token-file token").ready();
     let operator = Operator(&site, replica.ports);
-    for line in ["actors list", "actors show order 1", "dead-letters discard --all", "effects resume"] {
+    for line in
+        ["actors list", "actors show order 1", "dead-letters discard --all", "effects resume"]
+    {
         operator.fails(line, 1, "a token is needed");
     }
-    let with_token = |line: &str| format!("VSR_ADMIN_TOKEN=0123456789abcdef0123456789abcdef {line}");
+    let with_token =
+        |line: &str| format!("VSR_ADMIN_TOKEN=0123456789abcdef0123456789abcdef {line}");
     let limits = operator.ok(&with_token("actors limits idempotency_retention=90m"));
     assert!(limits.contains("idempotency_retention       1h 30m\n"), "{limits}");
     for (line, code, message) in [
@@ -287,7 +330,10 @@ fn mistakes_are_explained_and_change_nothing() {
 fn a_server_without_actors_shows_nothing_of_them() {
     let site = Site::new(TALLY);
     let help = site.ok("--help");
-    assert!(!["actors", "dead-letters", "effects"].iter().any(|name| help.contains(name)), "{help}");
+    assert!(
+        !["actors", "dead-letters", "effects"].iter().any(|name| help.contains(name)),
+        "{help}"
+    );
     let replica = site.start_alone("").ready();
     assert!(replica.post("/actors", "", "").contains("404 Not Found"));
     assert!(!replica.await_page("/live", "\"Tally\"").contains("Actors"));

@@ -22,12 +22,19 @@ fn changes_are_refused_from_other_sites_through_proxies_and_by_get() {
         }
     }
     assert!(replica.await_page("/add", "\r\n\r\n").starts_with("HTTP/1.1 405"));
-    assert!(replica.post("/do", "", "crash 0").starts_with("HTTP/1.1 404"), "only `dev` injects faults");
+    assert!(
+        replica.post("/do", "", "crash 0").starts_with("HTTP/1.1 404"),
+        "only `dev` injects faults"
+    );
     assert!(replica.post("/members", "", "remove everybody").starts_with("HTTP/1.1 400"));
     assert!(replica.post("/add", "", &"1".repeat((64 << 10) + 1)).starts_with("HTTP/1.1 400"));
     let answer = replica.post("/add", "Origin: http://localhost\r\n", "1");
     assert!(answer.ends_with("\r\n\r\n1"), "none of the refused requests was executed: {answer}");
-    site.fails(&format!("add many --admin {}", replica.ports.admin()), 1, "\"many\" is not an amount");
+    site.fails(
+        &format!("add many --admin {}", replica.ports.admin()),
+        1,
+        "\"many\" is not an amount",
+    );
 }
 
 #[test]
@@ -41,7 +48,8 @@ fn an_image_or_a_link_on_another_site_starts_no_backup() {
         ("/backup", "none", 200),
         ("/", "cross-site", 200),
     ] {
-        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: {from}\r\n\r\n");
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: {from}\r\n\r\n");
         let answer = replica.http(&request, None).expect("it answers");
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{path} {from}: {answer}");
     }
@@ -53,8 +61,11 @@ fn a_token_with_a_final_line_break_works_as_a_variable() {
     site.directory.write("token", "right\n");
     let replica = site.start_alone("--admin-token-file token").ready();
     for token in ["right\n", "\u{feff}right\r\n"] {
-        let (code, text) =
-            site.run_with("VSR_ADMIN_TOKEN", token, &format!("add 1 --admin {}", replica.ports.admin()));
+        let (code, text) = site.run_with(
+            "VSR_ADMIN_TOKEN",
+            token,
+            &format!("add 1 --admin {}", replica.ports.admin()),
+        );
         assert_eq!(code, 0, "{token:?}: {text}");
     }
 }
@@ -67,14 +78,21 @@ fn a_token_guards_backups_changes_and_routes_with_and_without_tls() {
         site.directory.write("cert", certificate);
         site.directory.write("key", key);
         site.directory.write("token", "right\n");
-        let (server, client) =
-            if has_tls { ("--tls-cert-file cert --tls-key-file key", "--cacert cert") } else { ("", "") };
+        let (server, client) = if has_tls {
+            ("--tls-cert-file cert --tls-key-file key", "--cacert cert")
+        } else {
+            ("", "")
+        };
         let replica = site.start_alone(&format!("--admin-token-file token {server}"));
         let at = format!("--admin {} {client}", replica.ports.admin());
         site.eventually(&format!("members list {at}"));
         for command in ["add 1", "members promote 0", "backup --to monday"] {
             for token in ["", "VSR_ADMIN_TOKEN=wrong"] {
-                site.fails(&format!("{token} {command} {at}"), 1, "a token is needed: set VSR_ADMIN_TOKEN");
+                site.fails(
+                    &format!("{token} {command} {at}"),
+                    1,
+                    "a token is needed: set VSR_ADMIN_TOKEN",
+                );
             }
             site.eventually(&format!("VSR_ADMIN_TOKEN=right {command} {at}"));
         }

@@ -98,8 +98,11 @@ fn a_second_process_with_the_same_id_is_never_admitted() {
 fn a_removed_id_waits_for_an_operator_and_a_changed_group_still_replaces_disks() {
     let (site, [first, second, third]) = group();
     let ports = Ports::free();
-    let flags =
-        format!("--id 3 --data data-3 --listen {} --join {} {AUTO}", ports.peers(), first.ports.peers());
+    let flags = format!(
+        "--id 3 --data data-3 --listen {} --join {} {AUTO}",
+        ports.peers(),
+        first.ports.peers()
+    );
     let fourth = site.serve(ports, &flags);
     let all = [&first, &second, &third, &fourth];
     site.members(&format!("add 3 {}", ports.peers()), &all);
@@ -126,7 +129,9 @@ fn a_removed_id_waits_for_an_operator_and_a_changed_group_still_replaces_disks()
 fn a_group_of_two_has_no_majority_without_the_lost_disk() {
     let site = Site::new(TALLY);
     let peers = format!("--peer 0={} --peer 1={}", site.ports[0].peers(), site.ports[1].peers());
-    let start = |id: usize| site.serve(site.ports[id], &format!("--id {id} --data data-{id} {peers} {AUTO}"));
+    let start = |id: usize| {
+        site.serve(site.ports[id], &format!("--id {id} --data data-{id} {peers} {AUTO}"))
+    };
     let [first, second] = [0, 1].map(start).map(Process::ready);
     drop(second);
     site.lose_disk(1);

@@ -36,7 +36,11 @@ fn the_page_shows_actors_and_their_pending_work_as_text() {
     let panels = json!([{ "title": "Actors", "figures": [[name, "1000000"]], "warning": name }]);
     page.value(&format!("showPanels({panels})"));
     assert_eq!(page.value("$('panels').textContent"), format!("Actors{name}1000000{name}"));
-    assert_eq!(page.value("document.documentElement.scrollWidth"), 390, "nothing is wider than a phone");
+    assert_eq!(
+        page.value("document.documentElement.scrollWidth"),
+        390,
+        "nothing is wider than a phone"
+    );
     assert_eq!(page.errors(), Vec::<Value>::new());
 }
 
@@ -56,7 +60,9 @@ fn the_page_looks_up_an_actor_and_retries_and_discards_only_with_the_token() {
     let mut browser = Browser::start();
     let mut page = browser.open(&format!("http://{}/", replica.ports.admin()));
     page.set_viewport(1200, 1700, false);
-    page.until("$('said').textContent.includes('only with its admin token') && !$('failing').textContent");
+    page.until(
+        "$('said').textContent.includes('only with its admin token') && !$('failing').textContent",
+    );
     page.click("#token");
     page.text(TOKEN);
     page.key("Enter");
@@ -92,5 +98,9 @@ fn the_page_looks_up_an_actor_and_retries_and_discards_only_with_the_token() {
 
     assert_eq!(page.value("!!(window.hacked || document.querySelector('main img'))"), false);
     page.set_viewport(390, 1400, true);
-    assert_eq!(page.value("document.documentElement.scrollWidth"), 390, "nothing is wider than a phone");
+    assert_eq!(
+        page.value("document.documentElement.scrollWidth"),
+        390,
+        "nothing is wider than a phone"
+    );
 }

@@ -30,8 +30,10 @@ async fn only_clients_with_the_secret_get_in() {
     site.directory.write("clients", SECRET);
     let replica = site.start_alone("--client-secret-file clients").ready();
     let secret = |text: &str| ClientSecurity::shared_secret(text).expect("long enough");
-    let refused =
-        tokio::join!(add_one(&replica, ClientSecurity::none()), add_one(&replica, secret(&"x".repeat(32))));
+    let refused = tokio::join!(
+        add_one(&replica, ClientSecurity::none()),
+        add_one(&replica, secret(&"x".repeat(32)))
+    );
     assert_eq!(refused, (None, None));
     assert_eq!(add_one(&replica, secret(SECRET)).await, Some(1));
     await_output(&[&replica], "set --admin-token-file");
@@ -46,10 +48,14 @@ async fn only_clients_with_a_certificate_get_in() {
     }
     let flags = "--client-cert-file cluster-7 --client-key-file cluster-7 --client-ca-cert-file ca";
     let replica = site.start_alone(&format!("--cluster-id 7 {flags}")).ready();
-    let [certificate, key, authorities] = ["web", "web", "ca"].map(|name| site.directory.join(name));
+    let [certificate, key, authorities] =
+        ["web", "web", "ca"].map(|name| site.directory.join(name));
     let files = CertificateFiles { certificate, key, authorities, revoked: None };
     assert_eq!(add_one(&replica, ClientSecurity::none()).await, None);
-    assert_eq!(add_one(&replica, ClientSecurity::certificates(files).expect("valid")).await, Some(1));
+    assert_eq!(
+        add_one(&replica, ClientSecurity::certificates(files).expect("valid")).await,
+        Some(1)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -59,8 +65,10 @@ async fn the_number_of_connections_is_a_setting() {
     let connect = || RemoteClient::<Tally>::connect([&replica.clients], ClientSecurity::none());
     let first = connect().await.expect("the port has room");
     assert_eq!(first.request(1).await, Ok(1));
-    let second =
-        tokio::spawn(RemoteClient::<Tally>::connect([replica.clients.clone()], ClientSecurity::none()));
+    let second = tokio::spawn(RemoteClient::<Tally>::connect(
+        [replica.clients.clone()],
+        ClientSecurity::none(),
+    ));
     tokio::task::block_in_place(|| await_output(&[&replica], "connections_max"));
     second.abort();
     site.fails("serve --client-connections 0", 2, "zero");
@@ -73,7 +81,8 @@ async fn the_number_of_sessions_is_a_setting() {
     for total in 1..=3 {
         assert_eq!(add_one(&replica, ClientSecurity::none()).await, Some(total));
     }
-    let has_two = |line: &str| line.starts_with("vsr_sessions_evicted_total{") && line.ends_with(" 2");
+    let has_two =
+        |line: &str| line.starts_with("vsr_sessions_evicted_total{") && line.ends_with(" 2");
     vsr_test_support::until(|| {
         let metrics = replica.await_page("/metrics", "vsr_sessions_evicted_total{");
         metrics.lines().any(has_two).then_some(()).ok_or(metrics)
@@ -90,8 +99,14 @@ fn unsafe_or_incomplete_credentials_are_refused() {
     site.directory.write("copy", format!("\u{feff}{SECRET}\r\n"));
     site.directory.write("short", "secret");
     for (flags, message) in [
-        ("--peer-secret-file peers --client-secret-file peers", "every client could act as a replica"),
-        ("--peer-secret-file peers --client-secret-file copy", "every client could act as a replica"),
+        (
+            "--peer-secret-file peers --client-secret-file peers",
+            "every client could act as a replica",
+        ),
+        (
+            "--peer-secret-file peers --client-secret-file copy",
+            "every client could act as a replica",
+        ),
         ("--client-secret-file short", "the credentials of the client port cannot be used"),
         ("--client-secret-file peers --client-cert-file peers", "give one of them"),
         ("--client-cert-file peers", "client-key-file is missing"),
@@ -113,8 +128,9 @@ async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses()
             *ports = Ports::free();
             given += &format!(" --client-address {id}={}", ports.clients());
         }
-        let start =
-            |id: usize| site.serve(own[id], &format!("--id {id} --data data-{id} {}{given}", site.peers()));
+        let start = |id: usize| {
+            site.serve(own[id], &format!("--id {id} --data data-{id} {}{given}", site.peers()))
+        };
         let [first, _second, _third] = [0, 1, 2].map(start).map(Process::ready);
         let client = RemoteClient::<Tally>::connect([&first.clients], ClientSecurity::none()).await;
         let client = client.expect("it listens");
@@ -132,26 +148,35 @@ async fn five_thousand_clients_with_tls_are_served_by_three_servers() {
     assert_eq!(vsr_server::sockets::places(1, 15_000), 15_000, "raise the limit of open files");
     let site = Site::new(TALLY);
     site.directory.write("clients", SECRET);
-    let replicas =
-        site.start_all("--client-secret-file clients --client-connections 5000 --client-sessions 5000");
-    let (addresses, began) = (replicas.each_ref().map(|it| it.clients.clone()), std::time::Instant::now());
+    let replicas = site
+        .start_all("--client-secret-file clients --client-connections 5000 --client-sessions 5000");
+    let (addresses, began) =
+        (replicas.each_ref().map(|it| it.clients.clone()), std::time::Instant::now());
     let security = ClientSecurity::shared_secret(SECRET).expect("long enough");
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..CLIENTS {
-        let client = RemoteClient::<Tally>::builder().lazy().connect(addresses.clone(), security.clone());
-        let client = client.await.expect("it is lazy").with_deadline(std::time::Duration::from_secs(300));
+        let client =
+            RemoteClient::<Tally>::builder().lazy().connect(addresses.clone(), security.clone());
+        let client =
+            client.await.expect("it is lazy").with_deadline(std::time::Duration::from_secs(300));
         calls.spawn(async move { (client.request(1).await, client) });
     }
     let served = calls.join_all().await;
-    let mut totals: Vec<_> = served.iter().map(|(total, _)| total.clone().expect("it is served")).collect();
+    let mut totals: Vec<_> =
+        served.iter().map(|(total, _)| total.clone().expect("it is served")).collect();
     totals.sort_unstable();
     assert!(totals.into_iter().eq(1..=CLIENTS), "each request is executed once");
     println!("all were served after {:?}", began.elapsed());
     for replica in &replicas {
-        let has_all = |line: &str| line.starts_with("vsr_port_connections{") && line.ends_with(" 5000");
+        let has_all =
+            |line: &str| line.starts_with("vsr_port_connections{") && line.ends_with(" 5000");
         vsr_test_support::until(|| {
             let metrics = replica.await_page("/metrics", "vsr_port_connections{");
-            metrics.lines().any(has_all).then_some(()).ok_or("some clients are not connected".into())
+            metrics
+                .lines()
+                .any(has_all)
+                .then_some(())
+                .ok_or("some clients are not connected".into())
         });
         let (peak, lines) = (replica.peak_memory(), replica.output().lines().count());
         println!("{} MiB at most, and {lines} lines of log", peak >> 20);

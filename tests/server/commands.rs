@@ -10,7 +10,13 @@ macro_rules! for_both {
     };
 }
 
-for_both!(members_change, backup_and_restore, force_after_a_lost_majority, dev_survives_faults, bad_input);
+for_both!(
+    members_change,
+    backup_and_restore,
+    force_after_a_lost_majority,
+    dev_survives_faults,
+    bad_input
+);
 
 fn await_member(site: &Site, at: &Process, words: &[&str]) {
     until(|| {
@@ -75,8 +81,10 @@ fn backup_and_restore(binary: Binary) {
     let advice = site.ok(&restore);
     site.fails(&restore, 1, &format!("`{} inspect` describes it", binary.name));
     assert!(site.ok("inspect --data restored").contains("members           R7\n"));
-    let flags =
-        advice.split(&format!("`{} serve", binary.name)).nth(1).and_then(|rest| rest.split('`').next());
+    let flags = advice
+        .split(&format!("`{} serve", binary.name))
+        .nth(1)
+        .and_then(|rest| rest.split('`').next());
     let restored = site.serve(ports, &flags.expect(&advice).replace('\'', "")).ready();
     assert_eq!(site.add(&restored, 1), 6);
     assert_eq!(site.add(&replicas[2], 1), 106, "the original group is not affected");
@@ -100,7 +108,8 @@ fn force_after_a_lost_majority(binary: Binary) {
 
 pub(crate) fn start_dev(site: &Site) -> Process {
     let ports = site.ports[0];
-    let mut dev = site.spawn(site.binary, &format!("dev --port 0 --admin-port {}", ports.0 + 2), ports);
+    let mut dev =
+        site.spawn(site.binary, &format!("dev --port 0 --admin-port {}", ports.0 + 2), ports);
     await_output(&[&dev], "Ctrl-C");
     let banner = dev.output();
     let addresses = banner.split("  clients ").skip(1).filter_map(|rest| rest.split(' ').next());
@@ -136,18 +145,34 @@ fn bad_input(binary: Binary) {
         ("serve".into(), 2, "id is missing: give --id"),
         ("serve --config bad.toml".into(), 2, "line 2, column 1: unknown field `backup`"),
         (format!("{other} --data data-0"), 1, "in use by another replica or process"),
-        (format!("{other} --data new --no-new-group"), 78, &format!("`{name} members replace 0 0`")),
-        (format!("{other} --data new --auto-replace"), 2, "cannot tell a lost disk from its first start"),
+        (
+            format!("{other} --data new --no-new-group"),
+            78,
+            &format!("`{name} members replace 0 0`"),
+        ),
+        (
+            format!("{other} --data new --auto-replace"),
+            2,
+            "cannot tell a lost disk from its first start",
+        ),
         (format!("{other} --data new --listen {admin}"), 1, "give another address with --listen"),
         ("dev --memory --data d".into(), 2, "--memory"),
         ("members".into(), 2, "Usage"),
         ("members promote x".into(), 2, "invalid value 'x'"),
         ("members add 3 nowhere".into(), 2, "the address has no port"),
         (format!("members list --admin {}", unused.admin()), 1, "no replica answers at"),
-        (format!("members list --admin {}", replica.ports.peers()), 1, "the admin port of a running replica"),
+        (
+            format!("members list --admin {}", replica.ports.peers()),
+            1,
+            "the admin port of a running replica",
+        ),
         (format!("members remove 0 --admin {admin}"), 1, "a group needs at least one voter"),
         (format!("members add 3 {} --admin {admin}", unused.peers()), 1, "start it there first"),
-        (format!("members promote 7 --admin {admin}"), 1, &format!("`{name} members add 7 HOST:PORT`")),
+        (
+            format!("members promote 7 --admin {admin}"),
+            1,
+            &format!("`{name} members add 7 HOST:PORT`"),
+        ),
         (format!("top --once --admin {}", unused.admin()), 1, "no replica answers at"),
         (format!("backup --to no/such/file --admin {admin}"), 1, "cannot write no/such/file"),
         ("verify garbage".into(), 1, "garbage"),
@@ -157,7 +182,9 @@ fn bad_input(binary: Binary) {
     ] {
         site.fails(&line, code, message);
     }
-    for command in ["", "dev", "serve", "members", "top", "backup", "verify", "restore", "inspect", "force"] {
+    for command in
+        ["", "dev", "serve", "members", "top", "backup", "verify", "restore", "inspect", "force"]
+    {
         let help = site.ok(&format!("{command} --help"));
         assert!(!["vsr-kv", "Redis", "VSR."].iter().any(|word| help.contains(word)), "{help}");
     }

@@ -17,7 +17,10 @@ fn serve_refuses_a_new_directory_with_a_mistyped_path() {
         ("$HOME/volume", "variable"),
     ] {
         let (code, text) = site.run_with("TALLY_DATA", path, &line);
-        assert!(code == 2 && text.contains(&format!("{path:?}")) && text.contains(reason), "{text}");
+        assert!(
+            code == 2 && text.contains(&format!("{path:?}")) && text.contains(reason),
+            "{text}"
+        );
         assert!(!site.directory.join(path).exists(), "{path:?}");
     }
 }

@@ -28,12 +28,12 @@ impl Shell {
             // `kill` has waited already.
             "wait" => {}
             "export" => self.variables.extend(words.map(str::to_owned)),
-            "unset" => {
-                self.variables.retain(|it| words.clone().all(|name| !it.starts_with(&format!("{name}="))))
-            }
-            "rm" => {
-                words.skip(1).for_each(|name| fs::remove_dir_all(self.site.directory.join(name)).expect(name))
-            }
+            "unset" => self
+                .variables
+                .retain(|it| words.clone().all(|name| !it.starts_with(&format!("{name}=")))),
+            "rm" => words
+                .skip(1)
+                .for_each(|name| fs::remove_dir_all(self.site.directory.join(name)).expect(name)),
             "kill" => {
                 for name in words.filter_map(|word| word.strip_prefix('$')) {
                     let job = self.jobs.remove(name).expect(name);
@@ -75,9 +75,15 @@ impl Shell {
     fn spawn(&self, line: &str) -> Process {
         let line = line.replace('\'', "");
         let (program, arguments) = line.split_once(' ').expect(&line);
-        let binary =
-            [self.site.binary, TELLER].into_iter().find(|binary| binary.name == program).expect(program);
-        self.site.spawn(binary, &format!("{} {arguments}", self.variables.join(" ")), self.site.ports[0])
+        let binary = [self.site.binary, TELLER]
+            .into_iter()
+            .find(|binary| binary.name == program)
+            .expect(program);
+        self.site.spawn(
+            binary,
+            &format!("{} {arguments}", self.variables.join(" ")),
+            self.site.ports[0],
+        )
     }
 
     fn output(&self, line: &str) -> Result<String, String> {
@@ -123,8 +129,9 @@ fn run(chapter: &str) -> Vec<u32> {
         for step in block.split("\n$ ").skip(1) {
             let lines: Vec<_> = step.lines().collect();
             shell.execute(lines[0], &lines[1..]);
-            balances
-                .extend(lines.iter().filter_map(|line| line.strip_prefix("ada has ")?.parse::<u32>().ok()));
+            balances.extend(
+                lines.iter().filter_map(|line| line.strip_prefix("ada has ")?.parse::<u32>().ok()),
+            );
         }
     }
     assert!(shell.jobs.is_empty(), "the chapter leaves no process behind");
@@ -133,7 +140,10 @@ fn run(chapter: &str) -> Vec<u32> {
 
 #[test]
 fn the_bank_goes_from_one_process_through_a_lost_disk_to_a_restore() {
-    assert_eq!(run(include_str!("../../docs/guide/4-a-service.md")), [500, 500, 420, 421, 420, 425]);
+    assert_eq!(
+        run(include_str!("../../docs/guide/4-a-service.md")),
+        [500, 500, 420, 421, 420, 425]
+    );
 }
 
 #[test]

@@ -7,7 +7,8 @@ use vsr_test_support::until;
 fn send(replica: &Process, message: &str) -> String {
     until(|| {
         let answer = replica.post("/alarm", "", message);
-        let reply = answer.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200"));
+        let reply =
+            answer.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200"));
         reply.map(|(_, reply)| reply.to_owned()).ok_or(answer.clone())
     })
 }
@@ -35,14 +36,20 @@ fn held_deliveries_are_the_way_back_from_a_timer_that_aborts_the_process() {
 
     let replica = site.start_alone("").ready();
     send(&replica, "later ring");
-    until(|| Some(send(&replica, "")).filter(|reply| reply.ends_with("2 rings")).ok_or("no timer".into()));
+    until(|| {
+        Some(send(&replica, "")).filter(|reply| reply.ends_with("2 rings")).ok_or("no timer".into())
+    });
     assert!(!replica.output().contains("deliveries are held"));
 }
 
 #[test]
 fn an_effect_that_aborts_the_process_can_be_held_at_the_start_and_is_set_aside() {
     let site = Site::new(ALARM);
-    site.fails("serve --hold-effect-type horn", 2, "there is no effect type \"horn\": use one of siren");
+    site.fails(
+        "serve --hold-effect-type horn",
+        2,
+        "there is no effect type \"horn\": use one of siren",
+    );
     let replica = site.start_alone_with("ALARM_HOLD_EFFECTS=true", "").ready();
     send(&replica, "effect abort");
     let admin = format!("--admin {}", replica.ports.admin());
@@ -80,7 +87,9 @@ fn an_effect_that_blocks_lets_its_server_answer_and_a_shutdown_waits_for_it() {
     assert_eq!(replica.ended().0, 0);
 
     let replica = site.start_alone("").ready();
-    assert!(send(&replica, "").ends_with("2 rings") && !replica.output().contains("the siren starts"));
+    assert!(
+        send(&replica, "").ends_with("2 rings") && !replica.output().contains("the siren starts")
+    );
 }
 
 #[test]

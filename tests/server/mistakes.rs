@@ -40,8 +40,13 @@ fn replicas_that_have_seen_their_group_found_no_other_after_a_restart() {
 
     let alone = format!("--peer 1={} {}", site.ports[1].peers(), site.ports[1].flags());
     let inspected = site.ok("inspect --data data-1");
-    let cluster = inspected.split("cluster-").nth(1).and_then(|rest| rest.lines().next()).expect(&inspected);
-    site.fails(&format!("serve --id 1 --data data-1 --cluster-id {cluster} {alone}"), 78, "group-exists");
+    let cluster =
+        inspected.split("cluster-").nth(1).and_then(|rest| rest.lines().next()).expect(&inspected);
+    site.fails(
+        &format!("serve --id 1 --data data-1 --cluster-id {cluster} {alone}"),
+        78,
+        "group-exists",
+    );
 
     // The advice works.
     for id in [1, 2] {
@@ -114,7 +119,9 @@ fn a_replica_without_a_group_lists_no_members() {
         (1, text) if text.contains("this replica has no group") => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    assert!(site.ok(&format!("members list --admin {}", admins(&[&empty, &first]))).contains("primary"));
+    assert!(
+        site.ok(&format!("members list --admin {}", admins(&[&empty, &first]))).contains("primary")
+    );
 }
 
 #[test]
@@ -123,7 +130,9 @@ fn a_list_of_admin_ports_ends_at_the_refusal_of_the_primary() {
     let replicas = site.start_all("");
     let admins = admins(&replicas.each_ref());
     until(|| match site.run(&format!("members promote 7 --admin {admins}")) {
-        (1, text) if text.contains("members add 7") && !text.contains("send this command") => Ok(()),
+        (1, text) if text.contains("members add 7") && !text.contains("send this command") => {
+            Ok(())
+        }
         other => Err(format!("{other:?}")),
     });
 }

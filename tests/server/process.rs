@@ -127,7 +127,11 @@ impl Site {
 
     /// Returns the `--peer` flags of the first three replicas.
     pub(crate) fn peers(&self) -> String {
-        let flags = self.ports.iter().enumerate().map(|(id, ports)| format!("--peer {id}={}", ports.peers()));
+        let flags = self
+            .ports
+            .iter()
+            .enumerate()
+            .map(|(id, ports)| format!("--peer {id}={}", ports.peers()));
         flags.collect::<Vec<_>>().join(" ")
     }
 
@@ -138,7 +142,11 @@ impl Site {
 
     fn serve_with(&self, variables: &str, ports: Ports, flags: &str) -> Process {
         let timers = "--heartbeat-interval 30ms --heartbeat-timeout 300ms";
-        self.spawn(self.binary, &format!("{variables} serve {flags} {} {timers}", ports.flags()), ports)
+        self.spawn(
+            self.binary,
+            &format!("{variables} serve {flags} {} {timers}", ports.flags()),
+            ports,
+        )
     }
 
     /// Starts one of the first three replicas.
@@ -186,7 +194,8 @@ impl Process {
     pub(crate) fn peak_memory(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.child.id()))
             .expect("this is Linux");
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+        let peak =
+            status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
         peak.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).expect("the status has it") << 10
     }
 
@@ -203,16 +212,21 @@ impl Process {
     /// Returns the whole answer to a POST request with these extra header lines.
     pub(crate) fn post(&self, path: &str, headers: &str, body: &str) -> String {
         let host = if headers.contains("Host:") { "" } else { "Host: localhost\r\n" };
-        let request =
-            format!("POST {path} HTTP/1.1\r\n{host}{headers}Content-Length: {}\r\n\r\n{body}", body.len());
+        let request = format!(
+            "POST {path} HTTP/1.1\r\n{host}{headers}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
         self.http(&request, None).expect("it answers")
     }
 
     /// Waits until the answer to a GET request contains `text`, and returns it.
     pub(crate) fn await_page(&self, path: &str, text: &str) -> String {
-        until(|| match self.http(&format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"), Some(text)) {
-            Ok(answer) if answer.contains(text) => Ok(answer),
-            other => Err(format!("no {text:?} in {path}: {other:?}\n{}", self.output())),
+        until(|| {
+            match self.http(&format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n"), Some(text))
+            {
+                Ok(answer) if answer.contains(text) => Ok(answer),
+                other => Err(format!("no {text:?} in {path}: {other:?}\n{}", self.output())),
+            }
         })
     }
 

@@ -5,7 +5,8 @@ use crate::process::{Ports, Process, Site, TALLY, await_output};
 #[test]
 fn one_environment_serves_all_replicas_and_flags_override_it() {
     let site = Site::new(TALLY);
-    site.directory.write("tally.toml", "admin = 'overridden:1'\ndata = 'overridden'\ncluster-id = 77");
+    site.directory
+        .write("tally.toml", "admin = 'overridden:1'\ndata = 'overridden'\ncluster-id = 77");
     let peers = site.peers().replace(" --peer ", ",").replace("--peer ", "");
     let shared = format!(
         "TALLY_CONFIG=tally.toml TALLY_PEER={peers} TALLY_ID_FROM_HOSTNAME=true TALLY_AUTO_REPLACE=true \
@@ -21,10 +22,17 @@ fn one_environment_serves_all_replicas_and_flags_override_it() {
     assert_eq!(site.add(&replicas[1], 5), 5);
     drop(replicas);
     assert!(site.ok("inspect --data data-2").starts_with("R2 of cluster-77\n"));
-    assert!(site.ok(&format!("{shared} TALLY_DATA=data-1 force --yes")).contains("R1 is now a group of one"));
+    assert!(
+        site.ok(&format!("{shared} TALLY_DATA=data-1 force --yes"))
+            .contains("R1 is now a group of one")
+    );
 
     site.fails(&format!("{shared} HOSTNAME=laptop serve"), 2, "such as db-2, but it is \"laptop\"");
-    site.fails(&format!("{shared} TALLY_DEADLINE=soon serve"), 2, "environment variable TALLY_DEADLINE");
+    site.fails(
+        &format!("{shared} TALLY_DEADLINE=soon serve"),
+        2,
+        "environment variable TALLY_DEADLINE",
+    );
 }
 
 #[test]
@@ -35,13 +43,21 @@ fn commands_use_the_admin_port_of_the_environment() {
     for command in ["members list", "backup --to monday", "top --once", "add 1"] {
         site.ok(&format!("{variable} {command}"));
     }
-    site.ok(&format!("TALLY_ADMIN={} members list --admin {}", site.ports[1].admin(), replica.ports.admin()));
+    site.ok(&format!(
+        "TALLY_ADMIN={} members list --admin {}",
+        site.ports[1].admin(),
+        replica.ports.admin()
+    ));
 }
 
 #[test]
 fn serve_warns_of_a_mistyped_variable_without_its_value() {
-    let (_, text) = Site::new(TALLY).run("TALLY_CLIENT_SECRET=hunter2 TALLY_PORT=1 TALLY_DATA=d serve");
-    assert!(text.contains("TALLY_CLIENT_SECRET is not a setting") && !text.contains("hunter2"), "{text}");
+    let (_, text) =
+        Site::new(TALLY).run("TALLY_CLIENT_SECRET=hunter2 TALLY_PORT=1 TALLY_DATA=d serve");
+    assert!(
+        text.contains("TALLY_CLIENT_SECRET is not a setting") && !text.contains("hunter2"),
+        "{text}"
+    );
     assert_eq!(text.matches("warning").count(), 1, "{text}");
 }
 
@@ -93,7 +109,8 @@ fn a_group_grows_and_is_restored_and_returns_to_one_command_line() {
         site.members(&format!("promote {id}"), replicas);
     };
     let [first, second, third] = site.start_all("--auto-replace --cluster-id 1");
-    let longer = format!("--peer 3={} --auto-replace --no-new-group --cluster-id 1", fourth.peers());
+    let longer =
+        format!("--peer 3={} --auto-replace --no-new-group --cluster-id 1", fourth.peers());
     let new = site.serve(fourth, &format!("--id 3 --data data-3 {} {longer}", site.peers()));
     admit(3, fourth, &[&first, &second, &third, &new]);
     first.stop();
@@ -103,8 +120,10 @@ fn a_group_grows_and_is_restored_and_returns_to_one_command_line() {
 
     drop((first, second, third, new));
     (0..4).for_each(|id| site.lose_disk(id));
-    let text = site.ok(&format!("restore --from monday --data data-0 --peer 0={}", site.ports[0].peers()));
-    let cluster = text.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&text);
+    let text =
+        site.ok(&format!("restore --from monday --data data-0 --peer 0={}", site.ports[0].peers()));
+    let cluster =
+        text.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&text);
     let guarded = format!("--no-new-group --cluster-id {cluster}");
     let first = site.start_alone(&guarded).ready();
     let usual = format!("--auto-replace {guarded}");

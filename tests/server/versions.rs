@@ -11,10 +11,15 @@ fn admins(replicas: &[&Process]) -> String {
 /// Waits until the `members list` of one replica contains `text`, and returns the replica and the list.
 fn await_list<'a>(site: &Site, replicas: &[&'a Process], text: &str) -> (&'a Process, String) {
     until(|| {
-        let list = |at: &'a Process| (at, site.run(&format!("members list --admin {}", at.ports.admin())).1);
+        let list = |at: &'a Process| {
+            (at, site.run(&format!("members list --admin {}", at.ports.admin())).1)
+        };
         let lists: Vec<_> = replicas.iter().copied().map(list).collect();
         let all: String = lists.iter().map(|(_, list)| list.as_str()).collect();
-        lists.into_iter().find(|(_, list)| list.contains(text)).ok_or(format!("no {text:?} in\n{all}"))
+        lists
+            .into_iter()
+            .find(|(_, list)| list.contains(text))
+            .ok_or(format!("no {text:?} in\n{all}"))
     })
 }
 
@@ -40,7 +45,8 @@ fn activate(site: &Site, replicas: &[&Process], version: u32) {
 fn executing_version(replica: &Process) -> u32 {
     until(|| {
         let answer = replica.post("/alarm", "", "");
-        let version = answer.split_once("\r\n\r\nversion ").and_then(|(_, rest)| rest[..1].parse().ok());
+        let version =
+            answer.split_once("\r\n\r\nversion ").and_then(|(_, rest)| rest[..1].parse().ok());
         version.ok_or(answer)
     })
 }
@@ -49,7 +55,8 @@ fn executing_version(replica: &Process) -> u32 {
 fn a_held_version_is_shown_rolled_back_and_activated() {
     let site = Site::new(ALARM);
     site.directory.write("hold.toml", "hold-version = true");
-    let [first, second, third] = [0, 1, 2].map(|id| site.start_with("RELEASE=1", id, "")).map(Process::ready);
+    let [first, second, third] =
+        [0, 1, 2].map(|id| site.start_with("RELEASE=1", id, "")).map(Process::ready);
     assert_eq!(executing_version(&first), 1);
     await_refusal(&site, &[&first, &second, &third], 2, "no member's binary offers version 2");
 
@@ -58,17 +65,25 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     second.stop();
     let second = site.start_with("RELEASE=2 ALARM_HOLD_VERSION=true", 1, "").ready();
     let all = [&first, &second, &third];
-    await_list(&site, &all, "waiting for R2 to be upgraded, and then for `alarm members activate 2`");
+    await_list(
+        &site,
+        &all,
+        "waiting for R2 to be upgraded, and then for `alarm members activate 2`",
+    );
     await_refusal(&site, &all, 2, "not supported by the binary running on R2");
 
     third.stop();
     let third = site.start_with("RELEASE=2", 2, "--config hold.toml").ready();
     let all = [&first, &second, &third];
     let (_, list) = await_list(&site, &all, "held by R0, R1, R2: to end the upgrade, run");
-    assert!(list.contains("Version 1 is active.") && list.contains("can still roll back"), "{list}");
+    assert!(
+        list.contains("Version 1 is active.") && list.contains("can still roll back"),
+        "{list}"
+    );
     assert_eq!(list.lines().filter(|line| line.ends_with("  2 (holds)")).count(), 3, "{list}");
     let (backup, _) = await_list(&site, &all, "Only the primary knows");
-    let (_, list) = site.run(&format!("members list --admin {},{}", backup.ports.admin(), admins(&all)));
+    let (_, list) =
+        site.run(&format!("members list --admin {},{}", backup.ports.admin(), admins(&all)));
     assert!(list.contains("held by R0, R1, R2"), "the command finds the primary: {list}");
     assert_eq!(executing_version(&first), 1);
 
@@ -123,12 +138,14 @@ fn every_view_shows_the_versions_and_a_flag_ends_the_hold() {
 
     let replica = alone("RELEASE=2 ALARM_HOLD_VERSION=true", "");
     let status = replica.await_page("/status", "\n}\n");
-    let status: Value = serde_json::from_str(status.split_once("\r\n\r\n").expect("a body").1).expect("JSON");
+    let status: Value =
+        serde_json::from_str(status.split_once("\r\n\r\n").expect("a body").1).expect("JSON");
     assert_eq!(status["versions"]["active"], 1);
     assert_eq!(status["versions"]["members"], json!([{ "id": 0, "offers": 2, "holds": true }]));
     replica.await_page("/metrics", "vsr_active_version{replica=\"0\"} 1");
     replica.await_page("/metrics", "vsr_offered_version{replica=\"0\"} 2");
-    let panel = r#"{"title":"Version","figures":[["active","1"],["R0 offers","2 (holds)"]],"warning":"#;
+    let panel =
+        r#"{"title":"Version","figures":[["active","1"],["R0 offers","2 (holds)"]],"warning":"#;
     replica.await_page("/live", panel);
     let top = site.ok(&format!("top --once --admin {}", replica.ports.admin()));
     assert!(top.contains("version 1 is active; offered: R0 2 (holds)"), "{top}");
@@ -150,10 +167,14 @@ fn activation_is_guarded_like_a_change_of_the_members() {
     }
     replica.stop();
 
-    let replica = site.start_alone_with("RELEASE=2", "--hold-version --admin-token-file token").ready();
+    let replica =
+        site.start_alone_with("RELEASE=2", "--hold-version --admin-token-file token").ready();
     for header in ["Origin: null", "X-Forwarded-For: 192.0.2.1"] {
-        let answer =
-            replica.post("/members", &format!("Authorization: Bearer right\r\n{header}\r\n"), "activate 2");
+        let answer = replica.post(
+            "/members",
+            &format!("Authorization: Bearer right\r\n{header}\r\n"),
+            "activate 2",
+        );
         assert!(answer.starts_with("HTTP/1.1 403"), "{header}: {answer}");
     }
     let command = format!("members activate 2 --admin {}", replica.ports.admin());

@@ -11,8 +11,8 @@ use std::{
     sync::Arc,
 };
 use vsr_core::{
-    Answer, Asked, ClientId, OpNumber, Origin, Refusal, Request, RequestNumber, SessionId, TraceContext,
-    checksum,
+    Answer, Asked, ClientId, OpNumber, Origin, Refusal, Request, RequestNumber, SessionId,
+    TraceContext, checksum,
 };
 
 #[derive(Clone, Debug)]
@@ -27,7 +27,8 @@ struct Pending {
 /// of each block of sixteen, so that runs contain both traced and untraced requests.
 #[must_use]
 pub fn trace_of(session: SessionId, request: RequestNumber, checksum: u64) -> Option<TraceContext> {
-    let trace_id = u128::from(checksum) << 64 | u128::from(session.number.0) << 32 | u128::from(request.0);
+    let trace_id =
+        u128::from(checksum) << 64 | u128::from(session.number.0) << 32 | u128::from(request.0);
     let traced = !request.0.is_multiple_of(2) && request.0 % 16 < 8;
     TraceContext::new(trace_id, request.0, TraceContext::SAMPLED).filter(|_| traced)
 }
@@ -178,7 +179,9 @@ impl Client {
         let number = match of {
             Asked::Register(id) => {
                 return Ok(match heard {
-                    Heard::Told(Answer::Registered(session)) if id == self.id && self.session.is_none() => {
+                    Heard::Told(Answer::Registered(session))
+                        if id == self.id && self.session.is_none() =>
+                    {
                         self.session = Some(*session);
                         Outcome::Registered
                     }

@@ -60,7 +60,9 @@ impl Diagram {
     pub(crate) fn begin(&mut self, replica: usize, deed: &Deed, hosts: &[Host], trace: &mut Trace) {
         self.finish(hosts, trace);
         let clock = match deed {
-            Deed::Turn { now, .. } | Deed::Start { now } | Deed::Order { now, .. } => now.monotonic.0,
+            Deed::Turn { now, .. } | Deed::Start { now } | Deed::Order { now, .. } => {
+                now.monotonic.0
+            }
             _ => 0,
         };
         let mut moment = Moment { replica: Some(replica), clock, ..Moment::default() };
@@ -89,7 +91,8 @@ impl Diagram {
     /// The network loses a message: the latest of those that are equal, if it was `just_sent`, or the oldest.
     pub(crate) fn undelivered(&mut self, to: usize, message: &Message, just_sent: bool) {
         let Some(flights) = self.under_way.get_mut(&(to, fingerprint(message))) else { return };
-        let mut left = flights.iter().enumerate().filter(|(_, (_, arrived))| !arrived).map(|(at, _)| at);
+        let mut left =
+            flights.iter().enumerate().filter(|(_, (_, arrived))| !arrived).map(|(at, _)| at);
         if let Some(lost) = if just_sent { left.next_back() } else { left.next() } {
             flights.remove(lost);
         }
@@ -116,7 +119,8 @@ impl Diagram {
     }
 
     fn message(&mut self, from: usize, to: usize, message: &Message, moment: usize) -> usize {
-        let (name, text) = (self.text(format!("{:?}", message.body.name())), self.text(describe(message)));
+        let (name, text) =
+            (self.text(format!("{:?}", message.body.name())), self.text(describe(message)));
         self.messages.push([from, to, name, text, moment]);
         self.messages.len() - 1
     }
@@ -126,7 +130,8 @@ impl Diagram {
     fn deliver(&mut self, to: usize, message: &Message, hosts: &[Host]) -> usize {
         let flights = self.under_way.entry((to, fingerprint(message))).or_default();
         // A copy of one that has arrived, if all have.
-        let flight = flights.iter().position(|(_, arrived)| !arrived).or(flights.len().checked_sub(1));
+        let flight =
+            flights.iter().position(|(_, arrived)| !arrived).or(flights.len().checked_sub(1));
         match flight.map(|flight| &mut flights[flight]) {
             Some((number, arrived)) => {
                 *arrived = true;
@@ -141,7 +146,8 @@ impl Diagram {
         let mut remarks = Vec::new();
         for (is_story, line) in trace.take_scene() {
             // Messages are told as such.
-            if !is_story && [" -> ", "Sent {", "Received {"].iter().any(|told| line.contains(told)) {
+            if !is_story && [" -> ", "Sent {", "Received {"].iter().any(|told| line.contains(told))
+            {
                 continue;
             }
             // What several are told begins with the time.
@@ -166,7 +172,8 @@ impl Diagram {
         self.states.resize(hosts.len(), [0; 5]);
         let host = &hosts[replica];
         let state = host.status().as_ref().map_or([0; 5], state);
-        let log: Vec<_> = host.disk().entries().map(|entry| (entry.last().0, entry.hash())).collect();
+        let log: Vec<_> =
+            host.disk().entries().map(|entry| (entry.last().0, entry.hash())).collect();
         let before = &self.logs[replica];
         let mut change = Vec::new();
         if log != *before {
@@ -175,7 +182,8 @@ impl Diagram {
             let old = before.iter().skip_while(|(last, _)| *last < first);
             let same = old.zip(&log).take_while(|(old, new)| old == new).count();
             let begins = host.disk().entries().next().map_or(0, |entry| entry.first().0 as usize);
-            let stays = same.checked_sub(1).map_or(begins.saturating_sub(1), |at| log[at].0 as usize);
+            let stays =
+                same.checked_sub(1).map_or(begins.saturating_sub(1), |at| log[at].0 as usize);
             change.extend([begins, stays]);
             for entry in host.disk().entries().skip(same) {
                 for index in 0..entry.len() {
@@ -213,7 +221,11 @@ impl Diagram {
             format!("\"messages\":{}", listed(self.messages.iter().map(listed))),
             format!("\"moments\":{}", listed(moments)),
         ];
-        include_str!("diagram/page.html").replacen("\"DATA\"", &format!("{{{}}}", data.join(",")), 1)
+        include_str!("diagram/page.html").replacen(
+            "\"DATA\"",
+            &format!("{{{}}}", data.join(",")),
+            1,
+        )
     }
 }
 
@@ -246,7 +258,9 @@ fn quoted(text: &str) -> String {
     for char in text.chars() {
         match char {
             '"' | '\\' => json.extend(['\\', char]),
-            '<' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => json += &format!("\\u{:04x}", char as u32),
+            '<' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
+                json += &format!("\\u{:04x}", char as u32)
+            }
             _ => json.push(char),
         }
     }

@@ -44,7 +44,8 @@ impl Machine {
         let mut fork = fork.unwrap_or_else(|| Box::new(self.clone()));
         let mut result = |op, timestamp, operation: &[u8]| {
             let result =
-                [&[RESULT_MARK], operation, format!(" @{:04x}", fork.digest as u16).as_bytes()].concat();
+                [&[RESULT_MARK], operation, format!(" @{:04x}", fork.digest as u16).as_bytes()]
+                    .concat();
             fork.apply_result(op, timestamp, &result[1..]);
             result
         };
@@ -61,7 +62,12 @@ impl Machine {
     }
 
     /// Returns `None` if the result was computed from another state.
-    pub(crate) fn apply_result(&mut self, op: OpNumber, timestamp: u64, result: &[u8]) -> Option<Bytes> {
+    pub(crate) fn apply_result(
+        &mut self,
+        op: OpNumber,
+        timestamp: u64,
+        result: &[u8],
+    ) -> Option<Bytes> {
         let operation = result.strip_suffix(format!(" @{:04x}", self.digest as u16).as_bytes())?;
         Some(self.apply(op, timestamp, Some(operation).filter(|it| !it.is_empty())))
     }
@@ -121,7 +127,9 @@ impl Machine {
     #[must_use]
     pub fn snapshot(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(32 + self.values.len() * 16);
-        for number in [self.executed, self.digest, u64::from(self.alarm.is_some()), self.alarm.unwrap_or(0)] {
+        for number in
+            [self.executed, self.digest, u64::from(self.alarm.is_some()), self.alarm.unwrap_or(0)]
+        {
             bytes.extend_from_slice(&number.to_le_bytes());
         }
         for (name, value) in &self.values {

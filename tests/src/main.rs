@@ -230,8 +230,11 @@ fn main() -> ExitCode {
             shrink,
             html,
         } => {
-            let options = Options { replicas, view_durable, too_many_losses, changes, ..Options::default() };
-            let Some(options) = switched_off(mutate.as_deref(), options) else { return ExitCode::from(2) };
+            let options =
+                Options { replicas, view_durable, too_many_losses, changes, ..Options::default() };
+            let Some(options) = switched_off(mutate.as_deref(), options) else {
+                return ExitCode::from(2);
+            };
             if hashes {
                 return print_hashes(seed.unwrap_or(1), seeds, options);
             }
@@ -246,8 +249,11 @@ fn main() -> ExitCode {
             )
         }
         Command::Shrink { seed, replicas, view_durable, too_many_losses, changes, mutate, out } => {
-            let options = Options { replicas, view_durable, too_many_losses, changes, ..Options::default() };
-            let Some(options) = switched_off(mutate.as_deref(), options) else { return ExitCode::from(2) };
+            let options =
+                Options { replicas, view_durable, too_many_losses, changes, ..Options::default() };
+            let Some(options) = switched_off(mutate.as_deref(), options) else {
+                return ExitCode::from(2);
+            };
             shrunk(seed, options, mutate.as_deref(), out).0
         }
         Command::Explore(arguments) => arguments.run(),
@@ -258,7 +264,9 @@ fn main() -> ExitCode {
         Command::Maelstrom(arguments) => arguments.run(),
         Command::Chaos(arguments) => arguments.run(),
         Command::ChaosProcess(process) => process.run(),
-        Command::BrokenNode { broken } => printed(maelstrom::broken_node(broken).map_err(Into::into)),
+        Command::BrokenNode { broken } => {
+            printed(maelstrom::broken_node(broken).map_err(Into::into))
+        }
         Command::Crashes => crash_everywhere(),
         Command::Scenario { files, html } => scenarios(&files, html.as_deref()),
         Command::Failover { runs } => measured(failover(runs)),
@@ -362,7 +370,8 @@ fn printed(result: Result<(), Box<dyn std::error::Error>>) -> ExitCode {
 fn mutants(only: Option<&str>, seeds: Option<u64>) -> ExitCode {
     // A mutant may be detected through a panic, which is then reported in its row.
     std::panic::set_hook(Box::new(|_| {}));
-    let chosen: Vec<_> = trials().filter(|trial| only.is_none_or(|name| trial.switch == name)).collect();
+    let chosen: Vec<_> =
+        trials().filter(|trial| only.is_none_or(|name| trial.switch == name)).collect();
     let by_chance = seeds.map(|seeds| search_trials(&chosen, seeds));
     println!("{}", if by_chance.is_some() { HEAD_WITH_SEEDS } else { HEAD });
     let mut survivors = 0;
@@ -388,7 +397,9 @@ fn mutants(only: Option<&str>, seeds: Option<u64>) -> ExitCode {
 fn crash_everywhere() -> ExitCode {
     for replica in 0..3 {
         match crashes::everywhere(crashes::STORY, replica) {
-            Ok(effects) => println!("R{replica}: a crash before each of {effects} effects, all survived"),
+            Ok(effects) => {
+                println!("R{replica}: a crash before each of {effects} effects, all survived")
+            }
             Err(failure) => {
                 println!("{failure}");
                 return ExitCode::FAILURE;
@@ -501,8 +512,9 @@ fn simulate(
     if let Some(html) = html {
         let title = format!("Seed {}, shrunk", failure.seed);
         let switches = Switches { core: options.mutations, storage: options.storage };
-        let short =
-            short.and_then(|lines| vsr_test::scenario::picture(&title, &lines.join("\n"), switches).ok());
+        let short = short.and_then(|lines| {
+            vsr_test::scenario::picture(&title, &lines.join("\n"), switches).ok()
+        });
         written(html, &short.unwrap_or_else(|| picture(failure.seed, options).1));
     }
     ExitCode::FAILURE
@@ -520,7 +532,9 @@ fn run_all(first: u64, seeds: u64, options: Options) -> (Totals, Option<Report>)
         let report = run(first.wrapping_add(index), options);
         let mut result = result.lock().expect("no worker panics");
         result.0.merge(&report.totals);
-        if report.violation.is_some() && result.1.as_ref().is_none_or(|known| report.seed < known.seed) {
+        if report.violation.is_some()
+            && result.1.as_ref().is_none_or(|known| report.seed < known.seed)
+        {
             next.store(seeds, Ordering::Relaxed);
             result.1 = Some(report);
         }
@@ -556,7 +570,11 @@ fn all_marks(seeds: u64) -> ExitCode {
     }
     let hit = rows.iter().filter(|row| row.is_hit()).count();
     let faults = rows.iter().filter(|row| row.fault().is_some()).count();
-    println!("\n{} marks, {hit} hit, {} explained, {faults} failed", rows.len(), marks::EXPLAINED.len());
+    println!(
+        "\n{} marks, {hit} hit, {} explained, {faults} failed",
+        rows.len(),
+        marks::EXPLAINED.len()
+    );
     if faults == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

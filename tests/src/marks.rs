@@ -51,7 +51,8 @@ pub fn rows(seeds: &Coverage, scenarios: &Coverage) -> Vec<Row> {
         .zip(scenarios.iter())
         .map(|((mark, seeds), (_, scenarios))| {
             let name = mark.to_string();
-            let explanation = EXPLAINED.iter().find(|(known, _)| *known == name).map(|(_, why)| *why);
+            let explanation =
+                EXPLAINED.iter().find(|(known, _)| *known == name).map(|(_, why)| *why);
             Row { mark, seeds, scenarios, explanation }
         })
         .collect()
@@ -67,8 +68,8 @@ pub fn of_scenarios() -> Result<Coverage, String> {
     for name in scenario::names(&directory).map_err(|error| error.to_string())? {
         let text = fs::read_to_string(directory.join(&name).with_extension("txt"))
             .map_err(|error| format!("{name}: {error}"))?;
-        let seen =
-            scenario::coverage(&text, Switches::default()).map_err(|failure| format!("{name}, {failure}"))?;
+        let seen = scenario::coverage(&text, Switches::default())
+            .map_err(|failure| format!("{name}, {failure}"))?;
         coverage.merge(&seen);
     }
     Ok(coverage)

@@ -30,10 +30,12 @@ impl Members {
             return;
         }
         let entered = |it: &Membership| {
-            let voters = hosts.iter().filter(|host| votes_in(host, it) && !host.is_out() && is_in(host, it));
+            let voters =
+                hosts.iter().filter(|host| votes_in(host, it) && !host.is_out() && is_in(host, it));
             voters.count() > it.members.len() / 2
         };
-        let formed = self.proposed.iter().filter(|it| entered(it)).max_by_key(|it| it.epoch).cloned();
+        let formed =
+            self.proposed.iter().filter(|it| entered(it)).max_by_key(|it| it.epoch).cloned();
         if let Some(formed) = formed {
             self.proposed.retain(|it| it.epoch > formed.epoch);
             self.formed = Some(formed);
@@ -43,7 +45,9 @@ impl Members {
 
 /// Which life of a replica its disk holds.
 pub(crate) fn life(host: &Host) -> Option<Member> {
-    host.disk().record().map(|record| Member { id: record.replica, incarnation: record.incarnation })
+    host.disk()
+        .record()
+        .map(|record| Member { id: record.replica, incarnation: record.incarnation })
 }
 
 fn votes_in(host: &Host, members: &Membership) -> bool {
@@ -89,7 +93,8 @@ impl World {
     /// their logs or their disks.
     #[must_use]
     pub fn can_do_without(&self, gone: &[usize]) -> bool {
-        let founders = || self.hosts.iter().find_map(|host| host.disk().record()?.membership.clone());
+        let founders =
+            || self.hosts.iter().find_map(|host| host.disk().record()?.membership.clone());
         let Some(formed) = self.members.formed.clone().or_else(founders) else { return false };
         let keeps = |members: &Membership, has_entered: bool| {
             let stays = |host: &&Host| {
@@ -108,8 +113,9 @@ impl World {
     /// Returns whether a group with these voters could make progress.
     #[must_use]
     pub fn could_go_on_as(&self, voters: &[usize]) -> bool {
-        let is_whole =
-            |host: &&Host| voters.contains(&host.index) && !host.is_forgetful() && epoch(host).is_some();
+        let is_whole = |host: &&Host| {
+            voters.contains(&host.index) && !host.is_forgetful() && epoch(host).is_some()
+        };
         self.hosts.iter().filter(is_whole).count() > voters.len() / 2
     }
 }

@@ -43,7 +43,8 @@ impl Order {
             Self::Replace(old, new) => change.instead_of(old, new),
             Self::Version(version) => change.version(version),
             Self::Lead(id) => {
-                let successor = core.hand_over(now, id, effects).map_err(|error| format!("{error:?}"))?;
+                let successor =
+                    core.hand_over(now, id, effects).map_err(|error| format!("{error:?}"))?;
                 return Ok(format!("{successor} is to lead"));
             }
         };
@@ -81,7 +82,9 @@ impl FromStr for Order {
             ["remove", it] => Ok(Self::Remove(id(it)?)),
             ["keep", it] => Ok(Self::Keep(id(it)?)),
             ["replace", old, new] => Ok(Self::Replace(id(old)?, id(new)?)),
-            ["version", it] => it.parse().map(Self::Version).map_err(|_| format!("{it} is not a version")),
+            ["version", it] => {
+                it.parse().map(Self::Version).map_err(|_| format!("{it} is not a version"))
+            }
             ["lead", it] => Ok(Self::Lead(Some(id(it)?))),
             ["lead"] => Ok(Self::Lead(None)),
             _ => Err(format!("{text} is no order")),

@@ -103,7 +103,8 @@ impl Recording {
             *crash_after = crashed_after;
         }
         for (_, of, heard) in &out.answers {
-            if let (Asked::Register(client), Heard::Told(Answer::Registered(session))) = (of, heard) {
+            if let (Asked::Register(client), Heard::Told(Answer::Registered(session))) = (of, heard)
+            {
                 step.sessions.push((*session, *client));
             }
         }

@@ -32,11 +32,17 @@ impl States {
     }
 
     /// The states frozen up to `op` are written out, or there is no room for them.
-    pub(crate) fn write_out(&mut self, op: OpNumber, room: bool) -> impl Iterator<Item = Input> + use<> {
+    pub(crate) fn write_out(
+        &mut self,
+        op: OpNumber,
+        room: bool,
+    ) -> impl Iterator<Item = Input> + use<> {
         let later = self.frozen.split_off(&op.next());
         let written = std::mem::replace(&mut self.frozen, later);
         let result = move |state: Bytes| if room { Ok(kept(state)) } else { Err(no_room()) };
-        written.into_iter().map(move |(op, state)| Input::SnapshotTaken { op, state: result(state) })
+        written
+            .into_iter()
+            .map(move |(op, state)| Input::SnapshotTaken { op, state: result(state) })
     }
 
     /// A part of a state is to be staged.
@@ -76,7 +82,11 @@ impl States {
         let result = bytes.map(|bytes| {
             self.staged.extend_from_slice(&bytes);
             let whole = self.staged.len() as u64 == header.state_bytes;
-            if whole { Staged::Whole(kept(std::mem::take(&mut self.staged).into())) } else { Staged::Part }
+            if whole {
+                Staged::Whole(kept(std::mem::take(&mut self.staged).into()))
+            } else {
+                Staged::Part
+            }
         });
         if result.is_err() {
             self.staged.clear();

@@ -160,7 +160,12 @@ pub trait Tasks: fmt::Debug {
     ///
     /// # Errors
     /// Fails if a check fails, or if the tasks cannot finish.
-    fn step(&mut self, hosts: &[Host], trace: &mut Trace, is_ending: bool) -> Result<bool, Violation>;
+    fn step(
+        &mut self,
+        hosts: &[Host],
+        trace: &mut Trace,
+        is_ending: bool,
+    ) -> Result<bool, Violation>;
 
     /// Returns an operation that a client sends instead of one from the workload.
     fn next_operation(&mut self) -> Option<Bytes>;
@@ -199,7 +204,10 @@ impl Hosted for Machine {
         let is_tick = matches!(entry.origin(index), Origin::Tick);
         if let Some(result) = operation.strip_prefix(&[RESULT_MARK]) {
             return self.apply_result(op, entry.timestamp(index), result).ok_or_else(|| {
-                Violation::new("L results", format!("the result at {op} was computed from another state"))
+                Violation::new(
+                    "L results",
+                    format!("the result at {op} was computed from another state"),
+                )
             });
         }
         Ok(Self::apply(self, op, entry.timestamp(index), (!is_tick).then_some(&operation[..])))

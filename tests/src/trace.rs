@@ -126,7 +126,10 @@ pub fn fingerprint(message: &Message) -> u64 {
         Body::ReadIndex { nonce, id, leased } => nonce.0 ^ mix(*id << 1 | u64::from(*leased)),
         Body::ReadIndexOk { nonce, id, index } => nonce.0 ^ mix(*id ^ mix(index.0)),
     };
-    mix(body ^ mix(message.view.0 ^ (u64::from(message.from.0) << 32) ^ ((message.body.name() as u64) << 48)))
+    mix(body
+        ^ mix(message.view.0
+            ^ (u64::from(message.from.0) << 32)
+            ^ ((message.body.name() as u64) << 48)))
 }
 
 /// By these a backup tells its primary that it writes the log of the view, or fetches it from another (rule
@@ -138,7 +141,9 @@ const SIGNS_OF_LIFE: [Nonce; 2] = [Nonce(u64::MAX), Nonce(u64::MAX - 2)];
 pub fn describe(message: &Message) -> String {
     let mut text = format!("{:?} {}", message.body.name(), message.view);
     let _ = match &message.body {
-        Body::Prepare { entry, commit, .. } => write!(text, " {} commit {}", describe_entry(entry), commit.0),
+        Body::Prepare { entry, commit, .. } => {
+            write!(text, " {} commit {}", describe_entry(entry), commit.0)
+        }
         Body::PrepareOk { op, .. } => write!(text, " {op}"),
         Body::Commit { commit, .. } => write!(text, " commit {}", commit.0),
         Body::Request(run) => write!(text, " {} requests", run.len()),
@@ -149,7 +154,9 @@ pub fn describe(message: &Message) -> String {
             }
             if SIGNS_OF_LIFE.contains(nonce) { write!(text, " as a sign of life") } else { Ok(()) }
         }
-        Body::DoViewChange(body) => write!(text, " log {} {}", body.log_view, describe_suffix(&body.suffix)),
+        Body::DoViewChange(body) => {
+            write!(text, " log {} {}", body.log_view, describe_suffix(&body.suffix))
+        }
         Body::StartView(body) => {
             write!(
                 text,
@@ -206,7 +213,9 @@ pub fn describe(message: &Message) -> String {
         },
         Body::StartViewChange | Body::Recovery { .. } | Body::Wake => Ok(()),
         Body::Probe { id } | Body::ProbeOk { id } => write!(text, " #{id}"),
-        Body::ReadIndex { id, leased, .. } => write!(text, " #{id}{}", if *leased { " leased" } else { "" }),
+        Body::ReadIndex { id, leased, .. } => {
+            write!(text, " #{id}{}", if *leased { " leased" } else { "" })
+        }
         Body::ReadIndexOk { id, index, .. } => write!(text, " #{id} index {}", index.0),
     };
     text
@@ -227,7 +236,12 @@ fn describe_suffix(suffix: &Suffix) -> String {
 pub fn describe_entry(entry: &Entry) -> String {
     let mut text = format!("{}", entry.first());
     for index in 0..entry.len() {
-        let _ = write!(text, "{}{}", if index == 0 { " " } else { "; " }, describe_operation(entry, index));
+        let _ = write!(
+            text,
+            "{}{}",
+            if index == 0 { " " } else { "; " },
+            describe_operation(entry, index)
+        );
     }
     text
 }
@@ -270,8 +284,10 @@ pub(crate) fn describe_executed(machine: &dyn Hosted, entry: &Entry, index: usiz
 pub(crate) fn describe_write(write: &Write) -> String {
     let mut text = format!("#{}", write.id.sequence);
     if let Some(record) = &write.record {
-        text +=
-            &format!(" view {} log view {} start {}", record.view.0, record.log_view.0, record.start_op.0);
+        text += &format!(
+            " view {} log view {} start {}",
+            record.view.0, record.log_view.0, record.start_op.0
+        );
     }
     if let Some(snapshot) = &write.snapshot {
         text += &format!(" snapshot {}", snapshot.op());

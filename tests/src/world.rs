@@ -237,7 +237,12 @@ impl World {
     ///
     /// # Errors
     /// The source has no data to start from.
-    pub(crate) fn found(&mut self, replica: usize, founding: Founding, now: Now) -> Result<(), String> {
+    pub(crate) fn found(
+        &mut self,
+        replica: usize,
+        founding: Founding,
+        now: Now,
+    ) -> Result<(), String> {
         self.crash(replica);
         self.checkers.unchecked = true;
         let source = match founding {
@@ -341,8 +346,11 @@ impl World {
         if self.has_changed_members() {
             return self.can_do_without(&[replica]);
         }
-        let others =
-            self.founders().iter().filter(|host| host.index != replica && host.is_forgetful()).count();
+        let others = self
+            .founders()
+            .iter()
+            .filter(|host| host.index != replica && host.is_forgetful())
+            .count();
         self.may_lose_memory(replica) && others < (self.founders().len() - 1) / 2
     }
 

@@ -47,7 +47,11 @@ async fn start<M: StateMachine>(directory: &Path, machine: M) -> Result<Handle<M
     ReplicaBuilder::new(id, [id], machine).storage(log).start().await
 }
 
-async fn stored<M: StateMachine, T: Send + 'static>(directory: &Path, machine: M, read: fn(&M) -> T) -> T {
+async fn stored<M: StateMachine, T: Send + 'static>(
+    directory: &Path,
+    machine: M,
+    read: fn(&M) -> T,
+) -> T {
     let replica = start(directory, machine).await.expect("the types are unchanged");
     let value = replica.client().read_linearizable(read).await.expect("it serves");
     replica.shutdown().await.expect("it stops");
@@ -57,7 +61,10 @@ async fn stored<M: StateMachine, T: Send + 'static>(directory: &Path, machine: M
 #[track_caller]
 fn is_refused<T>(result: Result<T, ReplicaError>) {
     let text = result.err().expect("a variant has moved").to_string();
-    assert!(text.contains("`Deposit` in `") && text.contains("was number 1 and is number 2"), "{text}");
+    assert!(
+        text.contains("`Deposit` in `") && text.contains("was number 1 and is number 2"),
+        "{text}"
+    );
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,7 +85,10 @@ async fn change_is_found<Then: Value, Now: Value>(name: &str, operation: Then) {
     replica.client().request(operation.clone()).await.expect("it is a group of one");
     replica.shutdown().await.expect("it stops");
     is_refused(start(&directory, Last::<Now>(None)).await);
-    assert_eq!(stored(&directory, Last::<Then>(None), |last| last.0.clone()).await, Some(operation));
+    assert_eq!(
+        stored(&directory, Last::<Then>(None), |last| last.0.clone()).await,
+        Some(operation)
+    );
 }
 
 async fn change_is_found_behind<T: Value>(name: &str, value: T) {
@@ -87,8 +97,11 @@ async fn change_is_found_behind<T: Value>(name: &str, value: T) {
         value: T,
         kind: K,
     }
-    change_is_found::<_, Fields<T, Shifted>>(name, Fields { value: value.clone(), kind: Kind::Deposit })
-        .await;
+    change_is_found::<_, Fields<T, Shifted>>(
+        name,
+        Fields { value: value.clone(), kind: Kind::Deposit },
+    )
+    .await;
     change_is_found::<_, (T, Shifted)>(name, (value, Kind::Deposit)).await;
 }
 
@@ -107,9 +120,13 @@ async fn a_change_behind_each_validated_type_is_refused() {
 async fn a_directory_of_ba03735_opens_and_is_fully_described_afterwards() {
     let directory = copy_of("ledger-ba03735");
     // Format 1 is enough to refuse a change in front of the validated types.
-    let text = start(&directory, Last::<u64>(None)).await.expect_err("it is another type").to_string();
+    let text =
+        start(&directory, Last::<u64>(None)).await.expect_err("it is another type").to_string();
     assert!(text.contains("was "), "{text}");
-    assert_eq!(stored(&directory, Ledger::default(), |ledger| ledger.bookings.clone()).await, bookings());
+    assert_eq!(
+        stored(&directory, Ledger::default(), |ledger| ledger.bookings.clone()).await,
+        bookings()
+    );
     is_refused(start(&directory, Ledger::<Shifted>::default()).await);
 }
 
@@ -128,9 +145,12 @@ async fn an_unnamed_snapshot_of_ba03735_opens_by_hand_and_with_the_macro() {
             self.0.handle_commit(commit, booking);
         }
     }
-    let by_hand = stored(&copy_of("teller-ba03735"), Teller::default(), |it| it.0.bookings.clone()).await;
-    let by_macro =
-        stored(&copy_of("teller-ba03735"), Delegating(Ledger::default()), |it| it.0.bookings.clone()).await;
+    let by_hand =
+        stored(&copy_of("teller-ba03735"), Teller::default(), |it| it.0.bookings.clone()).await;
+    let by_macro = stored(&copy_of("teller-ba03735"), Delegating(Ledger::default()), |it| {
+        it.0.bookings.clone()
+    })
+    .await;
     assert_eq!((by_hand, by_macro), (bookings(), bookings()));
 }
 
@@ -138,13 +158,17 @@ async fn an_unnamed_snapshot_of_ba03735_opens_by_hand_and_with_the_macro() {
 async fn format_2_of_the_types_file_opens() {
     let directory = copy_of("types-2");
     is_refused(start(&directory, Ledger::<Shifted>::default()).await);
-    assert_eq!(stored(&directory, Ledger::default(), |ledger| ledger.bookings.clone()).await, bookings());
+    assert_eq!(
+        stored(&directory, Ledger::default(), |ledger| ledger.bookings.clone()).await,
+        bookings()
+    );
 }
 
 #[test]
 fn backups_of_both_formats_load() {
     for name in ["backup-ba03735", "backup-5"] {
-        let (_, ledger) = Backup::load(fixture(name), Ledger::default()).expect("the types are unchanged");
+        let (_, ledger) =
+            Backup::load(fixture(name), Ledger::default()).expect("the types are unchanged");
         assert_eq!(ledger.bookings, bookings());
     }
     is_refused(Backup::load(fixture("backup-5"), Ledger::<Shifted>::default()));

@@ -215,7 +215,9 @@ impl Config {
         if let Some((name, _)) = queues.into_iter().find(|(_, capacity)| *capacity == 0) {
             return Err(ConfigError::Zero { name });
         }
-        if let Some((name, value)) = queues.into_iter().find(|(_, capacity)| *capacity > MAILBOX_MAX) {
+        if let Some((name, value)) =
+            queues.into_iter().find(|(_, capacity)| *capacity > MAILBOX_MAX)
+        {
             return Err(ConfigError::TooLarge { name, value, max: MAILBOX_MAX });
         }
         if self.actor_memory_bytes == 0 {
@@ -246,12 +248,18 @@ impl Config {
     /// Sets `idle_heartbeat_interval` if it is unset, clamped to its valid range.
     pub(crate) fn quiet_by_default(&mut self, interval: Duration) {
         const FACTOR_MAX: u32 = 1024;
-        let (usual, most) = (self.heartbeat_interval, self.heartbeat_interval.saturating_mul(FACTOR_MAX));
+        let (usual, most) =
+            (self.heartbeat_interval, self.heartbeat_interval.saturating_mul(FACTOR_MAX));
         self.idle_heartbeat_interval.get_or_insert(interval.clamp(usual, most));
     }
 
     /// Returns the configuration for the protocol core.
-    pub(crate) fn core(&self, replica: ReplicaId, members: Vec<ReplicaId>, seed: u64) -> vsr_core::Config {
+    pub(crate) fn core(
+        &self,
+        replica: ReplicaId,
+        members: Vec<ReplicaId>,
+        seed: u64,
+    ) -> vsr_core::Config {
         let mut core = vsr_core::Config::new(replica, members);
         core.cluster = self.cluster;
         core.group = self.group;
@@ -343,10 +351,14 @@ mod tests {
 
     #[test]
     fn a_broken_rule_is_named() {
-        let mut config = Config { heartbeat_timeout: Duration::from_millis(150), ..Config::default() };
+        let mut config =
+            Config { heartbeat_timeout: Duration::from_millis(150), ..Config::default() };
         let told = config.validate().expect_err("less than two intervals").to_string();
         assert!(told.contains("heartbeat_interval") && told.contains("150ms"), "{told}");
-        config = Config { idle_heartbeat_interval: Some(Duration::from_millis(50)), ..Config::default() };
+        config = Config {
+            idle_heartbeat_interval: Some(Duration::from_millis(50)),
+            ..Config::default()
+        };
         let told = config.validate().expect_err("less than the usual interval").to_string();
         assert!(told.contains("idle_heartbeat_interval") && told.contains("50ms"), "{told}");
         config = Config::default();
@@ -357,7 +369,8 @@ mod tests {
         assert!(told.contains("mailboxes.peers"), "{told}");
         config = Config::default();
         config.replicated.lease_ms = 401;
-        let told = config.validate().expect_err("a dead primary is missed after 400 ms").to_string();
+        let told =
+            config.validate().expect_err("a dead primary is missed after 400 ms").to_string();
         assert!(told.contains("lease_ms") && told.contains("400ms"), "{told}");
         config = Config::default();
         config.client.retry_max = Duration::from_millis(1);

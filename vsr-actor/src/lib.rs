@@ -40,8 +40,8 @@ mod transport;
 mod util;
 
 pub use callbacks::{
-    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef, Stop,
-    Timer, VsrServer,
+    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef,
+    Stop, Timer, VsrServer,
 };
 pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, Query, RequestId, Ticket};
@@ -51,7 +51,8 @@ pub use cow_map::{CowMap, CowMapIter, MapKey};
 pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
 pub use hosting::cluster::{Cluster, ClusterBuilder};
 pub use hosting::node::{
-    Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Reopened, Routed, StoredGroup,
+    Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Reopened, Routed,
+    StoredGroup,
 };
 pub use hosting::supervisor::{
     Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
@@ -76,8 +77,8 @@ pub use state_machine::payload::{Payload, Raw};
 pub use state_machine::replies::{InProcessReplies, Replies, ReplyTo, Waiting};
 pub use state_machine::snapshot::{Frozen, Snapshot};
 pub use storage::{
-    Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted, Stage,
-    StorageError, remove_large_file,
+    Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted,
+    Stage, StorageError, remove_large_file,
 };
 #[cfg(feature = "tls")]
 #[doc(hidden)]
@@ -96,8 +97,8 @@ pub use transport::{
 pub use util::background_drop::free_aside;
 pub use vsr_core;
 pub use vsr_core::{
-    Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber, Place,
-    ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
+    Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber,
+    Place, ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
 
 /// Spawns `future` on `runtime` and blocks until it has finished.
@@ -120,8 +121,8 @@ where
 /// macros of serde still need a dependency on serde.
 pub mod prelude {
     pub use crate::{
-        Client, Cluster, Commit, Context, HandleCall, HandleCast, HandleInfo, Next, Record, ReplyToken,
-        Snapshot, StateMachine, Stop, VsrServer, delegate_snapshot,
+        Client, Cluster, Commit, Context, HandleCall, HandleCast, HandleInfo, Next, Record,
+        ReplyToken, Snapshot, StateMachine, Stop, VsrServer, delegate_snapshot,
     };
     pub use serde::{Deserialize, Serialize};
     pub use tokio;

@@ -2,8 +2,8 @@
 //! the feature `inject`.
 
 use crate::{
-    ClientId, ClusterId, Config, Effect, Entries, GroupId, Input, Now, OpNumber, Origin, Replica, ReplicaId,
-    Request, RequestNumber, Restored, SessionId, State, Write, WriteId, checksum,
+    ClientId, ClusterId, Config, Effect, Entries, GroupId, Input, Now, OpNumber, Origin, Replica,
+    ReplicaId, Request, RequestNumber, Restored, SessionId, State, Write, WriteId, checksum,
 };
 use alloc::{format, sync::Arc, vec, vec::Vec};
 use bytes::Bytes;
@@ -24,7 +24,10 @@ const SNAPSHOT_EVERY: u64 = 4;
 
 impl fmt::Debug for Alone {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Alone").field("replica", &self.replica.status()).finish_non_exhaustive()
+        formatter
+            .debug_struct("Alone")
+            .field("replica", &self.replica.status())
+            .finish_non_exhaustive()
     }
 }
 
@@ -51,7 +54,8 @@ impl Alone {
         let mut effects = Vec::new();
         let replica = Replica::start(Now::default(), config, Restored::default(), &mut effects);
         let replica = replica.expect("the configuration is valid");
-        let mut alone = Self { replica, effects, writes: Vec::new(), requests: 0, state: Arc::new(state) };
+        let mut alone =
+            Self { replica, effects, writes: Vec::new(), requests: 0, state: Arc::new(state) };
         alone.settle();
         alone.take(Origin::Register { client: ClientId(7) }, Bytes::new());
         alone
@@ -64,7 +68,10 @@ impl Alone {
         let session = SessionId { slot: 0, number: OpNumber(1) };
         let operation = Bytes::from(operation);
         let checksum = checksum(&operation);
-        self.take(Origin::Request { session, request: number, acked_below: number, checksum }, operation);
+        self.take(
+            Origin::Request { session, request: number, acked_below: number, checksum },
+            operation,
+        );
     }
 
     /// Takes the writes made since the last call.
@@ -73,7 +80,11 @@ impl Alone {
     }
 
     fn take(&mut self, origin: Origin, operation: Bytes) {
-        self.replica.step(Now::default(), Input::Request(Request::new(origin, operation)), &mut self.effects);
+        self.replica.step(
+            Now::default(),
+            Input::Request(Request::new(origin, operation)),
+            &mut self.effects,
+        );
         self.settle();
     }
 
@@ -92,7 +103,9 @@ impl Alone {
                     }
                     Effect::Commit { entry, range } => {
                         let first = entry.first().0;
-                        range.for_each(|index| self.replica.applied(OpNumber(first + index as u64), &[]));
+                        range.for_each(|index| {
+                            self.replica.applied(OpNumber(first + index as u64), &[])
+                        });
                     }
                     Effect::TakeDigest { op } => self.replica.digested(op, None),
                     Effect::TakeSnapshot { op } => {

@@ -10,7 +10,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// The heads of consecutive requests of one session, for [`Run::from_batch`].
-#[deprecated(note = "pass a slice of `Request`s to `Replica::step_requests`, or use `Run::from_parts`")]
+#[deprecated(
+    note = "pass a slice of `Request`s to `Replica::step_requests`, or use `Run::from_parts`"
+)]
 #[derive(Clone, Debug)]
 pub struct Batch {
     session: SessionId,

@@ -95,7 +95,10 @@ impl Change {
             Step::At(id, place) => Some((*id, place.clone())),
             _ => None,
         };
-        Membership { places: self.steps.iter().filter_map(place).collect(), ..Membership::default() }
+        Membership {
+            places: self.steps.iter().filter_map(place).collect(),
+            ..Membership::default()
+        }
     }
 
     /// Returns the epoch of the membership that this change was created from.
@@ -144,7 +147,8 @@ impl Change {
                 },
                 Step::Voter(id) if find(&next.members, *id).is_some() => {}
                 Step::Voter(id) => {
-                    let learner = find(&next.learners, *id).map(|place| alive(next.learners.remove(place)));
+                    let learner =
+                        find(&next.learners, *id).map(|place| alive(next.learners.remove(place)));
                     next.members.push(learner.map_or_else(|| newcomer(*id, None), Ok)?);
                 }
                 Step::Without(id) => {
@@ -340,7 +344,10 @@ mod tests {
     }
 
     fn now() -> Membership {
-        Membership { members: vec![member(0, 1), member(1, 1), member(2, 1)], ..Membership::default() }
+        Membership {
+            members: vec![member(0, 1), member(1, 1), member(2, 1)],
+            ..Membership::default()
+        }
     }
 
     fn outside(id: u32, incarnation: u64) -> Outsider {
@@ -366,9 +373,17 @@ mod tests {
         let next = now.change().instead_of(ReplicaId(1), ReplicaId(1)).apply(&now, &waits);
         assert_eq!(next.map(|it| it.members), Ok(vec![member(0, 1), member(1, 2), member(2, 1)]));
         let next = now.change().instead_of(ReplicaId(2), ReplicaId(2)).apply(&now, &waits);
-        assert_eq!(next, Err(ChangeError::NotHeard { id: ReplicaId(2) }), "that is its own storage");
+        assert_eq!(
+            next,
+            Err(ChangeError::NotHeard { id: ReplicaId(2) }),
+            "that is its own storage"
+        );
         let next = now.change().instead_of(ReplicaId(2), ReplicaId(1)).apply(&now, &waits);
-        assert_eq!(next, Err(ChangeError::VotesAlready { id: ReplicaId(1) }), "nobody has two seats");
+        assert_eq!(
+            next,
+            Err(ChangeError::VotesAlready { id: ReplicaId(1) }),
+            "nobody has two seats"
+        );
         let next = now.change().instead_of(ReplicaId(7), ReplicaId(3)).apply(&now, &waits);
         assert_eq!(next, Err(ChangeError::NotAMember { id: ReplicaId(7) }));
     }
@@ -387,7 +402,11 @@ mod tests {
         let results = changes.each_ref().map(|change| change.apply(&now, &waits).expect("it fits"));
         for (change, intended) in changes.iter().zip(&results) {
             for actual in &results {
-                assert_eq!(change.holds_in(intended, actual), intended == actual, "{change:?} in {actual:?}");
+                assert_eq!(
+                    change.holds_in(intended, actual),
+                    intended == actual,
+                    "{change:?} in {actual:?}"
+                );
             }
         }
         let promotion = now.change().voter(three);
@@ -399,7 +418,8 @@ mod tests {
     #[test]
     fn a_change_that_is_already_in_effect_leaves_the_membership_unchanged() {
         let now = now();
-        let change = now.change().learner(ReplicaId(1), "").voter(ReplicaId(0)).without(ReplicaId(9));
+        let change =
+            now.change().learner(ReplicaId(1), "").voter(ReplicaId(0)).without(ReplicaId(9));
         assert_eq!(change.apply(&now, &[]), Ok(now.clone()));
         let done = now.change().instead_of(ReplicaId(9), ReplicaId(1)).apply(&now, &[]);
         assert_eq!(done, Ok(now));
@@ -410,7 +430,10 @@ mod tests {
         let now = now();
         let change = now.change().learner(ReplicaId(3), "10.0.0.4:7400");
         let with = change.apply(&now, &[outside(3, 5)]).expect("it waits outside");
-        assert_eq!((with.learners.len(), with.place(ReplicaId(3))), (1, Some(&"10.0.0.4:7400".into())));
+        assert_eq!(
+            (with.learners.len(), with.place(ReplicaId(3))),
+            (1, Some(&"10.0.0.4:7400".into()))
+        );
         let votes = with.change().voter(ReplicaId(3)).apply(&with, &[]).expect("it is a learner");
         assert_eq!((votes.learners.len(), votes.members.last()), (0, Some(&member(3, 5))));
         let left = votes.change().without(ReplicaId(3)).apply(&votes, &[]).expect("three are left");

@@ -278,7 +278,12 @@ impl Limits {
         if let Some((limit, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero { limit });
         }
-        at_most("entry_ops_max", self.entry_ops_max as u64, "pipeline_ops_max", self.pipeline_ops_max)?;
+        at_most(
+            "entry_ops_max",
+            self.entry_ops_max as u64,
+            "pipeline_ops_max",
+            self.pipeline_ops_max,
+        )?;
         at_most(
             "operation_bytes_max",
             self.operation_bytes_max as u64,
@@ -292,7 +297,12 @@ impl Limits {
             self.pipeline_bytes_max as u64,
         )?;
         let log_ops = self.log_keep_ops.saturating_add(self.snapshot_interval_ops);
-        at_most("log_keep_ops and snapshot_interval_ops", log_ops, "log_ops_max", self.log_ops_max)?;
+        at_most(
+            "log_keep_ops and snapshot_interval_ops",
+            log_ops,
+            "log_ops_max",
+            self.log_ops_max,
+        )?;
         let log_bytes = self.log_keep_bytes.saturating_add(self.snapshot_interval_bytes);
         at_most(
             "log_keep_bytes and snapshot_interval_bytes",
@@ -304,8 +314,18 @@ impl Limits {
         let frame = self.frame_bytes_max as u64;
         let heads = self.pipeline_ops_max.saturating_mul(HEAD_BYTES);
         let pipeline = heads.saturating_add(self.pipeline_bytes_max as u64);
-        at_most("pipeline_bytes_max with the heads of pipeline_ops_max", pipeline, "frame_bytes_max", frame)?;
-        at_most("transfer_bytes_max", self.transfer_bytes_max as u64, "half of frame_bytes_max", frame / 2)?;
+        at_most(
+            "pipeline_bytes_max with the heads of pipeline_ops_max",
+            pipeline,
+            "frame_bytes_max",
+            frame,
+        )?;
+        at_most(
+            "transfer_bytes_max",
+            self.transfer_bytes_max as u64,
+            "half of frame_bytes_max",
+            frame / 2,
+        )?;
         at_most(
             "retransmit_bytes_max",
             self.retransmit_bytes_max as u64,
@@ -325,7 +345,12 @@ const HEARTBEAT_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 /// An upper bound on the size of an encoded head, including its share of the entry's fields.
 const HEAD_BYTES: u64 = 160;
 
-fn at_most(small: &'static str, value: u64, large: &'static str, bound: u64) -> Result<(), ConfigError> {
+fn at_most(
+    small: &'static str,
+    value: u64,
+    large: &'static str,
+    bound: u64,
+) -> Result<(), ConfigError> {
     if value <= bound { Ok(()) } else { Err(ConfigError::Order { small, value, large, bound }) }
 }
 
@@ -358,8 +383,14 @@ pub struct ReplicatedLimits {
 impl ReplicatedLimits {
     /// Returns each limit with its name.
     pub(crate) fn named(&self) -> [(&'static str, u32); 5] {
-        let Self { sessions_max, window, session_reply_bytes_max, digest_interval_ops, lease_ms, extras: _ } =
-            *self;
+        let Self {
+            sessions_max,
+            window,
+            session_reply_bytes_max,
+            digest_interval_ops,
+            lease_ms,
+            extras: _,
+        } = *self;
         [
             ("sessions_max", sessions_max),
             ("window", window),
@@ -408,7 +439,8 @@ impl ReplicatedLimits {
         match positive.into_iter().find(|(_, value)| *value == 0) {
             Some((limit, _)) => Err(ConfigError::Zero { limit }),
             None => {
-                let kept = u64::from(self.sessions_max).saturating_mul(self.session_reply_bytes_max.into());
+                let kept = u64::from(self.sessions_max)
+                    .saturating_mul(self.session_reply_bytes_max.into());
                 at_most(
                     "sessions_max times session_reply_bytes_max",
                     kept,
@@ -437,7 +469,9 @@ pub enum ConfigError {
         member: ReplicaId,
     },
     /// The replica is not among the members.
-    #[error("{replica} is not among the members: add it to the list, or start it with an id from the list")]
+    #[error(
+        "{replica} is not among the members: add it to the list, or start it with an id from the list"
+    )]
     NotAMember {
         /// The configured id of this replica.
         replica: ReplicaId,

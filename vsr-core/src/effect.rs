@@ -122,6 +122,8 @@ mod tests {
     /// it a call; so what is large and rare is boxed.
     #[test]
     fn messages_inputs_and_effects_are_at_most_128_bytes() {
-        assert!(size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128);
+        assert!(
+            size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128
+        );
     }
 }

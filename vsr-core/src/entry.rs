@@ -48,7 +48,13 @@ impl Eq for Proven {}
 impl Entry {
     /// Links `run` to the entry whose hash is `parent`. Operation i of the run has op-number `first + i` and
     /// time `timestamp + i`.
-    pub(crate) fn new(first: OpNumber, view: ViewNumber, timestamp: u64, parent: Hash, run: Run) -> Self {
+    pub(crate) fn new(
+        first: OpNumber,
+        view: ViewNumber,
+        timestamp: u64,
+        parent: Hash,
+        run: Run,
+    ) -> Self {
         let (hash, proven) = (Hash::default(), Proven(run.is_well_formed()));
         let mut link = Link { first, view, timestamp, parent, hash, run, proven };
         link.hash = link.compute_hash();
@@ -162,7 +168,8 @@ impl Entry {
     /// Returns the next membership if this is a reconfiguration entry.
     #[must_use]
     pub fn decides(&self) -> Option<Membership> {
-        let next: Membership = self.is_boundary().then(|| decode_value(&self.operation(0)).ok())??;
+        let next: Membership =
+            self.is_boundary().then(|| decode_value(&self.operation(0)).ok())??;
         Some(Membership { since: self.last(), since_hash: self.hash(), ..next })
     }
 
@@ -308,7 +315,9 @@ mod tests {
     /// The hash is part of the format: the same bytes in the same order, however they are fed.
     #[test]
     fn the_hash_does_not_depend_on_how_its_input_is_chunked() {
-        for (ops, bytes) in [(1, 0), (1, 80), (1, 939), (1, 940), (1, 941), (22, 1), (23, 0), (100, 80)] {
+        for (ops, bytes) in
+            [(1, 0), (1, 80), (1, 939), (1, 940), (1, 941), (22, 1), (23, 0), (100, 80)]
+        {
             let entry = entry(ops, bytes);
             let mut text = alloc::vec::Vec::new();
             text.extend_from_slice(&5u128.to_le_bytes());

@@ -15,7 +15,10 @@ use serde::Serialize;
 /// the replica [is observed](crate::Replica::set_observed).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields are named after what they hold; each variant is documented")]
+#[expect(
+    missing_docs,
+    reason = "the fields are named after what they hold; each variant is documented"
+)]
 pub enum Event {
     /// This replica has bound itself to the initial membership.
     Bound,
@@ -50,13 +53,25 @@ pub enum Event {
     /// This primary stepped down: it reaches too few backups, its storage is stalled, or it is shutting down.
     Abdicated { view: ViewNumber },
     /// This replica sent its log for a view change.
-    DoViewChangeSent { to: ReplicaId, view: ViewNumber, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
+    DoViewChangeSent {
+        to: ReplicaId,
+        view: ViewNumber,
+        log_view: ViewNumber,
+        op: OpNumber,
+        commit: OpNumber,
+    },
     /// This replica is withholding its log, because the primary of an earlier view may still hold a lease.
     LogWithheld { view: ViewNumber },
     /// This replica, as the next primary, received another replica's log.
     DoViewChangeReceived { from: ReplicaId, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
     /// The log for the new view was chosen.
-    LogChosen { view: ViewNumber, of: ReplicaId, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
+    LogChosen {
+        view: ViewNumber,
+        of: ReplicaId,
+        log_view: ViewNumber,
+        op: OpNumber,
+        commit: OpNumber,
+    },
     /// This primary announced its new view to a backup.
     StartViewSent { to: ReplicaId, op: OpNumber },
     /// This replica received the announcement of a new view.

@@ -5,8 +5,8 @@
 
 use crate::{
     codec::{
-        DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES, decode_value,
-        encode_value, put_value,
+        DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES,
+        decode_value, encode_value, put_value,
     },
     entry::Entry,
     id::EpochNumber,
@@ -47,7 +47,9 @@ impl Entry {
             return Err(DecodeError::Malformed("an entry without operations".to_string()));
         }
         if entry.first().0.checked_add(entry.len() as u64).is_none() {
-            return Err(DecodeError::Malformed("the op-numbers of an entry exceed 64 bits".to_string()));
+            return Err(DecodeError::Malformed(
+                "the op-numbers of an entry exceed 64 bits".to_string(),
+            ));
         }
         entry.attach(take(bytes, entry.trailing_len() as u64)?);
         Ok(entry)
@@ -115,11 +117,15 @@ impl Message {
         let has_boundary = |suffix: &Suffix| suffix.entries.iter().any(Entry::is_boundary);
         let is_later = self.epoch > EpochNumber(0)
             || match &self.body {
-                Body::Bootstrap(body) => body.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0)),
+                Body::Bootstrap(body) => {
+                    body.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0))
+                }
                 Body::Prepare { entry, .. } => entry.is_boundary(),
                 Body::DoViewChange(body) => has_boundary(&body.suffix),
                 Body::StartView(body) => has_boundary(&body.suffix),
-                Body::NewState(body) => matches!(&body.part, Part::Entries(suffix) if has_boundary(suffix)),
+                Body::NewState(body) => {
+                    matches!(&body.part, Part::Entries(suffix) if has_boundary(suffix))
+                }
                 _ => false,
             };
         if is_later { FORMAT_VERSION_OF_CHANGES } else { FORMAT_VERSION }
@@ -129,7 +135,8 @@ impl Message {
     #[must_use]
     pub fn size_hint(&self) -> usize {
         let mut bytes = size_hint(0, 0);
-        self.body.each_payload(&mut |operations, payload| bytes += size_hint(operations, payload.len()));
+        self.body
+            .each_payload(&mut |operations, payload| bytes += size_hint(operations, payload.len()));
         bytes
     }
 

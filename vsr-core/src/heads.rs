@@ -53,7 +53,9 @@ pub struct Consecutive<'a> {
 impl<'a> Consecutive<'a> {
     /// Returns the longest such prefix of `heads`, or `None` if they do not start with a request.
     pub(crate) fn prefix_of(heads: &'a [Head]) -> Option<Self> {
-        let Origin::Request { session, request: first, .. } = heads.first()?.origin else { return None };
+        let Origin::Request { session, request: first, .. } = heads.first()?.origin else {
+            return None;
+        };
         let (mut count, mut highest_ack) = (0, RequestNumber(0));
         for (head, expected) in heads.iter().zip(first.0..=u64::MAX) {
             match head.origin {
@@ -99,10 +101,15 @@ mod tests {
 
     #[test]
     fn consecutive_requests_end_at_a_gap_another_session_or_a_tick() {
-        for last in [head(3, 10, 1), head(3, 8, 1), head(4, 9, 1), Head { origin: Origin::Tick, end: 0 }] {
+        for last in
+            [head(3, 10, 1), head(3, 8, 1), head(4, 9, 1), Head { origin: Origin::Tick, end: 0 }]
+        {
             let heads = [head(3, 7, 6), head(3, 8, 5), last];
             let found = Consecutive::prefix_of(&heads).expect("the first is a request");
-            assert_eq!((found.session.slot, found.first.0, found.acked_below.0, found.len()), (3, 7, 6, 2));
+            assert_eq!(
+                (found.session.slot, found.first.0, found.acked_below.0, found.len()),
+                (3, 7, 6, 2)
+            );
             assert_eq!(found.checksums().collect::<Vec<_>>(), [!7, !8], "{last:?}");
             assert_eq!(Consecutive::prefix_of(&[last]).is_none(), last.origin == Origin::Tick);
         }

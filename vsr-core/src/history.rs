@@ -96,13 +96,16 @@ impl Serialize for History {
 impl<'de> Deserialize<'de> for History {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if !deserializer.is_human_readable() {
-            return Deserialize::deserialize(deserializer).map(|(id, ancestors)| Self { id, ancestors });
+            return Deserialize::deserialize(deserializer)
+                .map(|(id, ancestors)| Self { id, ancestors });
         }
         let (text, mut history) = (String::deserialize(deserializer)?, Self::new(0));
         for (index, word) in history.id.iter_mut().chain(&mut history.ancestors).enumerate() {
-            let digits = text.get(index * 8..index * 8 + 8).filter(|_| text.len() == (2 + ANCESTORS) * 8);
+            let digits =
+                text.get(index * 8..index * 8 + 8).filter(|_| text.len() == (2 + ANCESTORS) * 8);
             let parsed = digits.and_then(|it| u32::from_str_radix(it, 16).ok());
-            *word = parsed.ok_or_else(|| D::Error::custom("a history has 56 hexadecimal digits"))?;
+            *word =
+                parsed.ok_or_else(|| D::Error::custom("a history has 56 hexadecimal digits"))?;
         }
         Ok(history)
     }

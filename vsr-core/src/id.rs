@@ -70,7 +70,9 @@ number!(
 ///
 /// The upper 32 bits are the epoch, so every view of a later epoch is a later view. The lower 32 bits count
 /// the views within the epoch (rule R3).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct ViewNumber(pub u64);
 
@@ -147,7 +149,9 @@ impl fmt::Display for SessionId {
 
 /// The id of a write. Writes complete in order, so reporting one also reports all earlier writes of the same
 /// boot (rule P11).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct WriteId {
     /// A random id of this start of the replica. Completions from an earlier start are ignored.
     pub boot: u64,
@@ -160,7 +164,9 @@ pub struct WriteId {
 pub struct StageId(pub u64);
 
 /// Monotonic nanoseconds since an instant of the host's choice.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Time(pub u64);
 

@@ -99,7 +99,9 @@ impl KeptReplies {
 
     /// Returns the size of the replies to the first `count` requests, which must be answered.
     fn bytes_before(&self, count: usize) -> usize {
-        count.checked_sub(1).map_or(0, |last| self.requests[last].end.wrapping_sub(self.start) as usize)
+        count
+            .checked_sub(1)
+            .map_or(0, |last| self.requests[last].end.wrapping_sub(self.start) as usize)
     }
 
     /// Adds a pending request.
@@ -216,14 +218,19 @@ mod tests {
     use xxhash_rust::xxh3::Xxh3Builder;
 
     fn bytes(list: &[Kept]) -> usize {
-        list.iter().map(|it| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 }).sum()
+        list.iter()
+            .map(|it| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 })
+            .sum()
     }
 
     /// [`KeptReplies::store`] for a plain list.
     fn store(list: &mut Vec<Kept>, reply: &[u8], bytes_max: usize) {
         let first = list.iter_mut().find(|it| it.reply == Stored::Pending).expect("one is pending");
-        first.reply =
-            if reply.len() > bytes_max { Stored::Gone } else { Stored::Here(reply.to_vec().into()) };
+        first.reply = if reply.len() > bytes_max {
+            Stored::Gone
+        } else {
+            Stored::Here(reply.to_vec().into())
+        };
         while bytes(list) > bytes_max {
             list.remove(0);
         }
@@ -249,15 +256,19 @@ mod tests {
                     1 | 2 => {
                         let checksums: Vec<_> = (0..below(6)).map(|_| below(1000) as u64).collect();
                         list.extend(
-                            checksums.iter().map(|&checksum| Kept { checksum, reply: Stored::Pending }),
+                            checksums
+                                .iter()
+                                .map(|&checksum| Kept { checksum, reply: Stored::Pending }),
                         );
                         kept.begin(checksums.into_iter());
                     }
                     _ => {
-                        let (count, mut packed, mut ends) = (below(kept.pending() + 1), vec![], vec![]);
+                        let (count, mut packed, mut ends) =
+                            (below(kept.pending() + 1), vec![], vec![]);
                         for _ in 0..count {
                             let (len, first) = (below(bytes_max + 9) >> below(6), below(256));
-                            let reply: Vec<_> = (first..first + len).map(|byte| byte as u8).collect();
+                            let reply: Vec<_> =
+                                (first..first + len).map(|byte| byte as u8).collect();
                             store(&mut list, &reply, bytes_max);
                             packed.extend(reply);
                             ends.push(packed.len());
@@ -266,13 +277,16 @@ mod tests {
                             at_once += usize::from(count > 1);
                         } else {
                             let starts = [0].iter().chain(&ends);
-                            starts
-                                .zip(&ends)
-                                .for_each(|(start, end)| kept.store(&packed[*start..*end], bytes_max));
+                            starts.zip(&ends).for_each(|(start, end)| {
+                                kept.store(&packed[*start..*end], bytes_max)
+                            });
                         }
                     }
                 }
-                assert_eq!((kept.list().collect::<Vec<_>>(), kept.bytes()), (list.clone(), bytes(&list)));
+                assert_eq!(
+                    (kept.list().collect::<Vec<_>>(), kept.bytes()),
+                    (list.clone(), bytes(&list))
+                );
                 assert!(kept.bytes.capacity() <= bytes_max);
                 let read = KeptReplies::from_list(&list).expect("it made the list");
                 assert_eq!((&read, hasher.hash_one(&read)), (&kept, hasher.hash_one(&kept)));

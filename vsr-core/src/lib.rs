@@ -182,7 +182,9 @@ pub use answer::{Answer, Asked, Refusal};
 #[expect(deprecated, reason = "programs that use it must keep compiling")]
 pub use batch::Batch;
 pub use change::{Change, ChangeError, Outsider};
-pub use codec::{DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES};
+pub use codec::{
+    DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES,
+};
 pub use config::{Config, ConfigError, Limits, ReplicatedLimits};
 pub use effect::{Effect, Entries, Write};
 pub use entry::Entry;
@@ -193,16 +195,16 @@ pub use id::*;
 pub use input::{Input, LogState, ReadKind, Restored, Staged};
 pub use membership::{Member, Membership, Place, Record};
 pub use message::{
-    Body, Bootstrap, Digest, DoViewChange, Message, MessageName, NewState, Part, RecoveryResponse, Standing,
-    StartView,
+    Body, Bootstrap, Digest, DoViewChange, Message, MessageName, NewState, Part, RecoveryResponse,
+    Standing, StartView,
 };
 #[cfg(feature = "inject")]
 pub use mutation::{Mutation, Mutations, RuleSwitch};
 #[cfg(feature = "inject")]
 pub use replica::Timer;
 pub use replica::{
-    DescriptionMessage, FaultTolerance, HandOverError, Remains, RemainsError, Replica, ReplyDigest, Status,
-    Unready,
+    DescriptionMessage, FaultTolerance, HandOverError, Remains, RemainsError, Replica, ReplyDigest,
+    Status, Unready,
 };
 pub use run::{Request, Run, checksum};
 pub use session::{Lookup, Sessions};

@@ -52,7 +52,13 @@ const RECENT: usize = 4;
 
 impl Log {
     pub(crate) fn starting_at(base: Point) -> Self {
-        Self { base, end: base, entries: VecDeque::new(), bytes: 0, discarded: PendingDrop::default() }
+        Self {
+            base,
+            end: base,
+            entries: VecDeque::new(),
+            bytes: 0,
+            discarded: PendingDrop::default(),
+        }
     }
 
     /// Empties the log and restarts it at `base`.
@@ -118,7 +124,8 @@ impl Log {
     /// Whether an entry ends at `op`, or the log begins there. Where most is committed that is the last entry
     /// but one.
     pub(crate) fn ends_at(&self, op: OpNumber) -> bool {
-        self.entries.back().is_some_and(|last| last.first() == op.next()) || self.point_at(op).is_some()
+        self.entries.back().is_some_and(|last| last.first() == op.next())
+            || self.point_at(op).is_some()
     }
 
     /// The hash at `op`, if an entry ends there and is still held.
@@ -145,7 +152,8 @@ impl Log {
     pub(crate) fn entries_after(&self, after: OpNumber) -> impl Iterator<Item = &Entry> {
         assert!(after >= self.base.op, "entries that were trimmed are not asked for");
         let none = after >= self.end.op;
-        let start = if none { None } else { self.index_of(after.next()) }.unwrap_or(self.entries.len());
+        let start =
+            if none { None } else { self.index_of(after.next()) }.unwrap_or(self.entries.len());
         self.entries.range(start..)
     }
 
@@ -187,7 +195,8 @@ impl Log {
         // Sums the shorter part, because reading an old entry is a cache miss.
         let bytes = |part| self.entries.range(part).map(|entry| entry.bytes() as u64).sum::<u64>();
         let all = self.entries.len();
-        self.bytes = if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
+        self.bytes =
+            if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
         let trimmed = self.entries.drain(..count);
         if count > FEW {
             self.discarded.0.extend(trimmed);
@@ -222,7 +231,8 @@ impl Log {
         let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
         let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
         // Large entries leave a wider range, so try the recent ones first to avoid cache misses.
-        if let Some(recent) = high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
+        if let Some(recent) =
+            high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
         {
             low = recent + 1;
         }
@@ -295,7 +305,11 @@ mod tests {
             let mut log = log(0, &[1, 2, 3, 4]);
             log.trim_through(OpNumber(through));
             let bytes = log.newest().map(Entry::bytes).sum::<usize>() as u64;
-            assert_eq!((log.base().0, log.op().0, log.bytes()), (base, 10, bytes), "through {through}");
+            assert_eq!(
+                (log.base().0, log.op().0, log.bytes()),
+                (base, 10, bytes),
+                "through {through}"
+            );
         }
     }
 

@@ -125,8 +125,17 @@ impl Membership {
 }
 
 /// The encoded fields, in order. Epoch 0 has only the first three, so that older releases can read it.
-const FIELDS: [&str; 9] =
-    ["epoch", "members", "limits", "learners", "since", "since_hash", "places", "version", "history"];
+const FIELDS: [&str; 9] = [
+    "epoch",
+    "members",
+    "limits",
+    "learners",
+    "since",
+    "since_hash",
+    "places",
+    "version",
+    "history",
+];
 
 /// Set in the encoded epoch if a history follows the other fields. Without a history the encoding is that of
 /// earlier releases.
@@ -185,7 +194,8 @@ impl<'de> Visitor<'de> for Fields {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut from: A) -> Result<Membership, A::Error> {
         fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(from: &mut A) -> Result<T, A::Error> {
-            from.next_element()?.ok_or_else(|| A::Error::custom("a field of the membership is missing"))
+            from.next_element()?
+                .ok_or_else(|| A::Error::custom("a field of the membership is missing"))
         }
         let mut it = Membership {
             epoch: next(&mut from)?,
@@ -230,8 +240,17 @@ impl<'de> Visitor<'de> for Fields {
         fn some<'de, D: Deserializer<'de>>(from: D) -> Result<Option<History>, D::Error> {
             History::deserialize(from).map(Some)
         }
-        let Named { epoch, members, mut limits, learners, since, since_hash, places, version, history } =
-            Named::deserialize(MapAccessDeserializer::new(map))?;
+        let Named {
+            epoch,
+            members,
+            mut limits,
+            learners,
+            since,
+            since_hash,
+            places,
+            version,
+            history,
+        } = Named::deserialize(MapAccessDeserializer::new(map))?;
         let epoch = EpochNumber(epoch.0 & !HAS_HISTORY);
         limits.extras.set_history(history);
         checked(Membership { epoch, members, limits, learners, since, since_hash, places, version })
@@ -242,15 +261,22 @@ impl<'de> Visitor<'de> for Fields {
 /// the encoding of that epoch has no room for them, so they would be lost when the membership is stored.
 fn checked<E: serde::de::Error>(mut membership: Membership) -> Result<Membership, E> {
     let has_results = membership.version == VERSION_WITH_RESULTS;
-    if let Some((_, place)) = membership.places.pop_if(|(id, _)| has_results && *id == VERSION_PLACE) {
-        let is_exact = |version: &u32| version.to_string() == place.clients && place.replicas.is_empty();
+    if let Some((_, place)) =
+        membership.places.pop_if(|(id, _)| has_results && *id == VERSION_PLACE)
+    {
+        let is_exact =
+            |version: &u32| version.to_string() == place.clients && place.replicas.is_empty();
         let version = place.clients.parse().ok().filter(is_exact);
         membership.version =
             version.ok_or_else(|| E::custom("the version of the membership is no number"))?;
         membership.limits.extras.logs_results = true;
     }
-    if membership.epoch == EpochNumber(0) && (membership.history().is_some() || membership.logs_results()) {
-        return Err(E::custom("a membership of the first epoch can neither have a history nor log results"));
+    if membership.epoch == EpochNumber(0)
+        && (membership.history().is_some() || membership.logs_results())
+    {
+        return Err(E::custom(
+            "a membership of the first epoch can neither have a history nor log results",
+        ));
     }
     Ok(membership)
 }
@@ -314,7 +340,8 @@ mod tests {
     fn a_history_is_encoded_behind_the_other_fields() {
         let (plain, mut restored) = (membership(1), membership(1));
         restored.limits.extras.set_history(Some(History::new(7)));
-        let decoded = decode_value::<Membership>(&encode_value(&restored)).expect("it was just encoded");
+        let decoded =
+            decode_value::<Membership>(&encode_value(&restored)).expect("it was just encoded");
         assert_eq!((decoded.epoch, decoded.history()), (EpochNumber(1), restored.history()));
         assert_eq!(encode_value(&restored).len(), encode_value(&plain).len() + 28);
     }
@@ -334,12 +361,14 @@ mod tests {
         now.limits.extras.logs_results = true;
         let decoded = decode_value::<Membership>(&encode_value(&now)).expect("it was just encoded");
         assert!(decoded.logs_results() && decoded == now);
-        let places = vec![(ReplicaId(u32::MAX), Place { replicas: String::new(), clients: "3".into() })];
+        let places =
+            vec![(ReplicaId(u32::MAX), Place { replicas: String::new(), clients: "3".into() })];
         let as_they_read_it = Membership { version: u32::MAX, places, ..membership(1) };
         assert_eq!(encode_value(&now), encode_value(&as_they_read_it));
 
         let highest = Membership { version: u32::MAX, ..membership(1) };
-        let decoded = decode_value::<Membership>(&encode_value(&highest)).expect("it was just encoded");
+        let decoded =
+            decode_value::<Membership>(&encode_value(&highest)).expect("it was just encoded");
         assert!(!decoded.logs_results() && decoded == highest);
     }
 
@@ -362,7 +391,10 @@ mod tests {
         let second = with_history(first).forced_history(300, Incarnation(99));
         assert!(founded(&[13, 14, 15]).is_replaced_by(first), "one common member proves it");
         assert!(!founded(&[21, 22, 23]).is_replaced_by(first));
-        assert!(!with_history(rival).is_replaced_by(first) && !with_history(first).is_replaced_by(rival));
+        assert!(
+            !with_history(rival).is_replaced_by(first)
+                && !with_history(first).is_replaced_by(rival)
+        );
         assert!(
             with_history(first).is_replaced_by(second)
                 && group.is_replaced_by(second)

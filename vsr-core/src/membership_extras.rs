@@ -12,14 +12,16 @@ pub(crate) struct Extras {
 }
 
 impl Extras {
-    pub(crate) const NONE: Self = Self { history: History::new(0), has_history: false, logs_results: false };
+    pub(crate) const NONE: Self =
+        Self { history: History::new(0), has_history: false, logs_results: false };
 
     pub(crate) fn history(&self) -> Option<History> {
         self.has_history.then_some(self.history)
     }
 
     pub(crate) fn set_history(&mut self, history: Option<History>) {
-        (self.history, self.has_history) = (history.unwrap_or(Self::NONE.history), history.is_some());
+        (self.history, self.has_history) =
+            (history.unwrap_or(Self::NONE.history), history.is_some());
     }
 }
 

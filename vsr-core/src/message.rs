@@ -5,7 +5,9 @@
 
 use crate::{
     entry::Entry,
-    id::{ClusterId, EpochNumber, GroupId, Hash, Incarnation, Nonce, OpNumber, ReplicaId, ViewNumber},
+    id::{
+        ClusterId, EpochNumber, GroupId, Hash, Incarnation, Nonce, OpNumber, ReplicaId, ViewNumber,
+    },
     membership::Membership,
     run::Run,
     snapshot::{Held, Piece},

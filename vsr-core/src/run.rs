@@ -237,7 +237,8 @@ impl<'de> Deserialize<'de> for Run {
         if deserializer.is_human_readable() {
             let (heads, traces, text) =
                 <(Vec<Head>, Option<Box<Traces>>, String)>::deserialize(deserializer)?;
-            let body = from_hex(&text).ok_or_else(|| D::Error::custom("the body is not hexadecimal"))?;
+            let body =
+                from_hex(&text).ok_or_else(|| D::Error::custom("the body is not hexadecimal"))?;
             Ok(Self { heads, traces, body })
         } else {
             let (heads, traces) = Deserialize::deserialize(deserializer)?;
@@ -288,10 +289,12 @@ mod tests {
     #[test]
     fn traces_are_found_by_index_and_round_trip_through_the_codec() {
         let run = run(&[0, 5, 0, 6]);
-        let found: Vec<_> = (0..5).map(|index| run.trace(index).map(TraceContext::trace_id)).collect();
+        let found: Vec<_> =
+            (0..5).map(|index| run.trace(index).map(TraceContext::trace_id)).collect();
         assert_eq!(found, [None, Some(5), None, Some(6), None]);
         assert_eq!(codec::decode_value::<Run>(&codec::encode_value(&run)), Ok(run.clone()));
-        let requests: Vec<_> = run.requests().map(|request| request.trace.map(|trace| *trace)).collect();
+        let requests: Vec<_> =
+            run.requests().map(|request| request.trace.map(|trace| *trace)).collect();
         assert_eq!(requests, [None, run.trace(1), None, run.trace(3)]);
     }
 
@@ -313,7 +316,8 @@ mod tests {
     fn traces_out_of_place_are_refused() {
         let trace = run(&[5]).trace(0).expect("it was given one");
         for places in [&[][..], &[2], &[1, 1], &[1, 0]] {
-            let traces = Some(Box::new(Traces(places.iter().map(|place| (*place, trace)).collect())));
+            let traces =
+                Some(Box::new(Traces(places.iter().map(|place| (*place, trace)).collect())));
             assert!(!Run { traces, ..run(&[0, 0]) }.is_well_formed(), "{places:?}");
         }
     }

@@ -138,8 +138,13 @@ impl Sessions {
         if let Some(session) = self.of_client(client) {
             return Registered { session, fresh: false, evicted: None };
         }
-        let fresh =
-            Session { client, number: op, last: RequestNumber(0), last_op: op, kept: KeptReplies::default() };
+        let fresh = Session {
+            client,
+            number: op,
+            last: RequestNumber(0),
+            last_op: op,
+            kept: KeptReplies::default(),
+        };
         let (slot, evicted) = if self.slots.len() < self.limits.sessions_max as usize {
             self.slots.push(fresh.into());
             (self.slots.len() - 1, None)
@@ -166,7 +171,11 @@ impl Sessions {
         if request <= found.last {
             return Begin::Duplicate;
         }
-        assert_eq!(request.0, found.last.0 + 1, "the primary admits the requests of a session without a gap");
+        assert_eq!(
+            request.0,
+            found.last.0 + 1,
+            "the primary admits the requests of a session without a gap"
+        );
         found.last = request;
         found.last_op = op;
         found.kept.keep(kept_max(request, acked_below, window) - 1);
@@ -176,11 +185,18 @@ impl Sessions {
 
     /// Calls [`begin`](Self::begin) for the leading operations of `range` that are the next requests of one
     /// session, and returns their count. `first` is the op-number of the first. All of them must be executed.
-    pub(crate) fn begin_consecutive(&mut self, run: &Run, range: Range<usize>, first: OpNumber) -> usize {
+    pub(crate) fn begin_consecutive(
+        &mut self,
+        run: &Run,
+        range: Range<usize>,
+        first: OpNumber,
+    ) -> usize {
         let window = u64::from(self.limits.window);
         let Origin::Request { session, request, .. } = run.origin(range.start) else { return 0 };
         // Checked before scanning the range, or a long run of duplicates would take quadratic time.
-        let Some(found) = self.get_mut(session).filter(|it| request.0 == it.last.0 + 1) else { return 0 };
+        let Some(found) = self.get_mut(session).filter(|it| request.0 == it.last.0 + 1) else {
+            return 0;
+        };
         let Some(requests) = run.consecutive(range) else { return 0 };
         let count = requests.len();
         found.last.0 += count as u64;
@@ -212,13 +228,16 @@ impl Sessions {
         ends: &[usize],
     ) -> bool {
         let bytes_max = self.limits.session_reply_bytes_max as usize;
-        let Origin::Request { session: id, request: first, .. } = run.origin(start) else { return false };
+        let Origin::Request { session: id, request: first, .. } = run.origin(start) else {
+            return false;
+        };
         // A session's requests have no gaps, so matching ends leave no space for other operations.
-        let (last, expected) = (run.origin(start + ends.len() - 1), (id, first.0 + ends.len() as u64 - 1));
+        let (last, expected) =
+            (run.origin(start + ends.len() - 1), (id, first.0 + ends.len() as u64 - 1));
         matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected)
-            && self
-                .get_mut(id)
-                .is_some_and(|it| it.owes_first(first) && it.kept.store_all(replies, ends, bytes_max))
+            && self.get_mut(id).is_some_and(|it| {
+                it.owes_first(first) && it.kept.store_all(replies, ends, bytes_max)
+            })
     }
 
     /// Returns `session`. With `anybody`, which a mutation sets, returns the session that now has its slot.
@@ -229,7 +248,8 @@ impl Sessions {
 
     /// Drops the replies of the sessions that have had no request after `op`.
     pub(crate) fn forget_replies(&mut self, op: OpNumber) {
-        for session in self.slots.iter_mut().filter(|session| session.last_op <= op && session.kept.len() > 0)
+        for session in
+            self.slots.iter_mut().filter(|session| session.last_op <= op && session.kept.len() > 0)
         {
             session.change().kept.keep(0);
         }
@@ -237,7 +257,9 @@ impl Sessions {
 
     fn oldest(&self) -> usize {
         let slots = 0..self.slots.len();
-        slots.min_by_key(|slot| self.slots[*slot].last_op).expect("a full table has at least one slot")
+        slots
+            .min_by_key(|slot| self.slots[*slot].last_op)
+            .expect("a full table has at least one slot")
     }
 
     fn id_of(&self, slot: usize) -> SessionId {
@@ -274,9 +296,15 @@ impl Sessions {
 
     /// Checks what must always hold; called by `check_invariants`.
     pub(crate) fn check(&self) {
-        assert!(self.slots.len() <= self.limits.sessions_max as usize, "sessions within their bound");
+        assert!(
+            self.slots.len() <= self.limits.sessions_max as usize,
+            "sessions within their bound"
+        );
         for session in &self.slots {
-            assert!(session.kept.len() <= self.limits.window as usize, "replies within their window");
+            assert!(
+                session.kept.len() <= self.limits.window as usize,
+                "replies within their window"
+            );
             assert!(session.kept.len() as u64 <= session.last.0, "no reply without a request");
         }
     }
@@ -300,7 +328,14 @@ impl Session {
 
 impl From<Session> for Written {
     fn from(Session { client, number, last, last_op, kept }: Session) -> Self {
-        Self { client, number, last, last_op, kept: kept.list().collect(), kept_bytes: kept.bytes() as u64 }
+        Self {
+            client,
+            number,
+            last,
+            last_op,
+            kept: kept.list().collect(),
+            kept_bytes: kept.bytes() as u64,
+        }
     }
 }
 
@@ -348,7 +383,8 @@ mod tests {
         op: u64,
         reply: &[u8],
     ) -> Begin {
-        let begun = sessions.begin(session, RequestNumber(n), RequestNumber(acked_below), n, OpNumber(op));
+        let begun =
+            sessions.begin(session, RequestNumber(n), RequestNumber(acked_below), n, OpNumber(op));
         if begun == Begin::Execute {
             sessions.finish(session, RequestNumber(n), reply);
         }
@@ -421,14 +457,21 @@ mod tests {
     /// Replicas cut the log into turns as they like; the table must not depend on it.
     #[test]
     fn the_table_does_not_depend_on_how_commits_are_cut_into_turns() {
-        let ops: Vec<(u64, u64, usize)> =
-            (1..=40u64).map(|n| (n, n.saturating_sub(n % 7).max(1), (n * 13 % 40) as usize)).collect();
+        let ops: Vec<(u64, u64, usize)> = (1..=40u64)
+            .map(|n| (n, n.saturating_sub(n % 7).max(1), (n * 13 % 40) as usize))
+            .collect();
         let run = |turn: usize| {
             let mut table = sessions(2, 8, 64);
             let session = table.register(ClientId(1), OpNumber(1)).session;
             for ops in ops.chunks(turn) {
                 for (n, acked_below, _) in ops {
-                    table.begin(session, RequestNumber(*n), RequestNumber(*acked_below), *n, OpNumber(n + 1));
+                    table.begin(
+                        session,
+                        RequestNumber(*n),
+                        RequestNumber(*acked_below),
+                        *n,
+                        OpNumber(n + 1),
+                    );
                 }
                 for (n, _, bytes) in ops {
                     table.finish(session, RequestNumber(*n), &alloc::vec![7; *bytes]);

@@ -162,7 +162,10 @@ impl Snapshot {
     /// storage keeps that state, and other replicas get `whole`. This hashes the protocol part again.
     #[must_use]
     pub fn with_whole_state(self, whole: State) -> Self {
-        Self { whole: Some(Arc::new(Self::new(self.point(), self.protocol.clone(), whole))), ..self }
+        Self {
+            whole: Some(Arc::new(Self::new(self.point(), self.protocol.clone(), whole))),
+            ..self
+        }
     }
 
     /// Returns the snapshot that other replicas get: this one, unless it is a
@@ -302,7 +305,10 @@ mod tests {
             let mut bytes = Vec::new();
             while (bytes.len() as u64) < whole {
                 let piece = snapshot.piece(bytes.len() as u64, bytes_max);
-                assert!(piece.bytes.is_complete() && (1..=bytes_max as u64).contains(&piece.bytes.len()));
+                assert!(
+                    piece.bytes.is_complete()
+                        && (1..=bytes_max as u64).contains(&piece.bytes.len())
+                );
                 bytes.extend_from_slice(piece.bytes.here());
             }
             assert_eq!(assemble(snapshot.header, bytes.into()).as_ref(), Some(&snapshot));

@@ -136,11 +136,15 @@ impl StateDigest {
         if let Phase::Start(seen) = self.phase {
             let rest = &Self::RECORDS_MAGIC[seen..];
             if let Some(frames) = bytes.strip_prefix(rest) {
-                (self.phase, bytes) = (Phase::Frames { sum: 0, length: 0, length_bytes: 0 }, frames);
+                (self.phase, bytes) =
+                    (Phase::Frames { sum: 0, length: 0, length_bytes: 0 }, frames);
                 self.hasher.reset();
             } else {
-                self.phase =
-                    if rest.starts_with(bytes) { Phase::Start(seen + bytes.len()) } else { Phase::Plain };
+                self.phase = if rest.starts_with(bytes) {
+                    Phase::Start(seen + bytes.len())
+                } else {
+                    Phase::Plain
+                };
             }
         }
         let Phase::Frames { sum, length, length_bytes } = &mut self.phase else {
@@ -152,7 +156,8 @@ impl StateDigest {
                 *length |= u64::from(*byte) << (8 * *length_bytes);
                 (*length_bytes, bytes) = (*length_bytes + 1, rest);
             }
-            let Some((end, rest)) = usize::try_from(*length).ok().and_then(|it| bytes.split_at_checked(it))
+            let Some((end, rest)) =
+                usize::try_from(*length).ok().and_then(|it| bytes.split_at_checked(it))
             else {
                 // The fifth byte marks a frame that the hasher has begun.
                 (*length, *length_bytes) = (*length - bytes.len() as u64, 5);
@@ -227,7 +232,9 @@ impl State {
             Ok(bytes)
         } else {
             let got = bytes.len();
-            Err(BlobError(alloc::format!("read {got} bytes at offset {offset}, but expected {expected}")))
+            Err(BlobError(alloc::format!(
+                "read {got} bytes at offset {offset}, but expected {expected}"
+            )))
         }
     }
 }

@@ -133,7 +133,8 @@ fn names(replicas: &[ReplicaId]) -> String {
 
 /// Lists the limits in which `limits` differs from `others`, with their values in `limits`.
 fn unlike(limits: &ReplicatedLimits, others: &ReplicatedLimits) -> String {
-    let differing = limits.named().into_iter().zip(others.named()).filter(|(one, other)| one != other);
+    let differing =
+        limits.named().into_iter().zip(others.named()).filter(|(one, other)| one != other);
     differing.map(|((name, value), _)| format!("{name} {value}")).collect::<Vec<_>>().join(", ")
 }
 

@@ -33,7 +33,8 @@ impl Suffix {
 
     /// Returns the prefix that ends at `op`, if the entry there has the given hash.
     pub(crate) fn until(&self, op: OpNumber, hash: Hash) -> Option<Self> {
-        let end = self.entries.iter().position(|entry| (entry.last(), entry.hash()) == (op, hash))?;
+        let end =
+            self.entries.iter().position(|entry| (entry.last(), entry.hash()) == (op, hash))?;
         Some(Self { entries: self.entries[..=end].to_vec(), ..*self })
     }
 
@@ -42,7 +43,10 @@ impl Suffix {
     pub fn is_intact(&self) -> bool {
         let (mut op, mut hash) = (self.base, self.base_hash);
         for entry in &self.entries {
-            if !entry.is_intact() || entry.parent() != hash || op.0.checked_add(1) != Some(entry.first().0) {
+            if !entry.is_intact()
+                || entry.parent() != hash
+                || op.0.checked_add(1) != Some(entry.first().0)
+            {
                 return false;
             }
             (op, hash) = (entry.last(), entry.hash());

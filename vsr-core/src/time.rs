@@ -119,7 +119,8 @@ impl ReplicatedTime {
     pub(crate) fn skipped(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
         let ahead = now.unix.checked_sub(steady).filter(|_| !self.followed)?;
-        let doubt = self.witnessed(now.monotonic).filter(|said| said.saturating_add(AGREEMENT) < now.unix);
+        let doubt =
+            self.witnessed(now.monotonic).filter(|said| said.saturating_add(AGREEMENT) < now.unix);
         let ahead = doubt.map_or(ahead, |said| said.saturating_sub(steady));
         (ahead <= STANDSTILL_MAX || steady < EARLIEST).then_some(ahead)
     }
@@ -187,7 +188,9 @@ mod tests {
     #[test]
     fn replicated_time_neither_jumps_nor_stops_when_the_wall_clock_is_set() {
         let time = running();
-        for (unix, gained) in [(START - DAY, 99), (0, 99), (START + DAY, 101), (START + 3650 * DAY, 101)] {
+        for (unix, gained) in
+            [(START - DAY, 99), (0, 99), (START + DAY, 101), (START + 3650 * DAY, 101)]
+        {
             assert_eq!(time.at(now(100 * SECOND, unix)), START + gained * SECOND, "{unix}");
         }
     }
@@ -219,7 +222,11 @@ mod tests {
     fn after_an_outage_replicated_time_jumps_to_the_wall_clock_if_plausible() {
         let started = ReplicatedTime::restored(START, Time(7));
         assert_eq!(started.at(now(7, START + 30 * DAY)), START + 30 * DAY);
-        assert_eq!(started.at(now(7, START + 3650 * DAY)), START, "no group stands still for ten years");
+        assert_eq!(
+            started.at(now(7, START + 3650 * DAY)),
+            START,
+            "no group stands still for ten years"
+        );
         assert_eq!(started.at(now(7 + SECOND, START - DAY)), START + SECOND - SECOND / 100);
         let unset = ReplicatedTime::restored(60 * SECOND, Time(7));
         assert_eq!(unset.at(now(7, START)), START, "the clock of the last start was not set");
@@ -243,7 +250,10 @@ mod tests {
     #[test]
     fn a_restarted_replica_whose_clock_is_behind_its_log_reports_no_time() {
         let started = ReplicatedTime::restored(START, Time(0));
-        assert_eq!([0, START + HOUR].map(|unix| started.testimony(now(0, unix))), [None, Some(START + HOUR)]);
+        assert_eq!(
+            [0, START + HOUR].map(|unix| started.testimony(now(0, unix))),
+            [None, Some(START + HOUR)]
+        );
     }
 
     #[test]

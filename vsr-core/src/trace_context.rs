@@ -86,7 +86,8 @@ impl FromStr for TraceContext {
     fn from_str(text: &str) -> Result<Self, TraceContextError> {
         let mut fields = text.split('-');
         let mut field = |digits: usize| {
-            let field = fields.next().filter(|field| field.len() == digits).ok_or(TraceContextError)?;
+            let field =
+                fields.next().filter(|field| field.len() == digits).ok_or(TraceContextError)?;
             let lower = |c: u8| c.is_ascii_digit() || (b'a'..=b'f').contains(&c);
             let value = u128::from_str_radix(field, 16).ok().filter(|_| field.bytes().all(lower));
             value.ok_or(TraceContextError)

@@ -7,7 +7,11 @@ pub use vsr_server::backup::{BackupError, fetch as fetch_from};
 ///
 /// # Errors
 /// See [`BackupError`]. No file is left behind after an error.
-pub async fn fetch(address: &str, password: Option<&str>, to: &Path) -> Result<String, BackupError> {
+pub async fn fetch(
+    address: &str,
+    password: Option<&str>,
+    to: &Path,
+) -> Result<String, BackupError> {
     fetch_from(address, None, password, to).await
 }
 

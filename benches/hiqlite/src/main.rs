@@ -67,7 +67,10 @@ fn measure(options: &Options) -> Fallible<()> {
     // Node 1 creates the cluster, so it is the first leader.
     let before: Progress = nodes[0].ask(&Request::Progress { index: 0 })?;
     if before.leader != Some(nodes[0].id) {
-        return Err("the leader changed while the cluster was starting; repeat it on an idle machine".into());
+        return Err(
+            "the leader changed while the cluster was starting; repeat it on an idle machine"
+                .into(),
+        );
     }
     let (figures, acknowledged): (Figures, u64) = nodes[0].ask(&Request::Run(options.load))?;
     check(&mut nodes, &before, acknowledged)?;
@@ -81,20 +84,25 @@ fn check(nodes: &mut [NodeProcess], before: &Progress, acknowledged: u64) -> Fal
     let mut first_checksum = None;
     for node in nodes {
         // Each write is one log entry, and only elections and membership changes add others.
-        let after: Progress = node.ask(&Request::Progress { index: before.applied + acknowledged })?;
+        let after: Progress =
+            node.ask(&Request::Progress { index: before.applied + acknowledged })?;
         let (id, applied) = (node.id, after.applied.saturating_sub(before.applied));
         if after.term != before.term {
-            return Err(
-                format!("node {id} saw an election during the run; repeat it on an idle machine").into()
-            );
+            return Err(format!(
+                "node {id} saw an election during the run; repeat it on an idle machine"
+            )
+            .into());
         }
         if applied != acknowledged {
-            return Err(
-                format!("node {id} applied {applied} writes, but {acknowledged} were acknowledged").into()
-            );
+            return Err(format!(
+                "node {id} applied {applied} writes, but {acknowledged} were acknowledged"
+            )
+            .into());
         }
         if after.keys == 0 || *first_checksum.get_or_insert(after.checksum) != after.checksum {
-            return Err(format!("the table of node {id} is empty or differs from the leader's").into());
+            return Err(
+                format!("the table of node {id} is empty or differs from the leader's").into()
+            );
         }
     }
     Ok(())
@@ -110,7 +118,9 @@ fn members() -> io::Result<Vec<hiqlite::Node>> {
         listeners.push(listener);
         io::Result::Ok(address)
     };
-    (1..=3).map(|id| Ok(hiqlite::Node { id, addr_raft: address()?, addr_api: address()? })).collect()
+    (1..=3)
+        .map(|id| Ok(hiqlite::Node { id, addr_raft: address()?, addr_api: address()? }))
+        .collect()
 }
 
 /// A process that runs [`node::serve`]. Dropping this kills it.
@@ -144,8 +154,10 @@ impl NodeProcess {
     /// Reads one line. A node writes one line per line that it receives, so no buffered input is lost.
     fn receive<T: DeserializeOwned>(&mut self) -> Fallible<T> {
         let stdout = self.child.stdout.as_mut().ok_or("a node has no stdout")?;
-        let line =
-            BufReader::new(stdout).lines().next().ok_or_else(|| format!("node {} has exited", self.id))?;
+        let line = BufReader::new(stdout)
+            .lines()
+            .next()
+            .ok_or_else(|| format!("node {} has exited", self.id))?;
         Ok(serde_json::from_str(&line?)?)
     }
 }

@@ -85,7 +85,10 @@ impl workload::Client for Client {
     async fn put(&mut self, put: Put) -> Result<u64, String> {
         // hiqlite's keys are strings. The key's number in 16 hexadecimal digits has the same length.
         let key = format!("{:016x}", u128::from_le_bytes(put.key));
-        Client::put(self, Table, key, &put.value, None).await.map(|()| 0).map_err(|error| error.to_string())
+        Client::put(self, Table, key, &put.value, None)
+            .await
+            .map(|()| 0)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -100,8 +103,11 @@ pub(crate) fn serve() -> Fallible<()> {
     for line in lines {
         let reply = match serde_json::from_str(&line?)? {
             Request::Run(Load { clients, seconds }) => {
-                let load =
-                    callers::run(vec![client.clone(); clients], Duration::try_from_secs_f64(seconds)?, None);
+                let load = callers::run(
+                    vec![client.clone(); clients],
+                    Duration::try_from_secs_f64(seconds)?,
+                    None,
+                );
                 serde_json::to_string(&runtime.block_on(load)?)?
             }
             Request::Progress { index } => {
@@ -124,7 +130,11 @@ async fn start(Settings { id, members, directory }: Settings) -> Fallible<Client
         listen_addr_raft: HOST.into(),
         secret_api: SECRET.to_owned(),
         secret_raft: SECRET.to_owned(),
-        data_dir: directory.to_str().ok_or("hiqlite requires a directory name in UTF-8")?.to_owned().into(),
+        data_dir: directory
+            .to_str()
+            .ok_or("hiqlite requires a directory name in UTF-8")?
+            .to_owned()
+            .into(),
         cache_storage_disk: true,
         // An entry counts towards the majority only after `msync(MS_SYNC)` has returned. By default hiqlite
         // acknowledges first and syncs every 200 ms.

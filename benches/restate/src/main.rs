@@ -24,7 +24,11 @@ impl Account {
 
     /// Sends the deposit without waiting for it, as the actor does.
     #[handler]
-    async fn pay(&self, cx: ObjectContext<'_>, payment: Json<Payment>) -> Result<i64, TerminalError> {
+    async fn pay(
+        &self,
+        cx: ObjectContext<'_>,
+        payment: Json<Payment>,
+    ) -> Result<i64, TerminalError> {
         let Payment { to, cents } = payment.0;
         let balance = add(&cx, -cents).await?;
         cx.object_client::<AccountClient>(to).deposit(cents).send();
@@ -55,6 +59,8 @@ impl Chain {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).ok_or("usage: vsr-benches-restate ADDRESS")?.parse()?;
-    HttpServer::new(Endpoint::builder().bind(Account).bind(Chain).build()).listen_and_serve(address).await;
+    HttpServer::new(Endpoint::builder().bind(Account).bind(Chain).build())
+        .listen_and_serve(address)
+        .await;
     Ok(())
 }

@@ -11,7 +11,9 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 use tokio::task::JoinSet;
-use vsr_actor::actors::{Actor, ActorContext, ActorSystem, Actors, Position, Publish, Watch, Watched};
+use vsr_actor::actors::{
+    Actor, ActorContext, ActorSystem, Actors, Position, Publish, Watch, Watched,
+};
 use vsr_benches::{
     callers::Caller,
     deployment::{Fallible, TIMEOUT},
@@ -115,7 +117,9 @@ impl Watchers {
         let mut watchers = Self { tasks: JoinSet::new(), seen: Vec::new() };
         for (number, (account, position)) in (0..).zip(states(system, count).await?) {
             let seen = Arc::new(AtomicU64::new(account.changes));
-            watchers.tasks.spawn(follow(system.actor::<Account>(key(number)).watch(position), seen.clone()));
+            watchers
+                .tasks
+                .spawn(follow(system.actor::<Account>(key(number)).watch(position), seen.clone()));
             watchers.seen.push(seen);
         }
         Ok(watchers)
@@ -134,7 +138,9 @@ impl Watchers {
                     break;
                 }
                 if begun.elapsed() > TIMEOUT {
-                    return Err(format!("a watcher is at change {seen:?} of {}", account.changes).into());
+                    return Err(
+                        format!("a watcher is at change {seen:?} of {}", account.changes).into()
+                    );
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -148,8 +154,10 @@ async fn states(system: &ActorSystem, count: u64) -> Fallible<Vec<(Account, Posi
     const BATCH: u64 = 512;
     let mut states = Vec::new();
     for first in (0..count).step_by(BATCH as usize) {
-        let actors = (first..count.min(first + BATCH)).map(|number| system.actor::<Account>(key(number)));
-        let reads: Vec<_> = actors.map(|actor| tokio::spawn(async move { actor.state().await })).collect();
+        let actors =
+            (first..count.min(first + BATCH)).map(|number| system.actor::<Account>(key(number)));
+        let reads: Vec<_> =
+            actors.map(|actor| tokio::spawn(async move { actor.state().await })).collect();
         for read in reads {
             states.push(read.await??);
         }

@@ -52,7 +52,10 @@ impl WithTotals for Carts {
     /// Counts each item as an account, and each view as a deposit.
     fn totals(&self) -> Totals {
         self.iter::<Cart>().fold(Totals::default(), |totals, (_, cart)| {
-            Totals::after_deposits(totals.accounts + cart.items.len() as u64, totals.changes + cart.views)
+            Totals::after_deposits(
+                totals.accounts + cart.items.len() as u64,
+                totals.changes + cart.views,
+            )
         })
     }
 }

@@ -119,7 +119,10 @@ impl Caller for Shopper {
         let mut order = self.system.actor::<Order>(key(random % self.orders));
         if self.uses_keys {
             static COUNT: AtomicU64 = AtomicU64::new(0);
-            order = order.with_idempotency_key(format!("{random:016x}-{:019x}", COUNT.fetch_add(1, Relaxed)));
+            order = order.with_idempotency_key(format!(
+                "{random:016x}-{:019x}",
+                COUNT.fetch_add(1, Relaxed)
+            ));
         }
         order.request(()).await.map_err(said)?;
         self.calls.fetch_add(1, Relaxed);
@@ -148,8 +151,10 @@ impl Shop {
         self.shopper.orders = orders.end;
         let mut tasks = JoinSet::new();
         for first in 0..CREATORS {
-            let (mut shopper, numbers) =
-                (self.shopper.clone(), (orders.start + first..orders.end).step_by(CREATORS as usize));
+            let (mut shopper, numbers) = (
+                self.shopper.clone(),
+                (orders.start + first..orders.end).step_by(CREATORS as usize),
+            );
             tasks.spawn(async move {
                 for number in numbers {
                     shopper.call(number).await?;
@@ -176,7 +181,8 @@ impl Shop {
     fn keep_calling(&self) -> JoinSet<String> {
         let call = |caller: u64| {
             let (mut shopper, mut random) = (self.shopper.clone(), caller + 1);
-            let mut interval = tokio::time::interval(Duration::from_secs(1) * CALLERS as u32 / STEADY_RATE);
+            let mut interval =
+                tokio::time::interval(Duration::from_secs(1) * CALLERS as u32 / STEADY_RATE);
             async move {
                 loop {
                     interval.tick().await;
@@ -251,10 +257,14 @@ async fn many_actors(directory: &Path, options: &Options) -> Fallible<()> {
     }
     shop.check().await?;
 
-    finding("calls to all actors evenly, a second", &rounded(shop.rate(count, false, 2 * ROUND).await?));
+    finding(
+        "calls to all actors evenly, a second",
+        &rounded(shop.rate(count, false, 2 * ROUND).await?),
+    );
     shop.check().await?;
 
-    let (mut callers, calls, begun) = (shop.keep_calling(), shop.shopper.calls.load(Relaxed), Instant::now());
+    let (mut callers, calls, begun) =
+        (shop.keep_calling(), shop.shopper.calls.load(Relaxed), Instant::now());
     let file = directory.join("backup");
     let megabytes = shop.replicas.primary().backup(&file, |_| ()).await?.bytes / 1_000_000;
     finding("a backup", &format!("{megabytes} MB in {:.1} s", begun.elapsed().as_secs_f64()));
@@ -308,7 +318,11 @@ async fn keys(directory: &Path, time: Duration) -> Fallible<()> {
         let health = shop.replicas.health()?;
         finding(
             &format!("up to {} keys", grouped(keys)),
-            &format!("{} calls/s, {:.2} of those without keys; {health}", rounded(with), with / without),
+            &format!(
+                "{} calls/s, {:.2} of those without keys; {health}",
+                rounded(with),
+                with / without
+            ),
         );
     }
     shop.check().await

@@ -25,7 +25,8 @@ impl Actor for Document {
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, (): ()) -> u64 {
         if self.text.is_empty() {
             // Random, because one repeated letter would match at any offset when two records are compared.
-            self.text = (0..TEXT_BYTES).map(|_| char::from(b'a' + (cx.random() % 26) as u8)).collect();
+            self.text =
+                (0..TEXT_BYTES).map(|_| char::from(b'a' + (cx.random() % 26) as u8)).collect();
         }
         self.views += 1;
         self.views
@@ -37,8 +38,10 @@ impl WithTotals for Documents {
 
     /// Counts each view as a deposit, and only the documents whose text is whole.
     fn totals(&self) -> Totals {
-        let whole = self.iter::<Document>().filter(|(_, document)| document.text.len() == TEXT_BYTES);
-        let (count, views) = whole.fold((0, 0), |(count, views), (_, it)| (count + 1, views + it.views));
+        let whole =
+            self.iter::<Document>().filter(|(_, document)| document.text.len() == TEXT_BYTES);
+        let (count, views) =
+            whole.fold((0, 0), |(count, views), (_, it)| (count + 1, views + it.views));
         Totals::after_deposits(count, views)
     }
 }
@@ -52,6 +55,11 @@ pub(super) struct Reader {
 
 impl Caller for Reader {
     async fn call(&mut self, random: u64) -> Result<(), String> {
-        self.system.actor::<Document>(key(random % self.documents)).request(()).await.map(drop).map_err(said)
+        self.system
+            .actor::<Document>(key(random % self.documents))
+            .request(())
+            .await
+            .map(drop)
+            .map_err(said)
     }
 }

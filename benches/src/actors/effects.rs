@@ -85,7 +85,8 @@ impl Payer {
         let waiting = payer.waiting.clone();
         let effects = Effects::new().on(async |_: Mail, _| Err("connection refused".into())).on(
             move |Payout(number), _| {
-                let started = waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&number);
+                let started =
+                    waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&number);
                 started.into_iter().for_each(|started| _ = started.send(()));
                 async { Ok(()) }
             },

@@ -42,20 +42,25 @@ struct Customer(Http);
 
 impl Caller for Customer {
     async fn call(&mut self, random: u64) -> Result<(), String> {
-        self.0.post(&format!("/order/change?key={}", key(random % ACTORS)), &json!(1)).await.map(drop)
+        self.0
+            .post(&format!("/order/change?key={}", key(random % ACTORS)), &json!(1))
+            .await
+            .map(drop)
     }
 }
 
 async fn rate(directory: &Path) -> Fallible<f64> {
     let mut replicas = Replicas::<Orders>::start(directory).await?;
-    let (system, listener) = (ActorSystem::new(replicas.client()), TcpListener::bind("127.0.0.1:0").await?);
+    let (system, listener) =
+        (ActorSystem::new(replicas.client()), TcpListener::bind("127.0.0.1:0").await?);
     let router = Gateway::new("shop")
         .call::<Order, u64>("change", drop)
         .router(system.clone(), async |_| Ok(String::new()));
     let (port, mut customers) = (listener.local_addr()?.port(), Vec::new());
-    let _server = JoinSet::from_iter([
-        axum::serve(listener.tap_io(|it| _ = it.set_nodelay(true)), router).into_future()
-    ]);
+    let _server =
+        JoinSet::from_iter([
+            axum::serve(listener.tap_io(|it| _ = it.set_nodelay(true)), router).into_future()
+        ]);
     for _ in 0..CALLERS {
         customers.push(Customer(Http::connect(port).await?));
     }
@@ -69,7 +74,8 @@ pub(crate) fn run(Options { rounds, restate, disk }: &Options) -> Fallible<()> {
         "{}\n3 processes, TCP, FileLog, default settings; the first has the gateway and the callers",
         Machine::this()
     );
-    let has_restate = restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
+    let has_restate =
+        restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..*rounds {
         ours.push(Runtime::new()?.block_on(rate(disk.fresh()?.path()))?);

@@ -60,7 +60,11 @@ impl<const IS_INDEXED: bool> Actor for Ticket<IS_INDEXED> {
 
     fn reads() -> Reads<Self> {
         let reads = Reads::new().query::<()>();
-        if IS_INDEXED { reads.index::<By<0, IS_INDEXED>>().index::<By<1, IS_INDEXED>>() } else { reads }
+        if IS_INDEXED {
+            reads.index::<By<0, IS_INDEXED>>().index::<By<1, IS_INDEXED>>()
+        } else {
+            reads
+        }
     }
 }
 
@@ -91,7 +95,10 @@ impl WithTotals for Tickets {
 
     fn totals(&self) -> Totals {
         let stats = self.stats();
-        Totals::after_deposits(stats.actors.values().sum(), stats.indexes.iter().map(|it| it.entries).sum())
+        Totals::after_deposits(
+            stats.actors.values().sum(),
+            stats.indexes.iter().map(|it| it.entries).sum(),
+        )
     }
 }
 
@@ -111,13 +118,18 @@ struct Clerk(ActorSystem, Load);
 impl Caller for Clerk {
     async fn call(&mut self, random: u64) -> Result<(), String> {
         let (Self(system, load), key) = (&*self, key(random % FEW));
-        let page = |customers| system.find_equal::<By<0, true>>(random % customers).limit(PAGE as usize);
+        let page =
+            |customers| system.find_equal::<By<0, true>>(random % customers).limit(PAGE as usize);
         let rows = match *load {
             Load::Regular => {
                 return system.actor::<Ticket<false>>(key).request((1, random)).await.map_err(said);
             }
             Load::Moves(count) => {
-                return system.actor::<Ticket<true>>(key).request((count + 1, random)).await.map_err(said);
+                return system
+                    .actor::<Ticket<true>>(key)
+                    .request((count + 1, random))
+                    .await
+                    .map_err(said);
             }
             Load::Keys(customers) => page(customers).keys().await.map_err(said)?.rows.len(),
             Load::Answers(customers) => {
@@ -130,7 +142,10 @@ impl Caller for Clerk {
 }
 
 /// Starts a group in which each customer has a page of tickets, which were created far apart.
-async fn group<const IS_INDEXED: bool>(directory: &Path, count: u64) -> Fallible<Replicas<Tickets>> {
+async fn group<const IS_INDEXED: bool>(
+    directory: &Path,
+    count: u64,
+) -> Fallible<Replicas<Tickets>> {
     const CREATORS: usize = 1024;
     let mut replicas = Replicas::<Tickets>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
@@ -154,14 +169,22 @@ async fn group<const IS_INDEXED: bool>(directory: &Path, count: u64) -> Fallible
     Ok(replicas)
 }
 
-async fn rate(replicas: &Replicas<Tickets>, load: Load, callers: usize, time: Duration) -> Fallible<f64> {
+async fn rate(
+    replicas: &Replicas<Tickets>,
+    load: Load,
+    callers: usize,
+    time: Duration,
+) -> Fallible<f64> {
     let clerks = vec![Clerk(ActorSystem::new(replicas.client()), load); callers];
     let (figures, _) = callers::run_during(clerks, WARM_UP, wait(time), None).await?;
     Ok(figures.operations as f64 / figures.seconds)
 }
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
-    println!("{}\n3 processes, TCP, FileLog, default settings; interleaved rounds", Machine::this());
+    println!(
+        "{}\n3 processes, TCP, FileLog, default settings; interleaved rounds",
+        Machine::this()
+    );
     // Not spawned: questions to the backups block, and must not hold up a worker thread.
     Runtime::new()?.block_on(async {
         calls(options).await?;
@@ -172,8 +195,10 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 async fn calls(options: &Options) -> Fallible<()> {
     let time = seconds(options.seconds)?;
     let directories = [options.disk.fresh()?, options.disk.fresh()?];
-    let (regular, indexed) =
-        (group::<false>(directories[0].path(), FEW).await?, group::<true>(directories[1].path(), FEW).await?);
+    let (regular, indexed) = (
+        group::<false>(directories[0].path(), FEW).await?,
+        group::<true>(directories[1].path(), FEW).await?,
+    );
     for moves in 0..=2 {
         let (mut rates, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
@@ -214,7 +239,12 @@ async fn pages(options: &Options, count: u64) -> Fallible<()> {
         }
         finding(
             &format!("a page of {PAGE} {name} among {}", grouped(count)),
-            &format!("{} µs: {} times that among {}", summary(&micros), summary(&ratios), grouped(FEW)),
+            &format!(
+                "{} µs: {} times that among {}",
+                summary(&micros),
+                summary(&ratios),
+                grouped(FEW)
+            ),
         );
         println!("  target 2");
     }

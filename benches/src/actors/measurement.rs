@@ -80,7 +80,8 @@ pub(super) async fn rate_during(
 ) -> Fallible<f64> {
     const CALLERS: usize = 256;
 
-    let (figures, _) = callers::run_during(vec![caller.clone(); CALLERS], WARM_UP, until, None).await?;
+    let (figures, _) =
+        callers::run_during(vec![caller.clone(); CALLERS], WARM_UP, until, None).await?;
     let rate = figures.operations as f64 / figures.seconds;
     let result = format!(
         "{} calls/s for {:.1} s, p99 {:.1} ms, at worst {:.0} ms",

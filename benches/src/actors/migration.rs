@@ -73,7 +73,11 @@ impl Caller for Depositor {
 }
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
-    println!("{}\n3 processes, TCP, FileLog, default settings; {} actors", Machine::this(), options.actors);
+    println!(
+        "{}\n3 processes, TCP, FileLog, default settings; {} actors",
+        Machine::this(),
+        options.actors
+    );
     let baseline = seconds(options.seconds)?;
     let directory = options.disk.fresh()?;
     // Not spawned: questions to the backups block, and must not hold up a worker thread.
@@ -99,7 +103,12 @@ async fn first_release(directory: &Path, count: u64, baseline: Duration) -> Fall
     Ok(rate)
 }
 
-async fn second_release(directory: &Path, count: u64, baseline: Duration, before: f64) -> Fallible<()> {
+async fn second_release(
+    directory: &Path,
+    count: u64,
+    baseline: Duration,
+    before: f64,
+) -> Fallible<()> {
     let mut replicas = Replicas::<Wallets<1>>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
     let local = replicas.primary();

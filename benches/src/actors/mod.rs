@@ -148,7 +148,8 @@ impl Options {
             (case("actor calls", Subject::Calls), case("actor transfers", Subject::Transfers));
         match mode {
             Mode::Calls => {
-                let large = |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
+                let large =
+                    |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
                 let cases = vec![
                     case("plain state machine", Subject::Plain),
                     calls,
@@ -160,8 +161,10 @@ impl Options {
                 (self.rounds, cases)
             }
             Mode::Scale => {
-                let sized =
-                    |&accounts| Case { accounts, ..case(&format!("{accounts} actors"), Subject::Scale) };
+                let sized = |&accounts| Case {
+                    accounts,
+                    ..case(&format!("{accounts} actors"), Subject::Scale)
+                };
                 (self.scale_rounds, self.scale.iter().map(sized).collect())
             }
             Mode::Timers => {
@@ -201,7 +204,8 @@ impl Options {
     /// Returns the same case for the other build, if there is one. Release 34a88bf refuses all effects in
     /// an outage, and the benchmarks of 7e24123 have no actors with items.
     fn counterpart(&self, case: &Case) -> Option<Case> {
-        let is_new = matches!(case.subject, Subject::Outage | Subject::TenItems | Subject::HundredItems);
+        let is_new =
+            matches!(case.subject, Subject::Outage | Subject::TenItems | Subject::HundredItems);
         let program = self.against.clone().filter(|_| !is_new)?;
         let program = Some(program);
         Some(Case { name: format!("{}, other build", case.name), program, ..case.clone() })
@@ -245,7 +249,12 @@ impl Options {
 /// Puts each case of the other build next to its counterpart, so that the machine is about equally busy for
 /// both.
 fn interleaved<'a>(cases: &'a [Case], others: &'a [Case]) -> Vec<&'a Case> {
-    cases.iter().enumerate().flat_map(|(index, case)| [Some(case), others.get(index)]).flatten().collect()
+    cases
+        .iter()
+        .enumerate()
+        .flat_map(|(index, case)| [Some(case), others.get(index)])
+        .flatten()
+        .collect()
 }
 
 /// Continues after a failed measurement, so that it does not cost the rest of a long run, and fails at the

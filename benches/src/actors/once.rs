@@ -60,7 +60,8 @@ async fn plain(options: &Options) -> Fallible<Figures> {
     let customer = PlainCustomer { client: replicas.client(), accounts };
     call_each(&customer, accounts).await?;
     let customers = vec![customer; options.clients];
-    let (figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) =
+        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
     finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
 }
 
@@ -68,7 +69,8 @@ async fn calls(options: &Options) -> Fallible<Figures> {
     let (accounts, time) = (options.accounts, seconds(options.seconds)?);
     let (mut replicas, customer) = start_bank(options, Action::Deposit).await?;
     let customers = vec![customer; options.clients];
-    let (figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) =
+        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
     finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
 }
 
@@ -90,7 +92,8 @@ async fn transfers(options: &Options) -> Fallible<Figures> {
     figures.insert("operations_per_second".to_owned(), completed / figures["measured_seconds"]);
     figures.insert("operations".to_owned(), completed);
     wait_for(&system, "the queue has not drained", |stats| stats.queued_messages == 0).await?;
-    let expected = Totals { changes: accounts + 2 * transfers, ..Totals::after_deposits(accounts, accounts) };
+    let expected =
+        Totals { changes: accounts + 2 * transfers, ..Totals::after_deposits(accounts, accounts) };
     finish(replicas, figures, expected).await
 }
 
@@ -100,7 +103,8 @@ async fn large(options: &Options) -> Fallible<Figures> {
     let reader = Reader { system: ActorSystem::new(replicas.client()), documents };
     call_each(&reader, documents).await?;
     let readers = vec![reader; options.clients];
-    let (figures, calls) = load(&mut replicas, readers, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) =
+        load(&mut replicas, readers, WARM_UP, async |_| wait(time).await).await?;
     finish(replicas, figures, Totals::after_deposits(documents, documents + calls)).await
 }
 
@@ -112,7 +116,8 @@ async fn structured(options: &Options, items: u64) -> Fallible<Figures> {
     call_each(&buyer, carts).await?;
 
     let visitors = vec![Visitor { new_items: 0, ..buyer }; options.clients];
-    let (figures, calls) = load(&mut replicas, visitors, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) =
+        load(&mut replicas, visitors, WARM_UP, async |_| wait(time).await).await?;
     finish(replicas, figures, Totals::after_deposits(carts * items, carts + calls)).await
 }
 
@@ -130,7 +135,10 @@ async fn scale(options: &Options) -> Fallible<Figures> {
         let (begun, first) = (Instant::now(), replicas.samples().map_err(said)?);
         while begun.elapsed() < time || snapshots.iter().any(Vec::is_empty) {
             if begun.elapsed() > time + PATIENCE {
-                return Err(format!("a replica took no snapshot under load in {:.0?}", begun.elapsed()));
+                return Err(format!(
+                    "a replica took no snapshot under load in {:.0?}",
+                    begun.elapsed()
+                ));
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
             for (index, sample) in replicas.samples().map_err(said)?.into_iter().enumerate() {
@@ -156,7 +164,8 @@ async fn scale(options: &Options) -> Fallible<Figures> {
         figures.insert(format!("primary_{name}"), first);
         figures.insert(format!("backup_{name}"), second.max(third));
     }
-    figures.insert("snapshots".to_owned(), snapshots.iter().map(Vec::len).min().unwrap_or(0) as f64);
+    figures
+        .insert("snapshots".to_owned(), snapshots.iter().map(Vec::len).min().unwrap_or(0) as f64);
     finish(replicas, figures, Totals::after_deposits(accounts, calls)).await
 }
 
@@ -184,14 +193,17 @@ async fn timers(options: &Options) -> Fallible<Figures> {
     let customers = vec![customer; options.clients];
     let (mut figures, calls) = load(&mut replicas, customers, until_due()?, measurement).await?;
     figures.insert("all_fired_seconds".to_owned(), all_fired.as_secs_f64());
-    let expected = Totals { reminders: accounts, ..Totals::after_deposits(accounts, accounts + calls) };
+    let expected =
+        Totals { reminders: accounts, ..Totals::after_deposits(accounts, accounts + calls) };
     finish(replicas, figures, expected).await
 }
 
 async fn events(options: &Options) -> Fallible<Figures> {
     let (accounts, time) = (options.accounts, seconds(options.seconds)?);
     if options.watchers > accounts {
-        return Err("each watcher needs its own account: lower --watchers or raise --accounts".into());
+        return Err(
+            "each watcher needs its own account: lower --watchers or raise --accounts".into()
+        );
     }
     let (mut replicas, customer) = start_bank(options, Action::DepositAndPublish).await?;
     let system = customer.system.clone();
@@ -204,12 +216,18 @@ async fn events(options: &Options) -> Fallible<Figures> {
     }
 
     let customers = vec![customer; options.clients];
-    let (mut figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let (mut figures, calls) =
+        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
     let stopped = Instant::now();
     figures.insert("events".to_owned(), (watchers.catch_up(&system).await? - earlier) as f64);
     // A long time would mean that the watchers were cheap only because they fell behind.
     figures.insert("settled_ms".to_owned(), stopped.elapsed().as_secs_f64() * 1e3);
-    finish(replicas, figures, Totals::after_deposits(accounts, accounts + 2 * options.watchers + calls)).await
+    finish(
+        replicas,
+        figures,
+        Totals::after_deposits(accounts, accounts + 2 * options.watchers + calls),
+    )
+    .await
 }
 
 async fn effects(options: &Options, callers: usize, failing: u64) -> Fallible<Figures> {
@@ -236,7 +254,8 @@ async fn load<M: WithTotals>(
     measurement: impl AsyncFnOnce(&mut Replicas<M>) -> Result<(), String>,
 ) -> Fallible<(Figures, u64)> {
     let before = replicas.cpu_seconds()?;
-    let (figures, calls) = callers::run_during(callers, warm_up, measurement(replicas), None).await?;
+    let (figures, calls) =
+        callers::run_during(callers, warm_up, measurement(replicas), None).await?;
     let mut figures = named(&figures);
     figures.insert("cpu_us".to_owned(), (replicas.cpu_seconds()? - before) * 1e6 / calls as f64);
     Ok((figures, calls))
@@ -245,15 +264,22 @@ async fn load<M: WithTotals>(
 /// Starts a group of actors, and creates each account with `action`.
 async fn start_bank(options: &Options, action: Action) -> Fallible<(Replicas<Bank>, Customer)> {
     let replicas = Replicas::<Bank>::start(&options.directory).await?;
-    let customer =
-        Customer { system: ActorSystem::new(replicas.client()), accounts: options.accounts, action };
+    let customer = Customer {
+        system: ActorSystem::new(replicas.client()),
+        accounts: options.accounts,
+        action,
+    };
     call_each(&customer, options.accounts).await?;
     Ok((replicas, customer))
 }
 
 async fn require_timers(Customer { system, accounts, .. }: &Customer) -> Fallible<()> {
     let timers = system.stats().await?.timers;
-    if timers == *accounts { Ok(()) } else { Err(format!("{accounts} accounts have {timers} timers").into()) }
+    if timers == *accounts {
+        Ok(())
+    } else {
+        Err(format!("{accounts} accounts have {timers} timers").into())
+    }
 }
 
 async fn wait_for(

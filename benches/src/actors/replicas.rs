@@ -62,7 +62,10 @@ impl<M: WithTotals> Replicas<M> {
     pub(super) fn health(&mut self) -> Fallible<String> {
         let samples = self.samples()?;
         let [first, second, third] = samples.map(|sample| sample.peak_mib.round());
-        Ok(format!("peaks of {first}, {second} and {third} MiB; {} failovers", samples[0].view_changes))
+        Ok(format!(
+            "peaks of {first}, {second} and {third} MiB; {} failovers",
+            samples[0].view_changes
+        ))
     }
 
     /// Waits until compaction has ended, so that it does not slow down the next measurement.
@@ -85,7 +88,9 @@ impl<M: WithTotals> Replicas<M> {
         let [second, third] = self.ask(&Question::Totals(op))?;
         let all = [first, second, third];
         if all != [expected; 3] {
-            return Err(format!("the replicas hold {all:?}, but the calls add up to {expected:?}").into());
+            return Err(
+                format!("the replicas hold {all:?}, but the calls add up to {expected:?}").into()
+            );
         }
         Ok(())
     }
@@ -102,7 +107,10 @@ impl<M: WithTotals> Replicas<M> {
     }
 }
 
-pub(super) async fn answer<M: WithTotals>(replica: &Replica<M>, question: &str) -> Fallible<String> {
+pub(super) async fn answer<M: WithTotals>(
+    replica: &Replica<M>,
+    question: &str,
+) -> Fallible<String> {
     Ok(match serde_json::from_str(question)? {
         Question::ErasedThrough => serde_json::to_string(&erased_through(replica).await?)?,
         Question::Sample => serde_json::to_string(&sample(replica)?)?,
@@ -131,7 +139,11 @@ async fn totals<M: WithTotals>(replica: &Replica<M>, op: u64) -> Fallible<Totals
     // A backup learns of the last commit with the next heartbeat.
     while replica.handle.status().protocol.applied.0 < op {
         if begun.elapsed() > TIMEOUT {
-            return Err(format!("{} has not applied op {op} after {TIMEOUT:?}", replica.handle.id()).into());
+            return Err(format!(
+                "{} has not applied op {op} after {TIMEOUT:?}",
+                replica.handle.id()
+            )
+            .into());
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

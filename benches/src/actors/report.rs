@@ -21,7 +21,9 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
     let rows = interleaved(cases, others);
     let width = rows.iter().map(|case| case.name.len()).fold(24, usize::max);
     let table = Table::new(measured, |_| String::new());
-    let rounds = |case: &Case, figure| table.rounds(&case.name, "", figure).into_values().collect::<Vec<_>>();
+    let rounds = |case: &Case, figure| {
+        table.rounds(&case.name, "", figure).into_values().collect::<Vec<_>>()
+    };
     let middle = |case: &Case, figure| table.middle(&case.name, "", figure);
     let highest = |case: &Case, figure| spread(&rounds(case, figure)).1;
     let ratio = |case: &Case, baseline: &Case, note: &str| {
@@ -51,7 +53,10 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
             cell(middle(case, "p99_us") / 1e3, 2),
             cell(highest(case, "max_us") / 1e3, 1),
             cell(middle(case, "cpu_us"), 2),
-            cell(rounds(case, "view_changes").into_iter().reduce(|a, b| a + b).unwrap_or(f64::NAN), 0),
+            cell(
+                rounds(case, "view_changes").into_iter().reduce(|a, b| a + b).unwrap_or(f64::NAN),
+                0
+            ),
         );
     }
     match (mode, cases) {
@@ -63,7 +68,9 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
             }
         }
         (Mode::Scale, [baseline, larger @ ..]) => {
-            println!("resident MiB of the largest replica, target at most 400 for one million actors:");
+            println!(
+                "resident MiB of the largest replica, target at most 400 for one million actors:"
+            );
             for case in &rows {
                 let of = |figure| cell(highest(case, figure), 0);
                 println!(
@@ -74,10 +81,14 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
                     of("peak_mib"),
                 );
             }
-            println!("peak MiB by role, target at most 1.3 times a backup's for one million actors:");
+            println!(
+                "peak MiB by role, target at most 1.3 times a backup's for one million actors:"
+            );
             for case in &rows {
-                let [primary, backup] = ["primary_peak_mib", "backup_peak_mib"].map(|it| rounds(case, it));
-                let ratios = primary.iter().zip(&backup).map(|(primary, backup)| primary / backup).collect();
+                let [primary, backup] =
+                    ["primary_peak_mib", "backup_peak_mib"].map(|it| rounds(case, it));
+                let ratios =
+                    primary.iter().zip(&backup).map(|(primary, backup)| primary / backup).collect();
                 println!(
                     "  {}: primary with the callers {}, larger backup {}, ratio {}",
                     case.name,
@@ -120,8 +131,14 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
         _ => {}
     }
     for (ours, theirs) in cases.iter().zip(others) {
-        let [rate, cpu] = [RATE, "cpu_us"].map(|figure| table.ratios(&ours.name, &theirs.name, "", figure));
-        println!("{} / other build: ops/s {}, CPU {}", ours.name, with_range(rate, 2), with_range(cpu, 2));
+        let [rate, cpu] =
+            [RATE, "cpu_us"].map(|figure| table.ratios(&ours.name, &theirs.name, "", figure));
+        println!(
+            "{} / other build: ops/s {}, CPU {}",
+            ours.name,
+            with_range(rate, 2),
+            with_range(cpu, 2)
+        );
     }
 }
 

@@ -51,7 +51,8 @@ const PROBES: u64 = 32;
 
 impl Restate {
     fn service(&self) -> Result<PathBuf, String> {
-        let beside = || Ok(std::env::current_exe().map_err(said)?.with_file_name("vsr-benches-restate"));
+        let beside =
+            || Ok(std::env::current_exe().map_err(said)?.with_file_name("vsr-benches-restate"));
         self.restate_service.clone().map_or_else(beside, Ok)
     }
 
@@ -102,8 +103,10 @@ impl Restate {
         let flags = format!(
             "actors-once --subject={subject} --accounts={accounts} --watchers=0 --clients={callers} --seconds={seconds}"
         );
-        let arguments =
-            flags.split(' ').map(String::from).chain([format!("--directory={}", directory.display())]);
+        let arguments = flags
+            .split(' ')
+            .map(String::from)
+            .chain([format!("--directory={}", directory.display())]);
         Ok(self.figures(arguments.collect())?["operations_per_second"])
     }
 
@@ -111,11 +114,16 @@ impl Restate {
     async fn start(&self, directory: &Path) -> Fallible<Cluster> {
         require_isolation()?;
         let ports = free_ports(10)?;
-        let (fabric, ingress, admin, service) = (&ports[0..3], &ports[3..6], &ports[6..9], ports[9]);
+        let (fabric, ingress, admin, service) =
+            (&ports[0..3], &ports[3..6], &ports[6..9], ports[9]);
         let arguments = vec![format!("127.0.0.1:{service}")];
-        let mut programs =
-            vec![Program { path: self.service()?, arguments, output: directory.join("service.log") }];
-        let addresses: Vec<String> = fabric.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+        let mut programs = vec![Program {
+            path: self.service()?,
+            arguments,
+            output: directory.join("service.log"),
+        }];
+        let addresses: Vec<String> =
+            fabric.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
         for node in 0..3 {
             let lines = [
                 format!("node-name = \"node-{node}\""),
@@ -142,7 +150,8 @@ impl Restate {
         let processes = programs.iter().map(Program::start).collect::<Result<_, _>>()?;
 
         let deployment = json!({ "uri": format!("http://127.0.0.1:{service}") });
-        let register = async || Http::connect(admin[0]).await?.post("/deployments", &deployment).await;
+        let register =
+            async || Http::connect(admin[0]).await?.post("/deployments", &deployment).await;
         eventually("Restate does not register the service", register).await?;
         for (account, &port) in (0..PROBES).zip(ingress.iter().cycle()) {
             let path = format!("/Account/{}/deposit", key(account));
@@ -158,10 +167,17 @@ const LOOPBACK_UP: [&str; 5] = ["ip", "link", "set", "lo", "up"];
 /// Fails unless loopback is the only network interface, and brings it up.
 fn require_isolation() -> Fallible<()> {
     let devices = fs::read_to_string("/proc/self/net/dev")?;
-    if !devices.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name.trim()).eq(["lo"]) {
-        return Err("Restate was not started, because this network namespace has interfaces other than \
+    if !devices
+        .lines()
+        .filter_map(|line| line.split_once(':'))
+        .map(|(name, _)| name.trim())
+        .eq(["lo"])
+    {
+        return Err(
+            "Restate was not started, because this network namespace has interfaces other than \
                     loopback and Restate checks for updates. Run `actors --modes restate`"
-            .into());
+                .into(),
+        );
     }
     if !Command::new(LOOPBACK_UP[0]).args(&LOOPBACK_UP[1..]).status()?.success() {
         return Err("cannot bring up the loopback interface".into());
@@ -182,7 +198,11 @@ pub(super) async fn measure(options: &measurement::Options) -> Fallible<Figures>
     let subject = options.subject;
     let mut customers = Vec::new();
     for &port in cluster.ingress.iter().cycle().take(options.clients) {
-        customers.push(Customer { http: Http::connect(port).await?, accounts: options.accounts, subject });
+        customers.push(Customer {
+            http: Http::connect(port).await?,
+            accounts: options.accounts,
+            subject,
+        });
     }
     let time = seconds(options.seconds)?;
     let (figures, acknowledged) =
@@ -193,7 +213,11 @@ pub(super) async fn measure(options: &measurement::Options) -> Fallible<Figures>
     let settled = async || {
         let answer = Http::connect(cluster.admin).await?.post("/query", &query).await?;
         let cents = &answer["rows"][0]["cents"];
-        if *cents == expected { Ok(()) } else { Err(format!("they hold {cents} cents, not {expected}")) }
+        if *cents == expected {
+            Ok(())
+        } else {
+            Err(format!("they hold {cents} cents, not {expected}"))
+        }
     };
     eventually("Restate's accounts do not add up", settled).await?;
     Ok(measurement::named(&figures))
@@ -209,7 +233,11 @@ impl Caller for Customer {
     async fn call(&mut self, random: u64) -> Result<(), String> {
         if self.subject == Subject::RestateWorkflows {
             let sum = self.http.post(&format!("/Chain/{random}/run"), &json!(STEPS)).await?;
-            return if sum == STEPS { Ok(()) } else { Err(format!("{STEPS} steps add up to {sum}")) };
+            return if sum == STEPS {
+                Ok(())
+            } else {
+                Err(format!("{STEPS} steps add up to {sum}"))
+            };
         }
         let (path, body) = if self.subject == Subject::RestateTransfers {
             let (from, to) = two_keys(random, self.accounts);
@@ -245,10 +273,14 @@ impl Http {
             let (head, body) = self.0.send_request(request).await?.into_parts();
             Ok::<_, hyper::Error>((head.status, body.collect().await?.to_bytes()))
         };
-        let answer = timeout(TIMEOUT, exchange).await.map_err(|_| format!("POST {path} timed out"))?;
+        let answer =
+            timeout(TIMEOUT, exchange).await.map_err(|_| format!("POST {path} timed out"))?;
         let (status, body) = answer.map_err(|error| format!("POST {path} failed: {error}"))?;
         if !status.is_success() {
-            return Err(format!("POST {path} returned {status}: {}", String::from_utf8_lossy(&body)));
+            return Err(format!(
+                "POST {path} returned {status}: {}",
+                String::from_utf8_lossy(&body)
+            ));
         }
         serde_json::from_slice(&body).map_err(said)
     }

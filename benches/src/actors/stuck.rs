@@ -59,7 +59,10 @@ async fn code(input: Chain, cx: WorkflowContext<Chain>) -> Result<u64, WorkflowE
     chain(input, cx).await
 }
 
-async fn start_each(system: ActorSystem, numbers: impl Iterator<Item = u64>) -> Result<(), ActorError> {
+async fn start_each(
+    system: ActorSystem,
+    numbers: impl Iterator<Item = u64>,
+) -> Result<(), ActorError> {
     for number in numbers {
         let workflow = system.workflow(number.to_string());
         let steps = number % 2;
@@ -97,7 +100,8 @@ impl Group {
         // The stuck workflow is the oldest, so that it is not among the recent writes.
         self.system.workflow(STUCK_KEY).start(Chain(0)).await?;
 
-        let starter = |first| start_each(self.system.clone(), (first as u64..count).step_by(STARTERS));
+        let starter =
+            |first| start_each(self.system.clone(), (first as u64..count).step_by(STARTERS));
         for result in JoinSet::from_iter((1..=STARTERS).map(starter)).join_all().await {
             result?;
         }

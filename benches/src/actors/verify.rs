@@ -67,7 +67,8 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 
 async fn write_backup(options: &Options, backup: &Path) -> Fallible<()> {
     let directory = options.disk.fresh()?;
-    let group = Cluster::builder(1, Actors::<Note>::default).data_dir(directory.path()).start().await?;
+    let group =
+        Cluster::builder(1, Actors::<Note>::default).data_dir(directory.path()).start().await?;
     let system = ActorSystem::new(group.client().with_deadline(DEADLINE));
 
     let bytes = options.actor_bytes;

@@ -75,7 +75,10 @@ impl Workflow for Chain {
     type Output = u64;
 }
 
-pub(super) async fn chain(Chain(steps): Chain, cx: WorkflowContext<Chain>) -> Result<u64, WorkflowError> {
+pub(super) async fn chain(
+    Chain(steps): Chain,
+    cx: WorkflowContext<Chain>,
+) -> Result<u64, WorkflowError> {
     if steps == 0 {
         cx.sleep(Duration::from_secs(30 * 86_400)).await?;
     }
@@ -105,10 +108,16 @@ struct Starter {
 
 impl Caller for Starter {
     async fn call(&mut self, _: u64) -> Result<(), String> {
-        let workflow = self.system.workflow::<Chain>(self.started.fetch_add(1, Relaxed).to_string());
+        let workflow =
+            self.system.workflow::<Chain>(self.started.fetch_add(1, Relaxed).to_string());
         workflow.start(Chain(self.steps)).await.map_err(said)?;
-        let sum = if self.steps > 0 { workflow.result().await.map_err(said)?.map_err(said)? } else { 0 };
-        if sum == self.steps { Ok(()) } else { Err(format!("{} steps add up to {sum}", self.steps)) }
+        let sum =
+            if self.steps > 0 { workflow.result().await.map_err(said)?.map_err(said)? } else { 0 };
+        if sum == self.steps {
+            Ok(())
+        } else {
+            Err(format!("{} steps add up to {sum}", self.steps))
+        }
     }
 }
 
@@ -121,7 +130,8 @@ struct Group {
 impl Group {
     async fn start(directory: &Path, steps: u64) -> Fallible<Self> {
         let replicas = Replicas::<Chains>::start(directory).await?;
-        let starter = Starter { system: ActorSystem::new(replicas.client()), steps, started: Arc::default() };
+        let starter =
+            Starter { system: ActorSystem::new(replicas.client()), steps, started: Arc::default() };
         let runner = JoinSet::from_iter([Effects::new().workflow(chain).run(replicas.primary())]);
         Ok(Self { replicas, starter, _runner: runner })
     }
@@ -152,7 +162,10 @@ impl Group {
     async fn finish(mut self) -> Fallible<()> {
         let started = self.starter.started.load(Relaxed);
         self.replicas
-            .check(Totals::after_deposits(started, if self.starter.steps > 0 { started } else { 0 }))
+            .check(Totals::after_deposits(
+                started,
+                if self.starter.steps > 0 { started } else { 0 },
+            ))
             .await
     }
 }
@@ -176,8 +189,11 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 }
 
 async fn rates(options: &Options) -> Fallible<()> {
-    let has_restate =
-        options.restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
+    let has_restate = options
+        .restate
+        .check()
+        .inspect_err(|reason| println!("Restate is skipped: {reason}"))
+        .is_ok();
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
     let mut latencies = Vec::new();
@@ -188,7 +204,8 @@ async fn rates(options: &Options) -> Fallible<()> {
         latencies.push(group.run_each(1, SEQUENTIAL).await? * 1e3 / SEQUENTIAL as f64);
 
         let (figures, _) =
-            callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None).await?;
+            callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None)
+                .await?;
         ours.push(figures.operations as f64 / figures.seconds);
         group.finish().await?;
         if has_restate {
@@ -203,7 +220,10 @@ async fn rates(options: &Options) -> Fallible<()> {
     }
 
     finding(&format!("a workflow of {STEPS} steps for one caller, mean ms"), &summary(&latencies));
-    finding(&format!("workflows of {STEPS} steps for {CALLERS} callers, a second"), &summary(&ours));
+    finding(
+        &format!("workflows of {STEPS} steps for {CALLERS} callers, a second"),
+        &summary(&ours),
+    );
     if has_restate {
         let ratios: Vec<_> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
         finding("Restate, a second", &summary(&theirs));
@@ -240,7 +260,8 @@ async fn lengths(options: &Options) -> Fallible<()> {
 async fn sleepers(directory: &Path, count: u64) -> Fallible<()> {
     const STARTERS: u64 = 250;
     let mut group = Group::start(directory, 0).await?;
-    let (seconds, count) = (group.run_each(STARTERS, count / STARTERS).await?, count / STARTERS * STARTERS);
+    let (seconds, count) =
+        (group.run_each(STARTERS, count / STARTERS).await?, count / STARTERS * STARTERS);
     while group.starter.system.stats().await?.timers < count {
         wait(Duration::from_millis(100)).await?;
     }

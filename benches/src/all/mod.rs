@@ -68,10 +68,17 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
     plot::draw_all(directory)?;
 
     if !incomplete.is_empty() {
-        eprintln!("warning: some tables are incomplete; repeat them with --only {}", incomplete.join(","));
+        eprintln!(
+            "warning: some tables are incomplete; repeat them with --only {}",
+            incomplete.join(",")
+        );
     }
     if !failed.is_empty() {
-        return Err(format!("some benchmarks failed; repeat them with --only {}", failed.join(",")).into());
+        return Err(format!(
+            "some benchmarks failed; repeat them with --only {}",
+            failed.join(",")
+        )
+        .into());
     }
     Ok(())
 }
@@ -84,7 +91,10 @@ fn prepare_page(options: &Options, machine: &str) -> Fallible<Page> {
     }
 
     for bench in BENCHES.iter().filter(|bench| options.includes(bench)) {
-        page.set(bench.name, &format!("**Not measured.** Run `benches all --only {}`.", bench.name))?;
+        page.set(
+            bench.name,
+            &format!("**Not measured.** Run `benches all --only {}`.", bench.name),
+        )?;
     }
     Ok(page)
 }

@@ -11,7 +11,9 @@ impl Page {
     pub(super) fn open(path: PathBuf) -> Result<Self, String> {
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Self { path, text }),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self { path, text: String::new() }),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Ok(Self { path, text: String::new() })
+            }
             Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         }
     }
@@ -26,7 +28,9 @@ impl Page {
         let block = format!("\n{block}\n\n");
         match self.find(name) {
             Some(range) => self.text.replace_range(range, &block),
-            None if self.text.contains(&begin) => return Err(format!("{} lacks {end}", self.path.display())),
+            None if self.text.contains(&begin) => {
+                return Err(format!("{} lacks {end}", self.path.display()));
+            }
             None => self.text += &format!("\n{begin}{block}{end}\n"),
         }
 

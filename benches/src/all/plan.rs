@@ -61,7 +61,13 @@ pub(super) const BENCHES: &[Bench] = &[
         quick_size: "--restate-rounds 1 --seconds 0.2 --accounts 1000",
         tables: &[Figures(&[RATE, P50, P99])],
     },
-    Bench { name: "gateway", command: "gateway", size: "--rounds 2", quick_size: "--rounds 1", tables: &[] },
+    Bench {
+        name: "gateway",
+        command: "gateway",
+        size: "--rounds 2",
+        quick_size: "--rounds 1",
+        tables: &[],
+    },
     Bench {
         name: "timers",
         command: "actors --modes timers",
@@ -85,7 +91,12 @@ pub(super) const BENCHES: &[Bench] = &[
         command: "actors --modes scale",
         size: "--scale 500000 --scale-seconds 5",
         quick_size: "--scale 10000 --scale-seconds 1",
-        tables: &[Figures(&[RATE, P99, Figure::new("peak MiB of a replica", "peak_mib"), FAILOVERS])],
+        tables: &[Figures(&[
+            RATE,
+            P99,
+            Figure::new("peak MiB of a replica", "peak_mib"),
+            FAILOVERS,
+        ])],
     },
     Bench {
         name: "actors-on-disk",

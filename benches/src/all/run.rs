@@ -55,14 +55,18 @@ impl Run {
     pub(super) fn paragraphs(&self, bench: &Bench) -> Vec<String> {
         let mut paragraphs = vec![format!("`benches {}`", self.arguments.join(" "))];
         if !self.status.success() {
-            paragraphs
-                .push(format!("**Failed** ({}). Run `benches all --only {}`.", self.status, bench.name));
+            paragraphs.push(format!(
+                "**Failed** ({}). Run `benches all --only {}`.",
+                self.status, bench.name
+            ));
             return paragraphs;
         }
 
-        paragraphs.extend(self.warnings().iter().map(|warning| format!("**Incomplete:** {warning}.")));
+        paragraphs
+            .extend(self.warnings().iter().map(|warning| format!("**Incomplete:** {warning}.")));
         if !self.measured.is_empty() {
-            paragraphs.extend(bench.tables.iter().map(|layout| tables::render(layout, &self.measured)));
+            paragraphs
+                .extend(bench.tables.iter().map(|layout| tables::render(layout, &self.measured)));
         }
 
         let rows = findings::rows_in(&self.output);

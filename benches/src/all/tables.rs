@@ -7,8 +7,12 @@ use vsr_benches::{
 };
 
 /// The parameters that give a system several rows, each with the text before its value.
-const VARIANTS: [(&str, &str); 4] =
-    [("reads", ""), ("command", ""), ("pipeline", "pipeline of "), ("timeout_ms", "timeout in ms: ")];
+const VARIANTS: [(&str, &str); 4] = [
+    ("reads", ""),
+    ("command", ""),
+    ("pipeline", "pipeline of "),
+    ("timeout_ms", "timeout in ms: "),
+];
 
 /// A figure of the results, as the page shows it.
 pub(super) struct Figure {
@@ -51,7 +55,9 @@ pub(super) fn render(layout: &Layout, measured: &[Measured]) -> String {
 
     let mut rows = match layout {
         Layout::Figures(figures) => by_figure(table.measured(), figures),
-        Layout::Loads { figure, parameter, ours } => by_load(table.measured(), figure, parameter, ours),
+        Layout::Loads { figure, parameter, ours } => {
+            by_load(table.measured(), figure, parameter, ours)
+        }
     };
     rows.insert(1, vec!["---".to_owned(); rows[0].len()]);
     Vec::from_iter(rows.iter().map(|cells| format!("| {} |", cells.join(" | ")))).join("\n")
@@ -73,7 +79,8 @@ fn by_load(all: &[Measured], figure: &Figure, parameter: &str, ours: &str) -> Ve
     let mut rows = vec![row(&format!("{}, by {parameter}", figure.title), loads.iter().cloned())];
     for name in names(all.iter().map(label)) {
         let cell = |load: &String| {
-            let column = Vec::from_iter(all.iter().filter(|measured| measured.with(parameter, load)));
+            let column =
+                Vec::from_iter(all.iter().filter(|measured| measured.with(parameter, load)));
             compared(&column, &name, figure, ours)
         };
         rows.push(row(&name, loads.iter().map(cell)));
@@ -86,7 +93,9 @@ fn compared(column: &[&Measured], name: &str, figure: &Figure, ours: &str) -> St
     let rounds = Vec::from_iter(column.iter().copied().filter(|measured| label(measured) == name));
     let ratio = |theirs: &&Measured| {
         let counterpart = column.iter().find(|measured| {
-            measured.system == ours && measured.round == theirs.round && variant(measured) == variant(theirs)
+            measured.system == ours
+                && measured.round == theirs.round
+                && variant(measured) == variant(theirs)
         })?;
         (theirs.system != ours).then(|| figure.of(counterpart) / figure.of(theirs))
     };
@@ -106,6 +115,7 @@ fn label(measured: &Measured) -> String {
 }
 
 fn variant(measured: &Measured) -> String {
-    let describe = |(parameter, prefix)| Some(format!(", {prefix}{}", measured.parameters.get(parameter)?));
+    let describe =
+        |(parameter, prefix)| Some(format!(", {prefix}{}", measured.parameters.get(parameter)?));
     VARIANTS.into_iter().filter_map(describe).collect()
 }

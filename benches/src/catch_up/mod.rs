@@ -27,8 +27,10 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let machine = Machine::this();
     println!("{machine}");
     println!("\n{}", snapshot::what(options.mib));
-    let measured =
-        results(options.mib, snapshot::measure(options.mib, options.rounds, &options.directory).await?);
+    let measured = results(
+        options.mib,
+        snapshot::measure(options.mib, options.rounds, &options.directory).await?,
+    );
     options.json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
 }
 
@@ -37,7 +39,8 @@ fn results(mib: u64, rounds: Vec<Figures>) -> Vec<Measured> {
     let names = rounds.first().map(|figures| figures.keys().cloned().collect()).unwrap_or_default();
     let names: Vec<String> = names;
     for name in &names {
-        let values: Vec<f64> = rounds.iter().filter_map(|figures| figures.get(name).copied()).collect();
+        let values: Vec<f64> =
+            rounds.iter().filter_map(|figures| figures.get(name).copied()).collect();
         let (low, high) = spread(&values);
         let middle = median(values);
         println!("  {name:<32} {middle:>12.2} ({low:.2}–{high:.2})");
@@ -45,8 +48,11 @@ fn results(mib: u64, rounds: Vec<Figures>) -> Vec<Measured> {
     let one = |(index, figures)| Measured {
         bench: "catch-up".to_owned(),
         system: "vsr".to_owned(),
-        parameters: [("what".to_owned(), "snapshot".to_owned()), ("state_mib".to_owned(), mib.to_string())]
-            .into(),
+        parameters: [
+            ("what".to_owned(), "snapshot".to_owned()),
+            ("state_mib".to_owned(), mib.to_string()),
+        ]
+        .into(),
         figures,
         round: index + 1,
     };

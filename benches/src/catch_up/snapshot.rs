@@ -10,7 +10,8 @@ use std::{
 };
 use tokio::runtime::Runtime;
 use vsr_actor::{
-    Client, Config, Handle, Node, NodeNetwork, ReplicaBuilder, ReplicaId, StatusName, vsr_core::GroupId,
+    Client, Config, Handle, Node, NodeNetwork, ReplicaBuilder, ReplicaId, StatusName,
+    vsr_core::GroupId,
 };
 use vsr_benches::results::{median, spread};
 
@@ -61,7 +62,11 @@ struct Trio {
     watches: [Watch; 3],
 }
 
-pub(super) async fn measure(mib: u64, rounds: usize, directory: &Path) -> Result<Vec<Figures>, String> {
+pub(super) async fn measure(
+    mib: u64,
+    rounds: usize,
+    directory: &Path,
+) -> Result<Vec<Figures>, String> {
     let mut figures = Vec::new();
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}: a snapshot");
@@ -71,8 +76,9 @@ pub(super) async fn measure(mib: u64, rounds: usize, directory: &Path) -> Result
 }
 
 async fn measure_once(mib: u64, directory: &Path) -> Result<Figures, String> {
-    let directory = tempfile::tempdir_in(directory)
-        .map_err(|error| format!("cannot create a directory in {}: {error}", directory.display()))?;
+    let directory = tempfile::tempdir_in(directory).map_err(|error| {
+        format!("cannot create a directory in {}: {error}", directory.display())
+    })?;
     let trio = Trio::new(mib, directory.path())?;
     let result = trio.run().await;
     for node in &trio.nodes {
@@ -91,7 +97,8 @@ impl Trio {
         let nodes = IDS.map(|id| network.node(id).data_dir(directory.join(id.0.to_string())));
         let mut runtimes = Vec::new();
         for _ in IDS {
-            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+            let runtime =
+                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
             runtimes.push(runtime.map_err(|error| format!("cannot start the runtime: {error}"))?);
         }
         let mut config = Config::default();
@@ -110,7 +117,8 @@ impl Trio {
         let watch = self.watches[index].clone();
         let started = async move {
             let machine = Table::filled(keys, VALUE_BYTES as usize);
-            let builder = ReplicaBuilder::new(node.id(), IDS, machine).config(config).observer(watch);
+            let builder =
+                ReplicaBuilder::new(node.id(), IDS, machine).config(config).observer(watch);
             node.start(GROUP, builder).await.map_err(said)
         };
         self.runtimes[index].spawn(started).await.map_err(said)?
@@ -128,15 +136,22 @@ impl Trio {
         self.round(&client, &handles[PRIMARY]).await
     }
 
-    async fn round(&self, client: &Client<Table>, primary: &Handle<Table>) -> Result<Figures, String> {
+    async fn round(
+        &self,
+        client: &Client<Table>,
+        primary: &Handle<Table>,
+    ) -> Result<Figures, String> {
         self.nodes[AWAY].stop(GROUP).await.map_err(said)?;
         let mut filling = Load::start((0..FILLING).map(|_| client.clone()), FILL)?;
         // Write more than the log keeps, so that the stopped replica needs a snapshot.
         filling.reach(2 * LOG_KEEP_BYTES / FILL.value_bytes as u64).await?;
-        let both = |what: fn(&Seen) -> u64| [PRIMARY, OTHER].map(|index| what(&self.watches[index].seen()));
+        let both = |what: fn(&Seen) -> u64| {
+            [PRIMARY, OTHER].map(|index| what(&self.watches[index].seen()))
+        };
         let before = both(|seen| seen.begun);
-        let later =
-            |what: fn(&Seen) -> u64| move || both(what).iter().zip(before).all(|(now, then)| *now > then);
+        let later = |what: fn(&Seen) -> u64| {
+            move || both(what).iter().zip(before).all(|(now, then)| *now > then)
+        };
         until("no snapshot was started", later(|seen| seen.begun)).await?;
         filling.stop().await?;
         // Both must have finished their snapshots, so that writing one does not affect the measurement.

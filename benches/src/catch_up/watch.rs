@@ -62,7 +62,9 @@ impl Observer for Watch {
                     seen.whole = Some((now, *bytes));
                 }
             }
-            Event::CallbackSlow { callback: "restore", duration, .. } => seen.restored = Some(*duration),
+            Event::CallbackSlow { callback: "restore", duration, .. } => {
+                seen.restored = Some(*duration)
+            }
             _ => {}
         }
     }

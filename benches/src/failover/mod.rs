@@ -37,7 +37,8 @@ const PRESETS: [(&str, Timers); 3] = [
     ("slow", Timers { heartbeat_ms: 200, timeout_ms: 1000 }),
 ];
 /// etcd's default timers.
-const ETCD_DEFAULT: (&str, Timers) = ("etcd's default", Timers { heartbeat_ms: 100, timeout_ms: 1000 });
+const ETCD_DEFAULT: (&str, Timers) =
+    ("etcd's default", Timers { heartbeat_ms: 100, timeout_ms: 1000 });
 /// The number of writes before each kill.
 const WRITES: u64 = 1000;
 
@@ -47,7 +48,8 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let (systems, absent) = servers::installed(all.iter().filter(wanted))?;
     let mut measured = Vec::new();
     for system in &systems {
-        let presets = PRESETS.into_iter().filter(|(name, _)| options.presets.contains(&(*name).to_owned()));
+        let presets =
+            PRESETS.into_iter().filter(|(name, _)| options.presets.contains(&(*name).to_owned()));
         let own = (*system == System::Etcd).then_some(ETCD_DEFAULT);
         for (name, timers) in presets.chain(own) {
             eprintln!("{system}, {name}: {} times", options.times);
@@ -90,7 +92,10 @@ async fn measure(
         all.push(Measured {
             bench: "failover".to_owned(),
             system: system.to_string(),
-            parameters: parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+            parameters: parameters
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value))
+                .collect(),
             figures: figures.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
             round,
         });

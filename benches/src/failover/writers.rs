@@ -88,7 +88,13 @@ impl Writers {
 
 /// After an error, tries the leader that the error names, or else the next member. A leader that has just
 /// failed is skipped, because members name it until they detect the failure.
-async fn write(endpoints: Endpoints, leader: usize, mut keys: Keys, attempt: Duration, seen: Arc<Seen>) {
+async fn write(
+    endpoints: Endpoints,
+    leader: usize,
+    mut keys: Keys,
+    attempt: Duration,
+    seen: Arc<Seen>,
+) {
     let (mut member, mut gone) = (leader, None);
     loop {
         let mut named = None;
@@ -107,7 +113,8 @@ async fn write(endpoints: Endpoints, leader: usize, mut keys: Keys, attempt: Dur
             Err(_) => gone = Some(member),
         }
         sleep(PAUSE).await;
-        member = named.filter(|named| gone != Some(*named)).unwrap_or((member + 1) % endpoints.count());
+        member =
+            named.filter(|named| gone != Some(*named)).unwrap_or((member + 1) % endpoints.count());
     }
 }
 

@@ -36,7 +36,8 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let log = Log::create(&options.log, options.zero_filled);
-    let log = log.map_err(|error| format!("cannot open the log {}: {error}", options.log.display()))?;
+    let log =
+        log.map_err(|error| format!("cannot open the log {}: {error}", options.log.display()))?;
     let ended = match options.backup.as_slice() {
         [] => backup::run(options.listen, log),
         backups => primary::run(options.listen, backups, log),
@@ -56,12 +57,15 @@ pub(crate) struct Measurement {
 }
 
 /// Starts the floor, loads it over one connection from this process, and prints the figures as JSON.
-pub(crate) async fn measure(Measurement { directory, clients, seconds }: Measurement) -> Result<(), String> {
+pub(crate) async fn measure(
+    Measurement { directory, clients, seconds }: Measurement,
+) -> Result<(), String> {
     let directory = tempfile::tempdir_in(directory).map_err(|error| error.to_string())?;
     let time = Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())?;
     let running = Running::start(&System::Floor { zero_filled: true }, directory.path()).await?;
     let loaded = running.load(Load { work: Work::Put, clients, connections: 1, time }).await?;
-    let own_cpu = loaded.more.get("load_cpu_us_per_operation").ok_or("this system reports no CPU time")?;
+    let own_cpu =
+        loaded.more.get("load_cpu_us_per_operation").ok_or("this system reports no CPU time")?;
     let figures = Figures {
         operations: (loaded.operations_per_second * seconds) as u64,
         seconds,

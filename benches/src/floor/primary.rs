@@ -103,7 +103,9 @@ fn connect(backup: SocketAddr) -> io::Result<std::net::TcpStream> {
     let begun = Instant::now();
     loop {
         match std::net::TcpStream::connect(backup) {
-            Err(_) if begun.elapsed() < Duration::from_secs(20) => thread::sleep(Duration::from_millis(20)),
+            Err(_) if begun.elapsed() < Duration::from_secs(20) => {
+                thread::sleep(Duration::from_millis(20))
+            }
             connected => return connected,
         }
     }
@@ -260,7 +262,11 @@ impl Connection {
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
         let mut stream = TcpStream::from_std(stream);
-        poll.registry().register(&mut stream, Token(token), Interest::READABLE | Interest::WRITABLE)?;
+        poll.registry().register(
+            &mut stream,
+            Token(token),
+            Interest::READABLE | Interest::WRITABLE,
+        )?;
         Ok(Self { stream, input: Vec::new(), output: Vec::new() })
     }
 

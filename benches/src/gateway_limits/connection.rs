@@ -46,7 +46,8 @@ impl Connection {
         let status = self.read_status().await?;
         let headers = self.read_headers().await?;
 
-        let length = headers.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        let length =
+            headers.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
         let length = length.ok_or(io::ErrorKind::InvalidData)?;
         if copy_buf(&mut (&mut self.stream).take(length), body).await? < length {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -70,7 +71,10 @@ impl Connection {
 
     pub(super) async fn read_status(&mut self) -> io::Result<u16> {
         let line = self.read_line().await?;
-        line.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::InvalidData.into())
+        line.split(' ')
+            .nth(1)
+            .and_then(|status| status.parse().ok())
+            .ok_or(io::ErrorKind::InvalidData.into())
     }
 
     async fn read_headers(&mut self) -> io::Result<Vec<String>> {

@@ -59,7 +59,10 @@ async fn measure(options: &Options) -> Fallible<()> {
     let first_view = servers.primary().await?.view;
     let first_peaks = servers.peaks_mib()?;
     let all: &[Phase] = clap::ValueEnum::value_variants();
-    println!("{:<16} {:>7} {:>9} {:>18}  statuses", "phase", "seconds", "failovers", "growth so far, MiB");
+    println!(
+        "{:<16} {:>7} {:>9} {:>18}  statuses",
+        "phase", "seconds", "failovers", "growth so far, MiB"
+    );
 
     for phase in if options.phases.is_empty() { all } else { &options.phases } {
         let primary = servers.primary().await?;
@@ -70,7 +73,10 @@ async fn measure(options: &Options) -> Fallible<()> {
         sleep(PAUSE).await;
         let failovers = servers.primary().await?.view - primary.view;
         let growth = servers.growth_mib(&first_peaks)?;
-        println!("{:<16} {seconds:>7} {failovers:>9} {growth:>18}  {statuses:?}", format!("{phase:?}"));
+        println!(
+            "{:<16} {seconds:>7} {failovers:>9} {growth:>18}  {statuses:?}",
+            format!("{phase:?}")
+        );
     }
 
     let growth = servers.growth_mib(&first_peaks)?;
@@ -97,7 +103,8 @@ async fn load(phase: Phase, port: u16, options: &Options) -> io::Result<BTreeMap
 
     let mut counts = BTreeMap::new();
     for outcome in callers.join_all().await.into_iter().flatten() {
-        let name = outcome.map_or_else(|error| error.kind().to_string(), |status| status.to_string());
+        let name =
+            outcome.map_or_else(|error| error.kind().to_string(), |status| status.to_string());
         *counts.entry(name).or_default() += 1;
     }
     Ok(counts)
@@ -119,7 +126,8 @@ async fn keep_asking(
             sleep_until(end).await;
             connection.read_status().await
         };
-        outcomes.push(timeout(PATIENCE, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into())));
+        outcomes
+            .push(timeout(PATIENCE, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into())));
 
         if Instant::now() >= end {
             return outcomes;

@@ -46,7 +46,9 @@ impl Phase {
         match self {
             Self::Texts => largest("text", &ESCAPED.repeat(MESSAGE_BYTES).into()),
             Self::Values => largest("value", &objects(MESSAGE_BYTES / OBJECT_STORED_BYTES)),
-            Self::RefusedValues => largest("value", &objects(BODY_BYTES_MAX / OBJECT_JSON_BYTES - 1)),
+            Self::RefusedValues => {
+                largest("value", &objects(BODY_BYTES_MAX / OBJECT_JSON_BYTES - 1))
+            }
             Self::MapStates | Self::UnreadMaps => Request::get("/catalog/state?key=map"),
             Self::TextStates | Self::UnreadTexts => Request::get("/catalog/state?key=text"),
             Self::SlowRoute => Request::post("/catalog/slow?key=inbox", ""),

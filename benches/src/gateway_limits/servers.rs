@@ -56,7 +56,8 @@ impl Servers {
     }
 
     pub(super) fn peaks_mib(&self) -> Fallible<Vec<u64>> {
-        let peaks: Option<_> = self.0.iter().map(|server| server.process.peak_resident_mib()).collect();
+        let peaks: Option<_> =
+            self.0.iter().map(|server| server.process.peak_resident_mib()).collect();
         Ok(peaks.ok_or("cannot read the memory of a server: it has ended, or this is not Linux")?)
     }
 

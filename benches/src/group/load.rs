@@ -58,8 +58,11 @@ impl Load {
         pace: Duration,
     ) -> Result<Self, String> {
         let (tell, latencies) = mpsc::unbounded_channel();
-        let shared =
-            Arc::new(Shared { window: AtomicU64::new(0), over: AtomicBool::new(false), latencies: tell });
+        let shared = Arc::new(Shared {
+            window: AtomicU64::new(0),
+            over: AtomicBool::new(false),
+            latencies: tell,
+        });
         let (mut tasks, mut done) = (JoinSet::new(), Vec::new());
         for (number, client) in (1..).zip(clients) {
             let count = Arc::new(AtomicU64::new(0));

@@ -32,5 +32,6 @@ fn memory_mib(field: &str) -> Result<f64, String> {
     let status = std::fs::read_to_string("/proc/self/status").map_err(said)?;
     let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-    kib.map(|kib| kib / 1024.0).ok_or_else(|| "cannot read the resident memory on this system".to_owned())
+    kib.map(|kib| kib / 1024.0)
+        .ok_or_else(|| "cannot read the resident memory on this system".to_owned())
 }

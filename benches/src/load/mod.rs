@@ -137,7 +137,8 @@ impl Recorder {
         Figures {
             more: BTreeMap::new(),
             answered: self.answered,
-            operations_per_second: self.histogram.len() as f64 / (self.ends - self.begins).as_secs_f64(),
+            operations_per_second: self.histogram.len() as f64
+                / (self.ends - self.begins).as_secs_f64(),
             p50_ms: milliseconds(0.5),
             p99_ms: milliseconds(0.99),
         }

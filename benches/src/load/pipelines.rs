@@ -88,7 +88,9 @@ impl Connection {
         let number = self.keys.next();
         match work {
             Work::Put => resp::encode_put(&mut self.output, number),
-            Work::Get | Work::LeasedGet | Work::StaleGet => encode(&mut self.output, &["GET", &key(number)]),
+            Work::Get | Work::LeasedGet | Work::StaleGet => {
+                encode(&mut self.output, &["GET", &key(number)])
+            }
         }
         self.asked.push_back(now);
     }

@@ -44,7 +44,8 @@ pub fn run(options: &Options) -> Result<(), String> {
         None => (&only[..], Some(build_counting()?)),
     };
     let subject = |system: &System| {
-        let arguments = ["memory-once", "--system", system.name(), "--workers", &workers.to_string()];
+        let arguments =
+            ["memory-once", "--system", system.name(), "--workers", &workers.to_string()];
         Subject::new(system.name(), arguments.map(OsString::from).into())
     };
     let subjects = systems.iter().map(subject).collect::<Result<Vec<_>, _>>()?;
@@ -72,7 +73,8 @@ fn build_counting() -> Result<PathBuf, String> {
     if !cfg!(debug_assertions) {
         build.arg("--release");
     }
-    let directory = timed.parent().and_then(Path::parent).ok_or("this program has no target directory")?;
+    let directory =
+        timed.parent().and_then(Path::parent).ok_or("this program has no target directory")?;
     let built = build.arg("--target-dir").arg(directory).status();
     if !built.map_err(|error| format!("cannot run cargo to build {NAME}: {error}"))?.success() {
         return Err(format!("{NAME}, which counts allocations, does not build"));
@@ -81,11 +83,21 @@ fn build_counting() -> Result<PathBuf, String> {
 }
 
 /// Counts allocations once, and adds the count to every round.
-fn add_allocations(measured: &mut [Measured], subject: &Subject, clients: &[usize]) -> Result<(), String> {
+fn add_allocations(
+    measured: &mut [Measured],
+    subject: &Subject,
+    clients: &[usize],
+) -> Result<(), String> {
     eprintln!("allocations: {}", subject.name);
     for &clients in clients {
-        let count = subject.measure(clients, COUNTED_SECONDS)?.allocations_per_operation.unwrap_or(f64::NAN);
-        for it in measured.iter_mut().filter(|it| it.system == subject.name && it.with("clients", clients)) {
+        let count = subject
+            .measure(clients, COUNTED_SECONDS)?
+            .allocations_per_operation
+            .unwrap_or(f64::NAN);
+        for it in measured
+            .iter_mut()
+            .filter(|it| it.system == subject.name && it.with("clients", clients))
+        {
             it.figures.insert("allocations_per_operation".to_owned(), count);
         }
     }

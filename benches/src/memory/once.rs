@@ -19,7 +19,8 @@ pub struct Options {
 /// Measures and prints the figures. `allocations` returns this process's allocation count, if it has one.
 #[must_use]
 pub fn run(options: &Options, allocations: Option<fn() -> u64>) -> ExitCode {
-    match measure(options, allocations).and_then(|it| serde_json::to_string(&it).map_err(|it| it.to_string()))
+    match measure(options, allocations)
+        .and_then(|it| serde_json::to_string(&it).map_err(|it| it.to_string()))
     {
         Ok(line) => {
             println!("{line}");
@@ -34,8 +35,10 @@ pub fn run(options: &Options, allocations: Option<fn() -> u64>) -> ExitCode {
 
 fn measure(options: &Options, allocations: Option<fn() -> u64>) -> Result<Figures, String> {
     let Options { system, clients, seconds, workers } = *options;
-    let time = Duration::try_from_secs_f64(seconds).map_err(|error| format!("--seconds: {error}"))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
+    let time =
+        Duration::try_from_secs_f64(seconds).map_err(|error| format!("--seconds: {error}"))?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
     // Spawned, so that the load generator runs on a worker like everything else.
     let load = runtime.block_on(runtime.spawn(system.measure(clients, time, allocations)));

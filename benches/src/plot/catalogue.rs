@@ -44,7 +44,11 @@ pub(super) fn pictures<'a>(bench: &str, all: &'a [Measured]) -> Vec<Picture<'a>>
             };
             let costs = vec![
                 cost("CPU time, 256 clients", "cpu_ns_per_operation", "ns per operation"),
-                cost("Allocations, 256 clients", "allocations_per_operation", "allocations per operation"),
+                cost(
+                    "Allocations, 256 clients",
+                    "allocations_per_operation",
+                    "allocations per operation",
+                ),
             ];
             vec![
                 ("memory-throughput", title, vec![throughput(RATE)]),
@@ -62,8 +66,11 @@ pub(super) fn pictures<'a>(bench: &str, all: &'a [Measured]) -> Vec<Picture<'a>>
         }
         "resp" => {
             let x = Some(Axis("connections", "connections", Log));
-            let set = |title, depth| filtered(title, x, LOG_RATE, &[("command", "SET"), ("pipeline", depth)]);
-            let charts = vec![set("No pipelining (-P 1)", "1"), set("Pipelines of 16 (-P 16)", "16")];
+            let set = |title, depth| {
+                filtered(title, x, LOG_RATE, &[("command", "SET"), ("pipeline", depth)])
+            };
+            let charts =
+                vec![set("No pipelining (-P 1)", "1"), set("Pipelines of 16 (-P 16)", "16")];
             vec![("resp", "SET with redis-benchmark", charts)]
         }
         "catch-up" => {
@@ -76,7 +83,11 @@ pub(super) fn pictures<'a>(bench: &str, all: &'a [Measured]) -> Vec<Picture<'a>>
             vec![("catch-up", "A replica catches up", charts)]
         }
         "failover" => {
-            let charts = vec![chart("Time to the first acknowledged write", None, Axis("gap_ms", "ms", Log))];
+            let charts = vec![chart(
+                "Time to the first acknowledged write",
+                None,
+                Axis("gap_ms", "ms", Log),
+            )];
             vec![("failover", "kill -9 of the primary under load", charts)]
         }
         _ => Vec::new(),

@@ -58,8 +58,10 @@ pub(super) fn draw(path: &Path, title: &str, note: &str, charts: &[Chart<'_>]) -
     let columns = if lines { charts.len().min(2) } else { 1 };
     let rows = charts.len().div_ceil(columns);
     let most = charts.iter().map(|chart| chart.series().len() as u32).max().unwrap_or(0);
-    let (height, legend) = if lines { (360, 20 * series.len() as u32 + 24) } else { (100 + 28 * most, 0) };
-    let root = SVGBackend::new(path, (WIDTH, 60 + height * rows as u32 + legend)).into_drawing_area();
+    let (height, legend) =
+        if lines { (360, 20 * series.len() as u32 + 24) } else { (100 + 28 * most, 0) };
+    let root =
+        SVGBackend::new(path, (WIDTH, 60 + height * rows as u32 + legend)).into_drawing_area();
     root.fill(&WHITE)?;
     let body = root.titled(title, (FONT, 22, FontStyle::Bold))?.titled(note, (FONT, 16))?;
     let (body, footer) = body.split_vertically(height * rows as u32);
@@ -104,12 +106,14 @@ impl Chart<'_> {
     fn draw(&self, area: &Area<'_>, series: &[String]) -> Drawn {
         let (low, high) = spread(&self.values(|_, _| true));
         let linear = 0.0..high * 1.05;
-        let steps = (-6..12).flat_map(|power| [1.0, 2.0, 5.0].map(|step| step * 10_f64.powi(power)));
+        let steps =
+            (-6..12).flat_map(|power| [1.0, 2.0, 5.0].map(|step| step * 10_f64.powi(power)));
         // plotters labels only the powers of ten, which is too few for a narrow range.
         let from = steps.clone().rfind(|step| *step < low).unwrap_or(low);
         let to = steps.clone().find(|step| *step > high).unwrap_or(high);
-        let log =
-            (from..to).log_scale().with_key_points(steps.filter(|it| (from..=to).contains(it)).collect());
+        let log = (from..to)
+            .log_scale()
+            .with_key_points(steps.filter(|it| (from..=to).contains(it)).collect());
         let mut xs: Vec<f64> = self.data.iter().filter_map(|(_, it)| self.x(it)).collect();
         xs.sort_by(f64::total_cmp);
         xs.dedup();
@@ -118,8 +122,12 @@ impl Chart<'_> {
         match (self.parameter.map(|axis| axis.2), self.figure.2) {
             (None, Scale::Linear) => self.dots(area, linear),
             (None, Scale::Log) => self.dots(area, log),
-            (Some(Scale::Linear), Scale::Linear) => self.lines(area, 0.0..last * 1.05, linear, &xs, series),
-            (Some(Scale::Linear), Scale::Log) => self.lines(area, 0.0..last * 1.05, log, &xs, series),
+            (Some(Scale::Linear), Scale::Linear) => {
+                self.lines(area, 0.0..last * 1.05, linear, &xs, series)
+            }
+            (Some(Scale::Linear), Scale::Log) => {
+                self.lines(area, 0.0..last * 1.05, log, &xs, series)
+            }
             (Some(Scale::Log), Scale::Linear) => self.lines(area, x_log, linear, &xs, series),
             (Some(Scale::Log), Scale::Log) => self.lines(area, x_log, log, &xs, series),
         }
@@ -151,7 +159,14 @@ impl Chart<'_> {
                 let values = self.values(|of, it| of == name && self.x(it) == Some(x));
                 let ((low, high), middle) = (spread(&values), median(values));
                 if middle.is_finite() {
-                    chart.draw_series([ErrorBar::new_vertical(x, low, middle, high, colour.filled(), 7)])?;
+                    chart.draw_series([ErrorBar::new_vertical(
+                        x,
+                        low,
+                        middle,
+                        high,
+                        colour.filled(),
+                        7,
+                    )])?;
                     medians.push((x, middle));
                 }
             }
@@ -164,7 +179,8 @@ impl Chart<'_> {
     fn dots(&self, area: &Area<'_>, x: impl Numbers) -> Drawn {
         let series = self.series();
         // The y axis counts from the bottom.
-        let rows: Vec<_> = series.iter().rev().map(|name| (name, self.values(|of, _| of == name))).collect();
+        let rows: Vec<_> =
+            series.iter().rev().map(|name| (name, self.values(|of, _| of == name))).collect();
         let label = |row: &i32| {
             let row = usize::try_from(*row).ok().and_then(|row| rows.get(row));
             row.map(|(name, values)| format!("{name}: {}", short(&median(values.clone()))))
@@ -192,7 +208,11 @@ impl Chart<'_> {
         Ok(())
     }
 
-    fn builder<'a, 'b>(&self, area: &'a Area<'b>, left: u32) -> ChartBuilder<'a, 'static, SVGBackend<'b>> {
+    fn builder<'a, 'b>(
+        &self,
+        area: &'a Area<'b>,
+        left: u32,
+    ) -> ChartBuilder<'a, 'static, SVGBackend<'b>> {
         let mut builder = ChartBuilder::on(area);
         builder.caption(self.title, (FONT, 18, FontStyle::Bold)).margin(10).margin_right(24);
         builder.x_label_area_size(44).y_label_area_size(left);
@@ -231,7 +251,8 @@ fn short(value: &f64) -> String {
 mod tests {
     #[test]
     fn numbers_are_short() {
-        let written = [0.0, 0.05, 1.06, 20.0, 1290.4, 46_000.0, 2_711_000.0].each_ref().map(super::short);
+        let written =
+            [0.0, 0.05, 1.06, 20.0, 1290.4, 46_000.0, 2_711_000.0].each_ref().map(super::short);
         assert_eq!(written, ["0", "0.05", "1.06", "20", "1290", "46k", "2.71M"]);
     }
 }

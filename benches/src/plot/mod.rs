@@ -30,8 +30,8 @@ pub(crate) fn draw_all(directory: &Path) -> Result<(), String> {
         .collect();
     files.sort();
     for file in &files {
-        let text =
-            fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+        let text = fs::read_to_string(file)
+            .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
         let results: Results = serde_json::from_str(&text)
             .map_err(|error| format!("{} holds no results: {error}", file.display()))?;
         draw(&results, directory)?;

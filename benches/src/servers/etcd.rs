@@ -65,7 +65,8 @@ pub(super) async fn start(directory: &Path, timers: Option<Timers>) -> Result<Me
     let ports = free_ports(2 * MEMBERS as u16)?;
     let (peers, endpoints) = ports.split_at(MEMBERS);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let members = (0..MEMBERS).map(|id| format!("m{id}={}", url(peers[id]))).collect::<Vec<_>>().join(",");
+    let members =
+        (0..MEMBERS).map(|id| format!("m{id}={}", url(peers[id]))).collect::<Vec<_>>().join(",");
     let mut programs = Vec::new();
     for id in 0..MEMBERS {
         let mut arguments = flags([
@@ -137,8 +138,8 @@ impl Client {
 }
 
 async fn connect(port: u16) -> Result<Grpc<Channel>, String> {
-    let endpoint =
-        Channel::from_shared(format!("http://127.0.0.1:{port}")).map_err(|error| error.to_string())?;
+    let endpoint = Channel::from_shared(format!("http://127.0.0.1:{port}"))
+        .map_err(|error| error.to_string())?;
     let channel = endpoint.tcp_nodelay(true).connect().await.map_err(|error| error.to_string())?;
     Ok(Grpc::new(channel))
 }
@@ -168,8 +169,9 @@ pub(super) fn load(port: u16, load: Load) -> Result<Figures, String> {
         for _ in 0..load.connection_count() {
             connections.push(connect(port).await?);
         }
-        let clients =
-            (0..load.clients).map(|number| connections[number % connections.len()].clone()).collect();
+        let clients = (0..load.clients)
+            .map(|number| connections[number % connections.len()].clone())
+            .collect();
         tasks::run(clients, load, move |client, number| ask(client, load.work, number)).await
     })
 }

@@ -44,7 +44,11 @@ pub(crate) enum Client {
 
 impl Group {
     /// Three processes of one of those that form groups.
-    pub(crate) async fn start(system: &System, directory: &Path, timers: Timers) -> Result<Self, String> {
+    pub(crate) async fn start(
+        system: &System,
+        directory: &Path,
+        timers: Timers,
+    ) -> Result<Self, String> {
         let kind = match system {
             System::VsrKv { .. } => Kind::VsrKv,
             System::Etcd => Kind::Etcd,
@@ -97,7 +101,9 @@ impl Endpoints {
 
     pub(crate) async fn connect(&self, member: usize) -> Result<Client, String> {
         match self {
-            Self::Etcd(endpoints) => etcd::Client::connect(endpoints[member]).await.map(Client::Etcd),
+            Self::Etcd(endpoints) => {
+                etcd::Client::connect(endpoints[member]).await.map(Client::Etcd)
+            }
             Self::Resp(endpoints) => resp::connect(endpoints[member]).await.map(Client::Resp),
         }
     }
@@ -108,9 +114,9 @@ impl Client {
     pub(crate) async fn put(&mut self, number: u64) -> Result<(), Failed> {
         match self {
             Self::Etcd(client) => client.put(number).await.map_err(|_| Failed { leader: None }),
-            Self::Resp(connection) => {
-                resp::put(connection, number).await.map_err(|error| Failed { leader: named_leader(&error) })
-            }
+            Self::Resp(connection) => resp::put(connection, number)
+                .await
+                .map_err(|error| Failed { leader: named_leader(&error) }),
         }
     }
 }

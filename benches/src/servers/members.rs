@@ -42,7 +42,10 @@ impl Members {
 }
 
 /// Retries `attempt` until it succeeds or the start timeout expires.
-pub(crate) async fn eventually<T, F>(what: &str, mut attempt: impl FnMut() -> F) -> Result<T, String>
+pub(crate) async fn eventually<T, F>(
+    what: &str,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, String>
 where
     F: Future<Output = Result<T, String>>,
 {
@@ -50,7 +53,9 @@ where
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),
-            Err(error) if begun.elapsed() > START_TIMEOUT => return Err(format!("{what}: {error}")),
+            Err(error) if begun.elapsed() > START_TIMEOUT => {
+                return Err(format!("{what}: {error}"));
+            }
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }

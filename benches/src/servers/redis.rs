@@ -14,6 +14,7 @@ pub(super) async fn start(durable: bool, directory: &Path) -> Result<Members, St
         ("--appendonly", if durable { "yes" } else { "no" }.into()),
         ("--appendfsync", "always".into()),
     ]);
-    let server = Program { path: "redis-server".into(), arguments, output: directory.join("output") };
+    let server =
+        Program { path: "redis-server".into(), arguments, output: directory.join("output") };
     Members::start(vec![server], &[port])?.writable("Redis").await
 }

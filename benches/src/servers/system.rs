@@ -58,7 +58,11 @@ pub(crate) fn installed<'a>(
 
 impl System {
     /// Starts the system in an empty directory and waits until it is ready. `None` means its default timers.
-    pub(super) async fn start(&self, directory: &Path, timers: Option<Timers>) -> Result<Members, String> {
+    pub(super) async fn start(
+        &self,
+        directory: &Path,
+        timers: Option<Timers>,
+    ) -> Result<Members, String> {
         match self {
             Self::VsrKv { program } => vsr_kv::start(program, directory, timers).await,
             Self::VsrKvInMemory { program } => vsr_kv::start_in_memory(program, directory).await,

@@ -81,13 +81,18 @@ pub(super) async fn primary(admin: &[u16]) -> Result<usize, String> {
 pub(super) async fn ready(admin: u16) -> Result<(), String> {
     let answer = get(admin, "/readyz").await?;
     let first = answer.lines().next().unwrap_or_default();
-    if first.contains("200") { Ok(()) } else { Err(answer.lines().last().unwrap_or_default().to_owned()) }
+    if first.contains("200") {
+        Ok(())
+    } else {
+        Err(answer.lines().last().unwrap_or_default().to_owned())
+    }
 }
 
 async fn metric(admin: u16, name: &str) -> Result<u64, String> {
     let answer = get(admin, "/metrics").await?;
     let line = answer.lines().find(|line| line.starts_with(name));
-    let number = line.and_then(|line| line.rsplit(' ').next()).and_then(|number| number.parse().ok());
+    let number =
+        line.and_then(|line| line.rsplit(' ').next()).and_then(|number| number.parse().ok());
     number.ok_or_else(|| format!("the metric {name} is missing"))
 }
 

@@ -75,8 +75,8 @@ struct Front {
 async fn front<T: ActorTypes, const VERSION: u32>(routes: Routes, flags: Front) -> Outcome {
     let security = match flags.client_secret_file {
         Some(path) => {
-            let secret =
-                std::fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+            let secret = std::fs::read(&path)
+                .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
             ClientSecurity::shared_secret(secret)?
         }
         None => ClientSecurity::none(),
@@ -109,7 +109,8 @@ async fn mock(Mock { listen, flaky }: Mock) -> Outcome {
 }
 
 async fn bind(address: SocketAddr) -> Result<TcpListener, String> {
-    let explain = |error: io::Error| format!("cannot listen on {address}: {error}; change --listen");
+    let explain =
+        |error: io::Error| format!("cannot listen on {address}: {error}; change --listen");
     TcpListener::bind(address).await.map_err(explain)
 }
 

@@ -39,10 +39,18 @@ impl Actor for Auction {
     type Message = AuctionMessage;
     type Reply = Result<(), String>;
 
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: AuctionMessage) -> Self::Reply {
+    fn handle_commit(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        message: AuctionMessage,
+    ) -> Self::Reply {
         let change = match message {
-            AuctionMessage::Open { .. } if self.closes_at.is_some() => return Err("the id is taken".into()),
-            AuctionMessage::Open { title, seller, duration } => self.open(cx, title, seller, duration),
+            AuctionMessage::Open { .. } if self.closes_at.is_some() => {
+                return Err("the id is taken".into());
+            }
+            AuctionMessage::Open { title, seller, duration } => {
+                self.open(cx, title, seller, duration)
+            }
             AuctionMessage::Bid(bid) => self.bid(cx, bid),
             AuctionMessage::Close => self.close(cx),
         };
@@ -131,13 +139,18 @@ impl Actor for Wallet {
     type Message = WalletMessage;
     type Reply = Result<(), String>;
 
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: WalletMessage) -> Self::Reply {
+    fn handle_commit(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        message: WalletMessage,
+    ) -> Self::Reply {
         match message {
             WalletMessage::TopUp(cents) => cx.effect(Charge(cents)),
             WalletMessage::Declined => self.declined_top_ups += 1,
             WalletMessage::Credit(cents) => self.cents += u64::from(cents),
             WalletMessage::Bid { auction, cents } => {
-                self.cents = self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
+                self.cents =
+                    self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
 
                 // The message is committed together with the debit, so the money cannot get lost.
                 let bid = Bid { bidder: cx.key().into(), cents };

@@ -56,10 +56,16 @@ struct Receiver {
 impl Receiver {
     fn new(program: &Program, flag: &str, url: Option<String>) -> Result<Self, EffectError> {
         refuse_empty_variable(program, flag, url.as_deref())?;
-        let url = url.ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
+        let url = url
+            .ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
         let url = match url.parse::<Uri>() {
             Ok(url) if url.scheme_str() == Some("http") => url,
-            _ => return Err(format!("--{flag} is invalid: it must be a URL that starts with http://").into()),
+            _ => {
+                return Err(format!(
+                    "--{flag} is invalid: it must be a URL that starts with http://"
+                )
+                .into());
+            }
         };
 
         Ok(Self { client: Client::builder(TokioExecutor::new()).build_http(), url })
@@ -73,7 +79,8 @@ impl Receiver {
         let response = self.client.request(request).await?;
 
         let status = response.status();
-        let is_overloaded = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+        let is_overloaded =
+            matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         if is_overloaded && let Some(delay) = retry_after(response.headers()) {
             return Err(Retry::after(delay, format!("the receiver answered {status}")).into());
         }
@@ -104,7 +111,11 @@ pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects,
         .on(move |effect, attempt| notify(webhooks.clone(), effect, attempt)))
 }
 
-async fn charge(provider: Receiver, Charge(cents): Charge, attempt: Attempt) -> Result<bool, EffectError> {
+async fn charge(
+    provider: Receiver,
+    Charge(cents): Charge,
+    attempt: Attempt,
+) -> Result<bool, EffectError> {
     let body = json!({ "wallet": attempt.actor.key(), "cents": cents });
 
     // A declined charge is a result, because an error would be retried.
@@ -115,7 +126,11 @@ async fn charge(provider: Receiver, Charge(cents): Charge, attempt: Attempt) -> 
     }
 }
 
-async fn notify(receiver: Receiver, Webhook(auction): Webhook, attempt: Attempt) -> Result<(), EffectError> {
+async fn notify(
+    receiver: Receiver,
+    Webhook(auction): Webhook,
+    attempt: Attempt,
+) -> Result<(), EffectError> {
     let body = describe(attempt.actor.key(), &auction);
 
     match receiver.post(&attempt, body).await? {

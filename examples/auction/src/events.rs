@@ -51,7 +51,9 @@ pub(crate) async fn stream(
 /// Returns the position from which a browser resumes its stream.
 fn last_position(headers: &HeaderMap) -> Result<Option<Position>, Error> {
     // Some clients and proxies send an empty header before the first event.
-    let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) else { return Ok(None) };
+    let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) else {
+        return Ok(None);
+    };
 
     match id.to_str().map(str::parse) {
         Ok(Ok(position)) => Ok(Some(position)),
@@ -97,7 +99,11 @@ async fn send_reset(system: &ActorSystem, to: &Sender) -> Result<Position, BoxEr
 }
 
 /// Only the latest balance matters, so these events have no id, and each connection starts with a read.
-async fn follow_wallet(system: &ActorSystem, name: Option<String>, to: &Sender) -> Result<(), BoxError> {
+async fn follow_wallet(
+    system: &ActorSystem,
+    name: Option<String>,
+    to: &Sender,
+) -> Result<(), BoxError> {
     let Some(name) = name else { return std::future::pending().await };
     let wallet = system.actor::<Wallet>(name);
     loop {

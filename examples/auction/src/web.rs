@@ -108,7 +108,8 @@ async fn top_up(
 }
 
 async fn wallet(State(system): State<ActorSystem>, query: RawQuery) -> Result<Json<Wallet>, Error> {
-    let name = wallet_in(query)?.ok_or_else(|| Error::bad_request("add ?wallet=NAME to the URL"))?;
+    let name =
+        wallet_in(query)?.ok_or_else(|| Error::bad_request("add ?wallet=NAME to the URL"))?;
     let (wallet, _position) = system.actor::<Wallet>(name).state().await?;
     Ok(Json(wallet))
 }
@@ -161,7 +162,9 @@ pub(crate) fn wallet_in(RawQuery(query): RawQuery) -> Result<Option<String>, Err
 
 fn text(field: &str, text: String, max: usize) -> Result<String, Error> {
     if text.trim().is_empty() || text.chars().count() > max {
-        return Err(Error::bad_request(format!("{field} must have 1 to {max} characters, and not be blank")));
+        return Err(Error::bad_request(format!(
+            "{field} must have 1 to {max} characters, and not be blank"
+        )));
     }
     Ok(text)
 }
@@ -181,8 +184,12 @@ impl<S: Sync> FromRequestParts<S> for IdempotencyKey {
     type Rejection = Error;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Error> {
-        let Some(key) = parts.headers.get("idempotency-key").and_then(|header| header.to_str().ok()) else {
-            return Err(Error::bad_request("add the header Idempotency-Key, with unique ASCII text"));
+        let Some(key) =
+            parts.headers.get("idempotency-key").and_then(|header| header.to_str().ok())
+        else {
+            return Err(Error::bad_request(
+                "add the header Idempotency-Key, with unique ASCII text",
+            ));
         };
         text("Idempotency-Key", key.into(), KEY_CHARS_MAX).map(Self)
     }

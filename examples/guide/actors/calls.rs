@@ -21,7 +21,9 @@ impl Actor for Account {
 
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> Self::Reply {
         match message {
-            Message::Deposit(cents) => self.cents = self.cents.checked_add(cents).expect("too much money"),
+            Message::Deposit(cents) => {
+                self.cents = self.cents.checked_add(cents).expect("too much money")
+            }
             Message::Withdraw(cents) => {
                 self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?
             }
@@ -42,7 +44,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let network_is_down = cluster.rule(|_from, _to, _message| Verdict::Drop);
     let hasty = bank.with_deadline(Duration::from_millis(50)).actor::<Account>("ada");
-    let error = hasty.with_idempotency_key("invoice 17").request(Message::Withdraw(30)).await.unwrap_err();
+    let error =
+        hasty.with_idempotency_key("invoice 17").request(Message::Withdraw(30)).await.unwrap_err();
     println!("the outcome is {:?}", error.outcome());
     drop(network_is_down);
 

@@ -11,7 +11,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [addresses, name, deposits @ ..] = &arguments[..] else {
         return Err("usage: teller HOST:PORT[,HOST:PORT] NAME [CENTS]".into());
     };
-    let client = RemoteClient::<Bank>::connect(addresses.split(','), ClientSecurity::none()).await?;
+    let client =
+        RemoteClient::<Bank>::connect(addresses.split(','), ClientSecurity::none()).await?;
     let account = ActorSystem::remote(client).actor::<Account>(name);
     for cents in deposits {
         account.request(Message::Deposit(cents.parse()?)).await??;

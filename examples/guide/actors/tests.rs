@@ -10,7 +10,12 @@ const DAY: Duration = Duration::from_secs(86_400);
 fn the_rent_is_paid_when_it_is_due() -> Result<(), Box<dyn Error>> {
     let mut ada = TestActor::<Account>::new("ada");
     ada.request(Message::Deposit(500))??;
-    ada.request(Message::PayLater { name: "rent".into(), after: 30 * DAY, to: "bob".into(), cents: 100 })??;
+    ada.request(Message::PayLater {
+        name: "rent".into(),
+        after: 30 * DAY,
+        to: "bob".into(),
+        cents: 100,
+    })??;
     ada.advance(29 * DAY)?;
     assert!(ada.take_sent::<Account>().is_empty());
     ada.advance(DAY)?;

@@ -24,10 +24,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         match watch.next().await.ok_or("the watch has ended")?? {
             Watched::Event { event: Balance(cents), .. } => return Ok(cents),
             Watched::Progress(_) => {}
-            Watched::Reset => return Err::<_, Box<dyn std::error::Error>>("events were missed".into()),
+            Watched::Reset => {
+                return Err::<_, Box<dyn std::error::Error>>("events were missed".into());
+            }
         }
     };
-    println!("the rent: {:?}", [next_balance().await?, next_balance().await?, next_balance().await?]);
+    println!(
+        "the rent: {:?}",
+        [next_balance().await?, next_balance().await?, next_balance().await?]
+    );
     ada.request(Message::Withdraw { iban: "closed".into(), cents: 200 }).await??;
     println!("the payout: {:?}", [next_balance().await?, next_balance().await?]);
     Ok(cluster.shutdown().await?)

@@ -14,7 +14,8 @@ impl Actor for Account {
     type Reply = Result<i64, String>;
 
     fn handle_commit(&mut self, _: &mut ActorContext<Self>, change: i64) -> Self::Reply {
-        self.cents = self.cents.checked_add(change).filter(|cents| *cents >= 0).ok_or("not enough money")?;
+        self.cents =
+            self.cents.checked_add(change).filter(|cents| *cents >= 0).ok_or("not enough money")?;
         Ok(self.cents)
     }
 }
@@ -77,19 +78,27 @@ fn a_payout_without_a_verdict_is_undone() {
     test.on_call::<Account>(|_key, _change| Ok(0));
     test.advance(3 * DAY);
     assert_eq!(test.result(), Some(Err("not approved".into())));
-    assert_eq!(test.operations(), ["call account ada", "wait for a signal", "undo: call account ada"]);
+    assert_eq!(
+        test.operations(),
+        ["call account ada", "wait for a signal", "undo: call account ada"]
+    );
 }
 
 #[test]
 fn the_account_is_debited_only_if_the_payout_completes() {
-    TestWorkflow::interrupt_each("17", Payout { account: "ada".into(), cents: 500 }, payout, |test| {
-        let (bookings, booked) = std::sync::mpsc::channel();
-        test.on_call::<Account>(move |_key, change| {
-            bookings.send(change).unwrap();
-            Ok(0)
-        });
-        test.on_step("wire", |_| Ok(String::new()));
-        let expected = if test.result().unwrap().is_ok() { -500 } else { 0 };
-        assert_eq!(booked.try_iter().sum::<i64>(), expected);
-    });
+    TestWorkflow::interrupt_each(
+        "17",
+        Payout { account: "ada".into(), cents: 500 },
+        payout,
+        |test| {
+            let (bookings, booked) = std::sync::mpsc::channel();
+            test.on_call::<Account>(move |_key, change| {
+                bookings.send(change).unwrap();
+                Ok(0)
+            });
+            test.on_step("wire", |_| Ok(String::new()));
+            let expected = if test.result().unwrap().is_ok() { -500 } else { 0 };
+            assert_eq!(booked.try_iter().sum::<i64>(), expected);
+        },
+    );
 }

@@ -45,7 +45,8 @@ impl Node {
         addresses: &[(ReplicaId, SocketAddr)],
     ) -> Result<Self, Box<dyn Error>> {
         let members = addresses.iter().map(|(id, _)| *id);
-        let builder = ReplicaBuilder::new(id, members, Counter::default()).transport(Peers::new(addresses));
+        let builder =
+            ReplicaBuilder::new(id, members, Counter::default()).transport(Peers::new(addresses));
         let replica = builder.start().await?;
 
         let deliver = {
@@ -80,7 +81,8 @@ async fn request(State(client): State<Client<Counter>>, Json(add): Json<i64>) ->
     match client.request(add).await {
         Ok(total) => Json(json!({ "total": total })).into_response(),
         Err(error) => {
-            let body = json!({ "error": error.to_string(), "outcome": format!("{:?}", error.outcome()) });
+            let body =
+                json!({ "error": error.to_string(), "outcome": format!("{:?}", error.outcome()) });
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
     }

@@ -55,7 +55,8 @@ impl Transport for Peers {
 
 /// Posts messages in order over one connection, and reconnects if it breaks.
 async fn post_all(address: SocketAddr, mut waiting: mpsc::Receiver<Message>) {
-    let client: Client<HttpConnector, Full<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
+    let client: Client<HttpConnector, Full<Bytes>> =
+        Client::builder(TokioExecutor::new()).build_http();
     while let Some(message) = waiting.recv().await {
         let body = serde_json::to_vec(&message).expect("messages have a JSON form");
         let request = Request::post(format!("http://{address}/vsr"))

@@ -39,7 +39,8 @@ impl Http {
             let listener = TcpListener::bind("127.0.0.1:0").expect("there is a port");
             listener.set_nonblocking(true).expect("sockets can do that");
             http.addresses.push((*id, listener.local_addr().expect("it is bound")));
-            http.places.insert(*id, Place { listener, server: None, hangs: watch::Sender::new(false) });
+            http.places
+                .insert(*id, Place { listener, server: None, hangs: watch::Sender::new(false) });
         }
         http
     }
@@ -101,7 +102,8 @@ fn messages_read_well() {
     let wanted = r#"{"cluster":1,"group":2,"epoch":0,"view":3,"from":4,"incarnation":5,"body":{"Commit":{"commit":6,"beat":7,"pace":8,"heard":9}}}"#;
     assert_eq!(text, wanted);
     // What clients sent is hexadecimal text, not a list of numbers.
-    let texts =
-        every_kind().into_iter().map(|message| serde_json::to_string(&message).expect("all have one"));
+    let texts = every_kind()
+        .into_iter()
+        .map(|message| serde_json::to_string(&message).expect("all have one"));
     assert!(!texts.into_iter().any(|text| text.contains(",0,0,0,")), "bytes as numbers");
 }

@@ -23,7 +23,10 @@ pub(crate) async fn place_orders(shop: ActorSystem) -> Result<String, Box<dyn Er
     }
 
     shop.workflow::<Order>("4").start(order_of("desk", 1)).await?;
-    lines.push("order 4, 1 of desk: waits for approval. Look it up on the live page, or approve it:".into());
+    lines.push(
+        "order 4, 1 of desk: waits for approval. Look it up on the live page, or approve it:"
+            .into(),
+    );
     lines.push(r#"  orders actors send order 4 '{"Signal": true}'"#.into());
 
     let plan = Subscription { order: order_of("pen", 1), months: 12 };
@@ -33,7 +36,12 @@ pub(crate) async fn place_orders(shop: ActorSystem) -> Result<String, Box<dyn Er
     Ok(lines.join("\n"))
 }
 
-async fn deliver(shop: &ActorSystem, name: &str, count: u32, cents: u32) -> Result<(), Box<dyn Error>> {
+async fn deliver(
+    shop: &ActorSystem,
+    name: &str,
+    count: u32,
+    cents: u32,
+) -> Result<(), Box<dyn Error>> {
     // With the key, a second run on the same data does not add the stock again.
     let product = shop.actor::<Product>(name).with_idempotency_key("first delivery");
 

@@ -62,7 +62,8 @@ pub(crate) async fn run(Feed { database, servers }: Feed) -> Result<(), Box<dyn 
 }
 
 async fn connect(servers: &[String]) -> Result<ActorSystem, Box<dyn Error>> {
-    let client = RemoteClient::<Actors<Types>>::connect(servers.to_vec(), ClientSecurity::none()).await?;
+    let client =
+        RemoteClient::<Actors<Types>>::connect(servers.to_vec(), ClientSecurity::none()).await?;
     Ok(ActorSystem::remote(client))
 }
 
@@ -119,7 +120,8 @@ fn unmark_stale(db: &Connection, key: &str) -> rusqlite::Result<bool> {
 /// Keeps the rows of an order if they have its ending, because a copy does not know the time of that.
 fn replace(db: &Connection, key: &str, ending: Option<Ending>) -> rusqlite::Result<()> {
     if let Some((cents, error)) = ending.as_ref().map(columns) {
-        let mut same = db.prepare("SELECT 1 FROM endings WHERE key = ? AND cents IS ? AND error IS ?")?;
+        let mut same =
+            db.prepare("SELECT 1 FROM endings WHERE key = ? AND cents IS ? AND error IS ?")?;
         if same.exists((key, cents, error))? {
             return Ok(());
         }
@@ -132,7 +134,12 @@ fn replace(db: &Connection, key: &str, ending: Option<Ending>) -> rusqlite::Resu
     Ok(())
 }
 
-fn insert(db: &Connection, key: &str, ending: Ending, time: Option<SystemTime>) -> rusqlite::Result<()> {
+fn insert(
+    db: &Connection,
+    key: &str,
+    ending: Ending,
+    time: Option<SystemTime>,
+) -> rusqlite::Result<()> {
     let (cents, error) = columns(&ending);
     let since_epoch = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     let seconds = since_epoch.map(|duration| duration.as_secs_f64());

@@ -42,7 +42,9 @@ pub fn server<const VERSION: u32>(code: fn(Provider) -> Effects) -> Server<Actor
         .about("An order service on workflows")
         .gateway(gateway())
         .demo(|demo::Demo {}, cluster| demo::place_orders(ActorSystem::new(cluster.client())))
-        .command("feed", |program, flags| process::run(program, process::Level::WARN, feed::run(flags)))
+        .command("feed", |program, flags| {
+            process::run(program, process::Level::WARN, feed::run(flags))
+        })
         .command("mock", mock::command)
 }
 

@@ -65,8 +65,10 @@ pub fn spawn(address: SocketAddr) -> Result<String, Box<dyn Error + Send + Sync>
     let listener = bind(address).map_err(|error| format!("cannot listen on {address}: {error}"))?;
     let url = format!("http://{}", listener.local_addr()?);
 
-    let routes =
-        Router::new().route("/{path}", post(receive)).route("/", get(show)).with_state(Arc::default());
+    let routes = Router::new()
+        .route("/{path}", post(receive))
+        .route("/", get(show))
+        .with_state(Arc::default());
     tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(url)
 }

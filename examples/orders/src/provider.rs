@@ -50,7 +50,12 @@ impl Provider {
         check(self.send(path, &attempt, body(&attempt, cents)).await?)
     }
 
-    async fn send(&self, path: &str, attempt: &Attempt, body: Value) -> Result<StatusCode, EffectError> {
+    async fn send(
+        &self,
+        path: &str,
+        attempt: &Attempt,
+        body: Value,
+    ) -> Result<StatusCode, EffectError> {
         // All attempts at a step have the same key, by which the provider recognises a repeat.
         let request = Request::post(format!("{}/{path}", self.url))
             .header("Content-Type", "application/json")

@@ -46,7 +46,8 @@ impl Bounds {
     /// # Errors
     /// It is not there, or not what it should be.
     pub(crate) fn committed() -> Result<Self, String> {
-        let text = fs::read_to_string(FILE).map_err(|error| format!("cannot read {FILE}: {error}"))?;
+        let text =
+            fs::read_to_string(FILE).map_err(|error| format!("cannot read {FILE}: {error}"))?;
         let bounds: Self = toml::from_str(&text).map_err(|error| format!("{FILE}: {error}"))?;
         let known = |name: &str| Scenario::ALL.iter().any(|scenario| scenario.to_string() == name);
         if let Some(name) = bounds.scenario.keys().find(|name| !known(name)) {
@@ -81,11 +82,13 @@ impl Bounds {
 
     /// A table for people, and whether all bounds hold.
     pub(crate) fn judge(&self, measured: &[Cost]) -> (String, bool) {
-        let mut text = format!("{:<10} {:>12} {:>9} {:>9}\n", "scenario", "each op", "measured", "bound");
+        let mut text =
+            format!("{:<10} {:>12} {:>9} {:>9}\n", "scenario", "each op", "measured", "bound");
         let mut advice = String::new();
         for cost in measured {
             let Some(bound) = self.scenario.get(&cost.scenario.to_string()) else { continue };
-            let allocations = ("allocations", Some(cost.allocations), bound.allocations, ALLOCATIONS_SLACK);
+            let allocations =
+                ("allocations", Some(cost.allocations), bound.allocations, ALLOCATIONS_SLACK);
             let instructions = ("instructions", cost.instructions, bound.instructions, 0.0);
             for (what, is, bound, slack) in [allocations, instructions] {
                 let Some(is) = is else { continue };
@@ -98,8 +101,10 @@ impl Bounds {
                     verdict.unwrap_or("holds")
                 );
                 if let Some(verdict) = verdict {
-                    let _ =
-                        writeln!(advice, "{scenario}: {what} per operation: {is:.2}, {verdict} {bound:.2}.");
+                    let _ = writeln!(
+                        advice,
+                        "{scenario}: {what} per operation: {is:.2}, {verdict} {bound:.2}."
+                    );
                 }
             }
             if advice.contains(&format!("{}:", cost.scenario)) {

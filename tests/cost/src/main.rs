@@ -56,7 +56,8 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
     }
     if cfg!(debug_assertions) {
         return Err(
-            "instruction counts need an optimised build: run cargo run --profile dist -p vsr-cost".to_owned()
+            "instruction counts need an optimised build: run cargo run --profile dist -p vsr-cost"
+                .to_owned(),
         );
     }
     let bounds = Bounds::committed()?;

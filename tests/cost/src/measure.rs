@@ -18,8 +18,10 @@ pub(crate) struct Cost {
 /// # Errors
 /// One fails, or valgrind does something unexpected.
 pub(crate) fn all() -> Result<Vec<Cost>, String> {
-    let counts =
-        Command::new("valgrind").arg("--version").output().is_ok_and(|output| output.status.success());
+    let counts = Command::new("valgrind")
+        .arg("--version")
+        .output()
+        .is_ok_and(|output| output.status.success());
     if !counts {
         println!("valgrind is not installed: instructions are not counted.");
     }
@@ -31,7 +33,10 @@ pub(crate) fn all() -> Result<Vec<Cost>, String> {
     Scenario::ALL.into_iter().map(one).collect()
 }
 
-fn per_operation(scenario: Scenario, count: fn(Scenario, u64) -> Result<u64, String>) -> Result<f64, String> {
+fn per_operation(
+    scenario: Scenario,
+    count: fn(Scenario, u64) -> Result<u64, String>,
+) -> Result<f64, String> {
     let operations = scenario.operations();
     let once = count(scenario, operations)?;
     let twice = count(scenario, 2 * operations)?;
@@ -47,16 +52,19 @@ fn allocations(scenario: Scenario, operations: u64) -> Result<u64, String> {
 
 /// All of a process, under callgrind. It writes its profile nowhere: the sum is enough.
 fn instructions(scenario: Scenario, operations: u64) -> Result<u64, String> {
-    let program =
-        std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
+    let program = std::env::current_exe()
+        .map_err(|error| format!("cannot find the path of this binary: {error}"))?;
     let mut command = Command::new("valgrind");
     command.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]).arg(program);
     command.args(["--scenario", &scenario.to_string(), "--operations", &operations.to_string()]);
     let output = command.output().map_err(|error| format!("cannot run valgrind: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    let row =
-        |name| said.lines().find_map(|line| line.split_once(name)).map(|(_, row)| row.split_whitespace());
-    let count = |event| row("Events    :")?.zip(row("Collected :")?).find(|it| it.0 == event)?.1.parse().ok();
+    let row = |name| {
+        said.lines().find_map(|line| line.split_once(name)).map(|(_, row)| row.split_whitespace())
+    };
+    let count = |event| {
+        row("Events    :")?.zip(row("Collected :")?).find(|it| it.0 == event)?.1.parse().ok()
+    };
     match count("Ir") {
         Some(instructions) if output.status.success() => Ok(instructions),
         _ => Err(format!("{scenario} under valgrind: {}\n{said}", output.status)),

@@ -45,7 +45,9 @@ impl Findings {
 
 impl History {
     fn receipts(&self) -> impl Iterator<Item = &Receipt> {
-        self.replies.iter().filter_map(|reply| if let Reply::Paid(it) = reply { Some(it) } else { None })
+        self.replies
+            .iter()
+            .filter_map(|reply| if let Reply::Paid(it) = reply { Some(it) } else { None })
     }
 
     /// Returns one receipt for each acknowledged order.
@@ -98,17 +100,25 @@ impl History {
     }
 
     fn check_orders(&self, findings: &mut Findings) {
-        let (stored, paid) = (self.states[0].iter::<Order>().collect::<BTreeMap<_, _>>(), self.paid());
+        let (stored, paid) =
+            (self.states[0].iter::<Order>().collect::<BTreeMap<_, _>>(), self.paid());
         for receipt in self.receipts().chain(self.ledger.iter().map(|line| &line.receipt)) {
-            let found = stored.get(receipt.payment.order.as_str()).map_or(&[][..], |order| &order.receipts);
+            let found =
+                stored.get(receipt.payment.order.as_str()).map_or(&[][..], |order| &order.receipts);
             let example = || format!("{receipt:?} is stored as {found:?}");
             findings.require(!found.is_empty(), Violation::CallLost, example);
             findings.require(found.len() <= 1, Violation::CallDoubled, example);
-            findings.require(found.iter().all(|it| it == receipt), Violation::ReceiptChanged, example);
+            findings.require(
+                found.iter().all(|it| it == receipt),
+                Violation::ReceiptChanged,
+                example,
+            );
         }
         // Every call was answered, so an order without a receipt was refused.
         for (key, order) in &stored {
-            findings.require(paid.contains_key(key), Violation::RefusedCallExecuted, || format!("{order:?}"));
+            findings.require(paid.contains_key(key), Violation::RefusedCallExecuted, || {
+                format!("{order:?}")
+            });
         }
         let letters = self.states[0].stats().dead_letters;
         findings.require(letters == 0, Violation::DeadLetter, || format!("{letters} dead letters"));
@@ -116,7 +126,9 @@ impl History {
 
     fn check_accounts(&self, findings: &mut Findings) {
         let total: i64 = self.states[0].iter::<Account>().map(|(_, account)| account.cents).sum();
-        findings.require(total == 0, Violation::MoneyNotConserved, || format!("the accounts sum to {total}"));
+        findings.require(total == 0, Violation::MoneyNotConserved, || {
+            format!("the accounts sum to {total}")
+        });
 
         let mut expected = BTreeMap::<&str, (i64, u64)>::new();
         for Receipt { payment, fee, .. } in self.paid().into_values() {
@@ -127,8 +139,9 @@ impl History {
         }
         for (key, (cents, payouts)) in expected {
             let found = self.states[0].get::<Account>(key).unwrap_or_default();
-            let example =
-                || format!("{key} has {:?}, not {:?}", (found.cents, found.payouts), (cents, payouts));
+            let example = || {
+                format!("{key} has {:?}, not {:?}", (found.cents, found.payouts), (cents, payouts))
+            };
             findings.require(found.cents == cents, Violation::WrongBalance, example);
             findings.require(found.payouts == payouts, Violation::WrongResults, example);
         }
@@ -140,13 +153,15 @@ impl History {
             let order = receipt.payment.order.as_str();
             keys.entry(order).or_default().insert(key);
             let first = *orders.entry(key).or_insert(order);
-            findings
-                .require(first == order, Violation::SharedKey, || format!("{first} and {order} have {key}"));
+            findings.require(first == order, Violation::SharedKey, || {
+                format!("{first} and {order} have {key}")
+            });
         }
         for order in self.paid().into_keys() {
             let keys = keys.remove(order).unwrap_or_default();
             findings.require(!keys.is_empty(), Violation::PayoutLost, || order.into());
-            findings.require(keys.len() <= 1, Violation::SecondKey, || format!("{order} has {keys:?}"));
+            findings
+                .require(keys.len() <= 1, Violation::SecondKey, || format!("{order} has {keys:?}"));
         }
     }
 }

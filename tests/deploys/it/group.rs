@@ -82,16 +82,22 @@ impl Group {
         let mut command = command(build.binary, line, &self.directory);
         // The bank panics often, and a backtrace takes long in a debug build.
         command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(stdout);
-        command.env(Release::VARIABLE, serde_json::to_string(&build.release).expect("it has no maps"));
+        command
+            .env(Release::VARIABLE, serde_json::to_string(&build.release).expect("it has no maps"));
         self.processes += 1;
-        Process::logging_to(&mut command, &self.directory.join(format!("output-{:03}", self.processes)))
+        Process::logging_to(
+            &mut command,
+            &self.directory.join(format!("output-{:03}", self.processes)),
+        )
     }
 
     /// Starts a server that the group does not keep track of.
     pub(crate) fn spawn_server(&mut self, id: usize, build: Build) -> Process {
-        let peers = IDS.map(|id| format!("--peer {id}={}", self.address(Port::Peers, id))).join(" ");
+        let peers =
+            IDS.map(|id| format!("--peer {id}={}", self.address(Port::Peers, id))).join(" ");
         let (clients, admin) = (self.address(Port::Clients, id), self.address(Port::Admin, id));
-        let line = format!("serve --id {id} --data data-{id} {peers} --clients {clients} --admin {admin}");
+        let line =
+            format!("serve --id {id} --data data-{id} {peers} --clients {clients} --admin {admin}");
         self.spawn(build, &format!("{line} {}", self.flags), Stdio::null())
     }
 
@@ -115,7 +121,8 @@ impl Group {
         let received = replies.clone();
         let reader = thread::spawn(move || {
             for line in output.lines() {
-                let reply = serde_json::from_str(&line.expect("it is text")).expect("it is a reply");
+                let reply =
+                    serde_json::from_str(&line.expect("it is text")).expect("it is a reply");
                 received.lock().expect("no panic").push(reply);
             }
         });
@@ -155,7 +162,9 @@ impl Group {
         self.until(|group| {
             for (index, client) in group.clients.iter().enumerate() {
                 let new = &client.replies.lock().expect("no panic")[earlier[index]..];
-                if new.iter().filter(|it| matches!(it, Reply::Paid(it) if condition(it))).count() < COUNT {
+                if new.iter().filter(|it| matches!(it, Reply::Paid(it) if condition(it))).count()
+                    < COUNT
+                {
                     return Err(format!(
                         "client {index} has {} new replies, up to {:?}",
                         new.len(),
@@ -170,9 +179,16 @@ impl Group {
     /// Waits until a call has ended in a panic.
     pub(crate) fn await_refusal(&mut self) {
         let has_refusal = |client: &Client| {
-            client.replies.lock().expect("no panic").iter().any(|reply| matches!(reply, Reply::Refused(_)))
+            client
+                .replies
+                .lock()
+                .expect("no panic")
+                .iter()
+                .any(|reply| matches!(reply, Reply::Refused(_)))
         };
-        self.until(|group| group.clients.iter().any(has_refusal).then_some(()).ok_or("no refusal".into()));
+        self.until(|group| {
+            group.clients.iter().any(has_refusal).then_some(()).ok_or("no refusal".into())
+        });
     }
 
     pub(crate) fn kill(&mut self, id: usize) {
@@ -238,7 +254,9 @@ impl Group {
             }
             match [group.state_of(1)?, group.state_of(2)?] {
                 [(a, second), (b, third)] if [a, b] == [op; 2] => Ok([first, second, third]),
-                [(a, _), (b, _)] => Err(format!("the replicas are at the operations {op}, {a} and {b}")),
+                [(a, _), (b, _)] => {
+                    Err(format!("the replicas are at the operations {op}, {a} and {b}"))
+                }
             }
         });
         let ledger = fs::read_to_string(self.directory.join(LEDGER)).expect("there were payouts");
@@ -249,7 +267,10 @@ impl Group {
 }
 
 fn status(port: u16) -> Result<Value, String> {
-    let answer =
-        get(("127.0.0.1", port), "/status").map_err(|error| format!("the admin port {port}: {error}"))?;
-    answer.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or(answer)
+    let answer = get(("127.0.0.1", port), "/status")
+        .map_err(|error| format!("the admin port {port}: {error}"))?;
+    answer
+        .split_once("\r\n\r\n")
+        .and_then(|(_, body)| serde_json::from_str(body).ok())
+        .ok_or(answer)
 }

@@ -16,7 +16,8 @@ use std::{env, fs, path::Path};
 use vsr_actor::FileLog;
 use vsr_deploy_tests::Release;
 
-const FIRST: Release = Release { version: 0, fee: 1, publishes: false, panics: true, random_ids: true };
+const FIRST: Release =
+    Release { version: 0, fee: 1, publishes: false, panics: true, random_ids: true };
 const WITH_EVENT: Release = Release { fee: 2, publishes: true, ..FIRST };
 const FIXED: Release = Release { fee: 3, panics: false, ..FIRST };
 
@@ -30,7 +31,9 @@ fn current(release: Release) -> Build {
 /// Returns the bank with the library of 34a88bf, if that was built.
 fn former() -> Option<Build> {
     let Some(path) = env::var_os("FORMER_BANK") else {
-        println!("skipped: FORMER_BANK is not set. `.ci/former 34a88bf` builds it, in a clone with history");
+        println!(
+            "skipped: FORMER_BANK is not set. `.ci/former 34a88bf` builds it, in a clone with history"
+        );
         return None;
     };
     let binary = fs::canonicalize(path).expect("FORMER_BANK names a file");
@@ -43,10 +46,12 @@ fn changed_handlers_are_deployed_and_rolled_back_between_crashes() {
     let builds = [FIRST, WITH_EVENT, FIXED].map(current);
     let (mut previous, mut running) = (0, 0);
     // Frequent snapshots, so that replicas restart from a snapshot and a log of different releases.
-    let mut group = Group::start(builds[running], "--snapshot-interval 500", &[builds[running].binary]);
+    let mut group =
+        Group::start(builds[running], "--snapshot-interval 500", &[builds[running].binary]);
     for round in 0..20 {
         let is_rollback = round % 3 == 2;
-        (previous, running) = (running, if is_rollback { previous } else { (running + 1) % builds.len() });
+        (previous, running) =
+            (running, if is_rollback { previous } else { (running + 1) % builds.len() });
         group.deploy(builds[running], round / 2 % 3);
         if round % 4 == 1 {
             let primary = group.primary();
@@ -79,7 +84,8 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
     }
     group.kill(2);
     group.await_payments(|receipt| receipt.version == 0);
-    let op = |status: &Value, name: &str| status["protocol"][name].as_u64().expect("it is an op number");
+    let op =
+        |status: &Value, name: &str| status["protocol"][name].as_u64().expect("it is an op number");
     let before = op(&group.await_status(0, |_| true), "applied");
     group.start_servers(&[2], next(DETERMINISTIC));
     group.await_payments(|receipt| receipt.version == 1);
@@ -97,8 +103,14 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
         stop(&mut group, id);
         let before = contents(&group.data(id));
         for version in [0, 1] {
-            let mut old = group.spawn_server(id, Build { release: Release { version, ..FIRST }, ..former });
-            assert_eq!(old.wait().code(), Some(vsr_server::NEEDS_A_PERSON.into()), "{}", old.output());
+            let mut old =
+                group.spawn_server(id, Build { release: Release { version, ..FIRST }, ..former });
+            assert_eq!(
+                old.wait().code(),
+                Some(vsr_server::NEEDS_A_PERSON.into()),
+                "{}",
+                old.output()
+            );
             assert!(
                 contents(&group.data(id)) == before,
                 "34a88bf has changed the data, and {}",
@@ -134,5 +146,8 @@ fn a_changed_handler_rewrites_the_history_of_34a88bf() {
 /// The files are not compared, because a start repairs what a crash has left, such as a torn write, before it
 /// looks at the version.
 fn contents(directory: &Path) -> String {
-    format!("{:?}", FileLog::new(directory).inspect().expect("it is readable").expect("it has a replica"))
+    format!(
+        "{:?}",
+        FileLog::new(directory).inspect().expect("it is readable").expect("it has a replica")
+    )
 }

@@ -38,8 +38,9 @@ pub(crate) async fn run(name: &str, servers: &[String]) -> ExitCode {
         io::stdin().lines().map_while(Result::ok).for_each(drop);
         IS_STOPPING.store(true, Ordering::Relaxed);
     });
-    let mut callers: JoinSet<_> =
-        (0..CALLERS).map(|index| make_payments(system.clone(), format!("{name}-{index}"))).collect();
+    let mut callers: JoinSet<_> = (0..CALLERS)
+        .map(|index| make_payments(system.clone(), format!("{name}-{index}")))
+        .collect();
     while let Some(ended) = callers.join_next().await {
         if let Err(error) = ended.expect("a caller does not panic") {
             eprintln!("error: {error}");
@@ -52,10 +53,15 @@ pub(crate) async fn run(name: &str, servers: &[String]) -> ExitCode {
 async fn make_payments(system: ActorSystem, caller: String) -> Result<(), ActorError> {
     let (random, mut keyed) = (RandomState::new(), VecDeque::new());
     for number in (0_u64..).take_while(|_| !IS_STOPPING.load(Ordering::Relaxed)) {
-        let account = |role: &str| format!("account-{}", random.hash_one((number, role)) % ACCOUNTS);
+        let account =
+            |role: &str| format!("account-{}", random.hash_one((number, role)) % ACCOUNTS);
         let cents = 1 + (random.hash_one(number) % 20) as i64;
-        let payment =
-            Payment { order: format!("{caller}-{number}"), from: account("from"), to: account("to"), cents };
+        let payment = Payment {
+            order: format!("{caller}-{number}"),
+            from: account("from"),
+            to: account("to"),
+            cents,
+        };
         // Most calls have no key, because a key would hide a call that the protocol executes twice.
         let has_key = number % 4 == 0;
         if pay(&system, &payment, has_key).await? && has_key {
@@ -79,7 +85,9 @@ async fn pay(system: &ActorSystem, payment: &Payment, has_key: bool) -> Result<b
     }
     let reply = match account.request(Message::Pay(payment.clone())).await {
         Ok(receipt) => Reply::Paid(receipt.expect("a payment has a receipt")),
-        Err(ActorError::Failed(Failure::Panicked)) if payment.is_unlucky() => Reply::Refused(payment.clone()),
+        Err(ActorError::Failed(Failure::Panicked)) if payment.is_unlucky() => {
+            Reply::Refused(payment.clone())
+        }
         Err(error) => return Err(error),
     };
     println!("{}", serde_json::to_string(&reply).expect("a reply has no maps"));

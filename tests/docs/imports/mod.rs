@@ -28,7 +28,9 @@ fn is_within(file: &str, module: &str) -> bool {
 fn layer_of(file: &str) -> Option<usize> {
     let name = file.strip_prefix("actors/")?;
     let position = LAYERS.iter().position(|layer| is_within(name, layer));
-    Some(position.unwrap_or_else(|| panic!("{file} is in no layer: move it, or add it to `LAYERS`")))
+    Some(
+        position.unwrap_or_else(|| panic!("{file} is in no layer: move it, or add it to `LAYERS`")),
+    )
 }
 
 /// Returns the imports in `vsr-actor` that lead to a higher layer, or from the runtime into `actors`.
@@ -68,7 +70,8 @@ impl<'a> CycleSearch<'a> {
             return;
         }
 
-        let outgoing: Vec<_> = self.imports.iter().copied().filter(|import| import.from == file).collect();
+        let outgoing: Vec<_> =
+            self.imports.iter().copied().filter(|import| import.from == file).collect();
         self.trail.push(file);
         for import in outgoing {
             self.visit(&import.to);
@@ -83,7 +86,10 @@ fn remove_exceptions(imports: &mut BTreeSet<Import>, exceptions: &[Exception]) -
     for exception in exceptions {
         for &(from, to) in exception.imports {
             if !imports.remove(&Import { from: from.into(), to: to.into() }) {
-                unused.push(format!("remove the unused exception {from} -> {to} ({})", exception.reason));
+                unused.push(format!(
+                    "remove the unused exception {from} -> {to} ({})",
+                    exception.reason
+                ));
             }
         }
     }
@@ -97,9 +103,12 @@ fn imports_point_down_and_form_no_cycle() {
         let mut imports = imports_of(package);
         if *package == "vsr-actor" {
             problems.extend(remove_exceptions(&mut imports, EXCEPTIONS));
-            problems.extend(upward_imports(&imports).iter().map(|import| format!("upward import: {import}")));
+            problems.extend(
+                upward_imports(&imports).iter().map(|import| format!("upward import: {import}")),
+            );
         }
-        problems.extend(cycles(&imports).iter().map(|cycle| format!("cycle in {package}: {cycle}")));
+        problems
+            .extend(cycles(&imports).iter().map(|cycle| format!("cycle in {package}: {cycle}")));
     }
 
     assert!(

@@ -60,7 +60,9 @@ impl Crate<'_> {
             match item {
                 Item::Mod(child) if is_for_tests(child) => {}
                 Item::Mod(child) => match &child.content {
-                    Some((_, items)) => self.add_module(joined(&location, &child.ident), file, items),
+                    Some((_, items)) => {
+                        self.add_module(joined(&location, &child.ident), file, items)
+                    }
                     None => self.add_file(joined(&location, &child.ident)),
                 },
                 Item::Use(declaration) => module.add_use(&[], &declaration.tree),
@@ -80,7 +82,8 @@ impl Crate<'_> {
             "self" => self.defining_module(location, rest),
             "super" => self.defining_module(&location[..location.len() - 1], rest),
             _ if self.modules.contains_key(&child) => self.defining_module(&child, rest),
-            _ => match self.modules[location].aliases.iter().find(|(declared, _)| declared == name) {
+            _ => match self.modules[location].aliases.iter().find(|(declared, _)| declared == name)
+            {
                 // `use async_trait::async_trait` would otherwise lead to itself.
                 Some((_, alias)) if alias[0] != *name => {
                     self.defining_module(location, &[alias, rest].concat())
@@ -135,7 +138,11 @@ impl Module {
                 TokenTree::Ident(name) => {
                     self.add_path(path);
                     // A path behind `$crate` is used by the caller of the macro.
-                    path = if punctuation.ends_with('$') { vec!["$".into()] } else { joined(prefix, &name) };
+                    path = if punctuation.ends_with('$') {
+                        vec!["$".into()]
+                    } else {
+                        joined(prefix, &name)
+                    };
                 }
                 // The braces of a `use` inside a function.
                 TokenTree::Group(group) if punctuation == "::" => {

@@ -27,14 +27,24 @@ fn on_file(kind: Kind, file: c_int, bytes: usize, perform: impl FnOnce(usize) ->
     intercept(kind, || path_of(file), bytes, perform).unwrap_or_else(fail) as isize
 }
 
-unsafe fn on_name(kind: Kind, parent: c_int, name: *const c_char, perform: impl FnOnce() -> c_long) -> c_int {
+unsafe fn on_name(
+    kind: Kind,
+    parent: c_int,
+    name: *const c_char,
+    perform: impl FnOnce() -> c_long,
+) -> c_int {
     let name = OsStr::from_bytes(unsafe { CStr::from_ptr(name) }.to_bytes());
     let path = || if parent == AT_FDCWD { name.into() } else { path_of(parent).join(name) };
     intercept(kind, path, 0, |_| perform()).unwrap_or_else(fail) as c_int
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn openat64(parent: c_int, name: *const c_char, flags: c_int, mode: u32) -> c_int {
+unsafe extern "C" fn openat64(
+    parent: c_int,
+    name: *const c_char,
+    flags: c_int,
+    mode: u32,
+) -> c_int {
     let kind = if flags & libc::O_CREAT == 0 { Kind::Open } else { Kind::Create };
     unsafe { on_name(kind, parent, name, || syscall(libc::SYS_openat, parent, name, flags, mode)) }
 }
@@ -62,16 +72,25 @@ unsafe extern "C" fn read(file: c_int, to: *mut c_void, bytes: usize) -> isize {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pread64(file: c_int, to: *mut c_void, bytes: usize, offset: i64) -> isize {
-    on_file(Kind::ReadAt, file, bytes, |bytes| unsafe { syscall(libc::SYS_pread64, file, to, bytes, offset) })
+    on_file(Kind::ReadAt, file, bytes, |bytes| unsafe {
+        syscall(libc::SYS_pread64, file, to, bytes, offset)
+    })
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn write(file: c_int, from: *const c_void, bytes: usize) -> isize {
-    on_file(Kind::Write, file, bytes, |bytes| unsafe { syscall(libc::SYS_write, file, from, bytes) })
+    on_file(Kind::Write, file, bytes, |bytes| unsafe {
+        syscall(libc::SYS_write, file, from, bytes)
+    })
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn pwrite64(file: c_int, from: *const c_void, bytes: usize, offset: i64) -> isize {
+unsafe extern "C" fn pwrite64(
+    file: c_int,
+    from: *const c_void,
+    bytes: usize,
+    offset: i64,
+) -> isize {
     on_file(Kind::Write, file, bytes, |bytes| unsafe {
         syscall(libc::SYS_pwrite64, file, from, bytes, offset)
     })
@@ -79,17 +98,22 @@ unsafe extern "C" fn pwrite64(file: c_int, from: *const c_void, bytes: usize, of
 
 #[unsafe(no_mangle)]
 extern "C" fn ftruncate64(file: c_int, length: i64) -> c_int {
-    on_file(Kind::Write, file, 0, |_| unsafe { syscall(libc::SYS_ftruncate, file, length) }) as c_int
+    on_file(Kind::Write, file, 0, |_| unsafe { syscall(libc::SYS_ftruncate, file, length) })
+        as c_int
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn rename(from: *const c_char, to: *const c_char) -> c_int {
-    unsafe { on_name(Kind::Rename, AT_FDCWD, to, || libc::renameat(AT_FDCWD, from, AT_FDCWD, to).into()) }
+    unsafe {
+        on_name(Kind::Rename, AT_FDCWD, to, || libc::renameat(AT_FDCWD, from, AT_FDCWD, to).into())
+    }
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn unlinkat(parent: c_int, name: *const c_char, flags: c_int) -> c_int {
-    unsafe { on_name(Kind::Remove, parent, name, || syscall(libc::SYS_unlinkat, parent, name, flags)) }
+    unsafe {
+        on_name(Kind::Remove, parent, name, || syscall(libc::SYS_unlinkat, parent, name, flags))
+    }
 }
 
 #[unsafe(no_mangle)]

@@ -66,7 +66,10 @@ pub(crate) struct Rule(PathBuf);
 
 impl Rule {
     /// Other operations in the directory wait while `decide` runs, so it can take a consistent copy.
-    pub(crate) fn new(directory: &Path, decide: impl FnMut(&Operation) -> Verdict + Send + 'static) -> Self {
+    pub(crate) fn new(
+        directory: &Path,
+        decide: impl FnMut(&Operation) -> Verdict + Send + 'static,
+    ) -> Self {
         let directory = directory.canonicalize().unwrap();
         RULES.lock().unwrap().push((directory.clone(), Arc::new(Mutex::new(decide))));
         Self(directory)
@@ -75,7 +78,8 @@ impl Rule {
 
 impl Drop for Rule {
     fn drop(&mut self) {
-        let removed = RULES.lock().unwrap().extract_if(.., |(directory, _)| *directory == self.0).next();
+        let removed =
+            RULES.lock().unwrap().extract_if(.., |(directory, _)| *directory == self.0).next();
         // Outside the lock, because the closure may own files.
         drop(removed);
     }
@@ -91,7 +95,10 @@ pub(crate) fn exempt<T>(work: impl FnOnce() -> T) -> T {
 
 fn rule_for(path: &Path) -> Option<Decide> {
     let rules = RULES.lock().unwrap();
-    rules.iter().find(|(directory, _)| path.starts_with(directory)).map(|(_, decide)| decide.clone())
+    rules
+        .iter()
+        .find(|(directory, _)| path.starts_with(directory))
+        .map(|(_, decide)| decide.clone())
 }
 
 /// Calls `perform` with the number of bytes to transfer, or returns the error code that the rule has chosen.

@@ -15,12 +15,19 @@ const SAMPLE: usize = 3;
 const EVERY_KIND: &[Kind] = &[Open, Create, Read, ReadAt, Write, Fsync, Rename, Remove];
 const WITHOUT_REMOVE: &[Kind] = &[Open, Create, Read, ReadAt, Write, Fsync, Rename];
 
-const START: Phase = Phase { prepare: interrupt_rewrite, is_started: false, work: start, kinds: EVERY_KIND };
+const START: Phase =
+    Phase { prepare: interrupt_rewrite, is_started: false, work: start, kinds: EVERY_KIND };
 const FIRST_CHECKPOINT: Phase = Phase { prepare: |_| {}, kinds: EVERY_KIND, ..CHECKPOINT };
-const CHECKPOINT: Phase = Phase { prepare: fill, is_started: true, work: checkpoint, kinds: WITHOUT_REMOVE };
-const MERGE: Phase = Phase { prepare: pile_up_tables, is_started: true, work: merge, kinds: EVERY_KIND };
-const REWRITE: Phase =
-    Phase { prepare: fill, is_started: true, work: |store| rewrite(store, false), kinds: EVERY_KIND };
+const CHECKPOINT: Phase =
+    Phase { prepare: fill, is_started: true, work: checkpoint, kinds: WITHOUT_REMOVE };
+const MERGE: Phase =
+    Phase { prepare: pile_up_tables, is_started: true, work: merge, kinds: EVERY_KIND };
+const REWRITE: Phase = Phase {
+    prepare: fill,
+    is_started: true,
+    work: |store| rewrite(store, false),
+    kinds: EVERY_KIND,
+};
 const TIGHT_REWRITE: Phase = Phase { work: |store| rewrite(store, true), ..REWRITE };
 
 /// A rewrite frees the second table early, which uncovers the older values in the first.

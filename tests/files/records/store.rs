@@ -18,7 +18,8 @@ pub(super) const KEYS: u8 = 18;
 
 const NAME: u64 = 1;
 const VALUE_BYTES: usize = 500;
-const FOREVER: Retention = Retention { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
+const FOREVER: Retention =
+    Retention { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
 
 /// Reads of this table reach the engine.
 const TABLE: u8 = CACHED_TABLE + 1;
@@ -86,8 +87,9 @@ impl Store {
             return;
         };
 
-        let checkpoint =
-            self.retry(|| self.no_damage(Checkpoint::open(&self.records_config, &mut &encoded[..], true)));
+        let checkpoint = self.retry(|| {
+            self.no_damage(Checkpoint::open(&self.records_config, &mut &encoded[..], true))
+        });
         self.records = checkpoint.records().clone();
         self.records_config.engine_set.remove_others(&[NAME]);
     }
@@ -97,7 +99,14 @@ impl Store {
         let number = self.records.published() + 1;
         let changes: Vec<_> = keys.map(|key| change(key, number as u8)).collect();
         let checkpoint = self.retry(|| {
-            self.records.prepare(number, Bytes::default(), changes.clone(), &|_| false, 0, [FOREVER; 2])
+            self.records.prepare(
+                number,
+                Bytes::default(),
+                changes.clone(),
+                &|_| false,
+                0,
+                [FOREVER; 2],
+            )
         });
 
         let mut log = self.log.lock().unwrap();
@@ -129,8 +138,11 @@ impl Store {
     /// Moves about a third of the records, and returns whether the rewrite has ended. A failed step is not repeated,
     /// because a replica may commit first.
     pub(super) fn rewrite_step(&self, is_short_of_space: bool) -> bool {
-        let step =
-            RewriteStep { bytes: 5 * VALUE_BYTES as u64, is_short_of_space, ends_scans: is_short_of_space };
+        let step = RewriteStep {
+            bytes: 5 * VALUE_BYTES as u64,
+            is_short_of_space,
+            ends_scans: is_short_of_space,
+        };
         matches!(self.no_damage(self.records.rewrite(step)), Ok(Rewritten::All))
     }
 
@@ -162,7 +174,9 @@ impl Store {
         move || {
             for record in scan {
                 match record {
-                    Ok((key, value)) => assert!(value.as_ref() == model.get(&key), "{key:?} has changed"),
+                    Ok((key, value)) => {
+                        assert!(value.as_ref() == model.get(&key), "{key:?} has changed")
+                    }
                     Err(error) => assert!(error.may_pass(), "{error}"),
                 }
             }

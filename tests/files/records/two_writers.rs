@@ -30,7 +30,9 @@ fn advance(stage: &mut Stage, operation: &Operation) -> Verdict {
         (Stage::FailedAfterRename, Kind::Create) if name.starts_with('v') => {
             (Stage::CreatedManifest, Verdict::Pass)
         }
-        (Stage::CreatedManifest, Kind::Open) => (Stage::FailedBeforeRename, Verdict::Fail(libc::EMFILE)),
+        (Stage::CreatedManifest, Kind::Open) => {
+            (Stage::FailedBeforeRename, Verdict::Fail(libc::EMFILE))
+        }
         _ => return Verdict::Pass,
     };
     *stage = next;
@@ -49,10 +51,14 @@ fn two_failed_opens_do_not_corrupt_the_manifest() {
 
     let stage = Arc::new(Mutex::new(Stage::Idle));
     let shared = stage.clone();
-    let _rule = Rule::new(&directory, move |operation| advance(&mut shared.lock().unwrap(), operation));
+    let _rule =
+        Rule::new(&directory, move |operation| advance(&mut shared.lock().unwrap(), operation));
     thread::scope(|scope| {
         scope.spawn(|| engine.compact(&Expired::default()).unwrap_err());
-        until_some(|| (*stage.lock().unwrap() != Stage::Idle).then_some(()), || "no merge began".into());
+        until_some(
+            || (*stage.lock().unwrap() != Stage::Idle).then_some(()),
+            || "no merge began".into(),
+        );
         set(&engine, 1, 6).unwrap_err();
     });
     assert_eq!(*stage.lock().unwrap(), Stage::FailedBeforeRename);

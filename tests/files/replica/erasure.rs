@@ -28,8 +28,9 @@ struct Crash {
 }
 
 fn files_with_secret(directory: &Path) -> Vec<PathBuf> {
-    let has_secret =
-        |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(SECRET);
+    let has_secret = |path: &PathBuf| {
+        String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(SECRET)
+    };
     paths_in(directory).into_iter().filter(|path| path.is_file()).filter(has_secret).collect()
 }
 
@@ -53,7 +54,11 @@ async fn erase_with_crashes(
     let _rule = Rule::new(directory, move |operation| {
         if counts.get_mut(&operation.kind).and_then(Iterator::next) == Some(0) {
             let erasure = shared.get().copied();
-            _ = sender.send(Crash { operation: operation.clone(), directory: copy(&original), erasure });
+            _ = sender.send(Crash {
+                operation: operation.clone(),
+                directory: copy(&original),
+                erasure,
+            });
         }
         Verdict::Pass
     });

@@ -35,7 +35,9 @@ impl Actor for Order {
             Command::Append(text) => self.text += &text,
             Command::Fill(bytes) => self.text = "x".repeat(bytes),
             Command::Delete => cx.delete(),
-            Command::Remind(delay) => cx.set_timer("reminder", delay, Command::Store("reminded".into())),
+            Command::Remind(delay) => {
+                cx.set_timer("reminder", delay, Command::Store("reminded".into()))
+            }
             Command::CancelReminder => cx.cancel_timer("reminder"),
         }
     }
@@ -68,6 +70,7 @@ pub(super) async fn text_of(system: &ActorSystem, number: u32) -> String {
 
 pub(super) async fn send_to_each(system: &ActorSystem, numbers: Range<u32>, command: Command) {
     let command = &command;
-    let send = |number| async move { order(system, number).request(command.clone()).await.unwrap() };
+    let send =
+        |number| async move { order(system, number).request(command.clone()).await.unwrap() };
     stream::iter(numbers).for_each_concurrent(64, send).await;
 }

@@ -2,7 +2,8 @@
 
 use super::{
     group::{
-        ORDERS, SECOND, check_orders, settle, start, stored_orders, stored_text, until, until_all_are_ready,
+        ORDERS, SECOND, check_orders, settle, start, stored_orders, stored_text, until,
+        until_all_are_ready,
     },
     orders::{Command, order, send_to_each, text_of},
 };
@@ -15,7 +16,10 @@ use vsr_test_support::PATIENCE;
 
 fn is_stalled_by(status: &Status, code: i32) -> bool {
     let cause = io::Error::from_raw_os_error(code).to_string();
-    status.storage_stalled.as_ref().is_some_and(|error| ErrorChain(error).to_string().contains(&cause))
+    status
+        .storage_stalled
+        .as_ref()
+        .is_some_and(|error| ErrorChain(error).to_string().contains(&cause))
 }
 
 async fn write_during_outage(kinds: [Kind; 2], code: i32) {
@@ -30,7 +34,8 @@ async fn write_during_outage(kinds: [Kind; 2], code: i32) {
     });
     let append = || send_to_each(&system, 0..ORDERS, Command::Append("+".into()));
     let outage = async {
-        until(&group, async || group.statuses().iter().any(|status| is_stalled_by(status, code))).await;
+        until(&group, async || group.statuses().iter().any(|status| is_stalled_by(status, code)))
+            .await;
 
         // These orders are in no cache, so they need the engine after it has failed.
         let create = send_to_each(&system, 100..110, Command::Fill(1));
@@ -40,7 +45,10 @@ async fn write_during_outage(kinds: [Kind; 2], code: i32) {
 
     until_all_are_ready(&group).await;
     for number in 0..ORDERS {
-        assert!(text_of(&system, number).await == stored_text(number) + "++", "order {number} is wrong");
+        assert!(
+            text_of(&system, number).await == stored_text(number) + "++",
+            "order {number} is wrong"
+        );
     }
     group.shutdown().await.unwrap();
 }

@@ -22,7 +22,10 @@ fn check_may_be_repeated(error: &ClusterError) {
     let ClusterError::Replica { error: ReplicaError::Storage(cause), .. } = error else {
         panic!("the error does not blame the storage: {text}");
     };
-    assert!(!cause.needs_a_person() && !text.contains("damaged"), "the error counts as final: {text}");
+    assert!(
+        !cause.needs_a_person() && !text.contains("damaged"),
+        "the error counts as final: {text}"
+    );
 }
 
 async fn sweep(filter: Filter, kinds: &[Kind], sample: usize) {
@@ -61,8 +64,9 @@ async fn a_start_survives_every_fault() {
 /// A start removes all records if it concludes that the snapshot is no checkpoint.
 #[tokio::test(start_paused = true)]
 async fn a_failed_read_of_the_checkpoint_loses_nothing() {
-    let filter: Filter =
-        |operation| operation.kind.is_read() && operation.path.to_string_lossy().contains("snapshot");
+    let filter: Filter = |operation| {
+        operation.kind.is_read() && operation.path.to_string_lossy().contains("snapshot")
+    };
     sweep(filter, &[ReadAt], ALL).await;
 }
 

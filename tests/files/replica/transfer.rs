@@ -40,8 +40,9 @@ impl Lagging {
         group.crash(replica).await.unwrap();
         store_orders(&system).await;
 
-        let replicas =
-            paths_in(directory).into_iter().filter(|path| path.is_dir() && path.parent() == Some(directory));
+        let replicas = paths_in(directory)
+            .into_iter()
+            .filter(|path| path.is_dir() && path.parent() == Some(directory));
         Self { group, replica, replica_directory: replicas.max().unwrap() }
     }
 

@@ -6,7 +6,11 @@ mod corpus;
 
 // These modules are private to `vsr-actor`, so they are compiled here from their sources.
 #[path = "../../../vsr-actor/src/transport/tcp"]
-#[expect(dead_code, unexpected_cfgs, reason = "the rest of the transport and its features are left out")]
+#[expect(
+    dead_code,
+    unexpected_cfgs,
+    reason = "the rest of the transport and its features are left out"
+)]
 mod tcp {
     mod frame;
     mod handshake;

@@ -58,7 +58,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         let seed = join(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let built = build(&seed);
         // The first frame's predecessor is in a segment that was removed, so the chain of checksums differs.
-        let same = |(name, file): &(String, Vec<u8>)| name.starts_with("log-") || built[name] == *file;
+        let same =
+            |(name, file): &(String, Vec<u8>)| name.starts_with("log-") || built[name] == *file;
         assert!(files.iter().all(same), "this module writes files as the library does");
         [INSPECT, OPEN].map(|mode| [&[mode], &seed[..]].concat())
     };
@@ -80,7 +81,8 @@ fn parts_of(name: &str, file: &[u8]) -> Vec<Vec<u8>> {
     let mut parts = vec![tagged(SEGMENT, &fields(&file[..SECTOR]))];
     let mut sectors = file.chunks(SECTOR).skip(1).map(|sector| &sector[STAMP_BYTES..]);
     while let Some(first) = sectors.next().filter(|sector| sector.starts_with(b"VSRf")) {
-        let (mut frame, end) = (first.to_vec(), HEADER_SUM.end + number(&first[PAYLOAD_BYTES]) as usize);
+        let (mut frame, end) =
+            (first.to_vec(), HEADER_SUM.end + number(&first[PAYLOAD_BYTES]) as usize);
         while frame.len() < end {
             frame.extend(sectors.next().expect("frames are whole"));
         }
@@ -165,7 +167,9 @@ pub fn check(input: &[u8]) -> bool {
     let Some((&mode, input)) = input.split_first() else { return false };
     let Scratch(path) = &Scratch::new();
     let files = build(input);
-    files.iter().for_each(|(name, file)| fs::write(path.join(name), file).expect("cannot write a file"));
+    files
+        .iter()
+        .for_each(|(name, file)| fs::write(path.join(name), file).expect("cannot write a file"));
     let inspection = FileLog::new(path).inspect().ok().flatten();
     if let Some(inspection) = &inspection {
         assert!(inspection.snapshot <= inspection.commit && inspection.commit <= inspection.op);
@@ -175,7 +179,10 @@ pub fn check(input: &[u8]) -> bool {
         return inspection.is_some_and(|it| it.damage.is_none());
     }
     let after: BTreeMap<_, _> = read_directory(path).into_iter().collect();
-    assert!(files.iter().all(|(name, file)| after.get(name) == Some(file)), "the inspection changed a file");
+    assert!(
+        files.iter().all(|(name, file)| after.get(name) == Some(file)),
+        "the inspection changed a file"
+    );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     runtime.expect("cannot start a runtime").block_on(open_write_and_open_again(path))
 }
@@ -202,7 +209,9 @@ async fn open_write_and_open_again(path: &Path) -> bool {
     let second = match log.open(Persisted::default()).await {
         Ok(second) => second,
         // The write may have taken the last number of a frame or a segment.
-        Err(error) if error.to_string().contains(&format!("above the limit of {}", u64::MAX / 2)) => {
+        Err(error)
+            if error.to_string().contains(&format!("above the limit of {}", u64::MAX / 2)) =>
+        {
             return false;
         }
         Err(error) => panic!("the directory opened before: {error}"),

@@ -95,7 +95,8 @@ pub(crate) fn snapshot_file(input: &[u8]) -> (String, Vec<u8>) {
     let (state, protocol) = contents.split_at(state_bytes);
     let lengths = [protocol.len() as u64, state.len() as u64].map(u64::to_le_bytes).concat();
     let state_digest = digest(state).to_le_bytes();
-    let whole = [&fields[OP], &fields[TIMESTAMP], &lengths, &fields[HASH], &state_digest, protocol].concat();
+    let whole = [&fields[OP], &fields[TIMESTAMP], &lengths, &fields[HASH], &state_digest, protocol]
+        .concat();
     let whole = digest(&whole);
     xor(&mut fields[PROTOCOL_BYTES.start..STATE_BYTES.end], &lengths);
     xor(&mut fields[DIGEST], &whole.to_le_bytes());
@@ -111,14 +112,16 @@ pub(crate) fn described_backup(state: &[u8], description: &[u8]) -> Vec<u8> {
     let (fields, _) = split_padded(&[VERSION], PROTOCOL_SUM.end);
     let (_, file) = snapshot_file(&[&fields[..], &[state.len() as u8], state].concat());
     let fields =
-        [&file[MAGIC_BYTES..][..PROTOCOL_SUM.end], &(description.len() as u64).to_le_bytes()].concat();
+        [&file[MAGIC_BYTES..][..PROTOCOL_SUM.end], &(description.len() as u64).to_le_bytes()]
+            .concat();
     [&header(b"VSR snap", &fields, SECTOR), state, description].concat()
 }
 
 /// The inverse of [`snapshot_file`].
 pub(crate) fn snapshot_input(file: &[u8]) -> Vec<u8> {
     let mut fields = file[MAGIC_BYTES..][..PROTOCOL_SUM.end].to_vec();
-    let state_bytes = u8::try_from(number(&fields[STATE_BYTES])).expect("the states of seeds are small");
+    let state_bytes =
+        u8::try_from(number(&fields[STATE_BYTES])).expect("the states of seeds are small");
     fields[PROTOCOL_BYTES.start..].fill(0);
     [&fields[..], &[state_bytes], &file[SECTOR..]].concat()
 }

@@ -78,7 +78,10 @@ pub fn check(input: &[u8]) -> bool {
     let Some(value) = value else { return false };
     for form in [OPERATION, NAMED_OPERATION, STATE, NAMED_STATE] {
         // Compared as text, because NaN differs from itself.
-        assert_eq!(format!("{:?}", decode(form, &encode(form, &value))), format!("{:?}", Some(&value)));
+        assert_eq!(
+            format!("{:?}", decode(form, &encode(form, &value))),
+            format!("{:?}", Some(&value))
+        );
     }
     true
 }
@@ -96,7 +99,8 @@ fn decode(form: u8, mut bytes: &[u8]) -> Option<Value> {
 
 fn encode(form: u8, value: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let write = |frozen: Frozen, to: &mut Vec<u8>| frozen.write(to).expect("the state can be restored");
+    let write =
+        |frozen: Frozen, to: &mut Vec<u8>| frozen.write(to).expect("the state can be restored");
     match form {
         OPERATION => value.encode_checked(&mut bytes).expect("the operation can be decoded"),
         NAMED_OPERATION => value.encode_named(&mut bytes).expect("the operation can be decoded"),

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use std::{fmt::Debug, fs, io::Read, iter};
 use vsr_actor::{Backup, Commit, Frozen, Payload, Raw, Snapshot, StateMachine};
 use vsr_core::{OpNumber, RequestNumber, SessionId};
-use vsr_kv_store::{Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When};
+use vsr_kv_store::{
+    Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When,
+};
 
 const FILE: u8 = b'f';
 const TYPES: u8 = b't';
@@ -33,7 +35,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
     for (op, operation) in (1..).zip(operations()) {
         seeds.push(join(&[&tagged(STORE, &written(&store)), &encoded(&operation)]));
         seeds.push(tagged(OPERATION, &encoded(&operation)));
-        seeds.push(tagged(REPLY, &encoded(&store.apply(Moment { timestamp: op << 20, op }, &operation))));
+        seeds.push(tagged(
+            REPLY,
+            &encoded(&store.apply(Moment { timestamp: op << 20, op }, &operation)),
+        ));
     }
     seeds
 }
@@ -46,7 +51,11 @@ fn operations() -> Vec<Operation> {
         Operation::Set { key: key(), value: "value".into(), condition, get: true, expiry },
         Operation::Delete { keys: vec!["gone".into()] },
         Operation::GetMany { keys: vec![key(), "gone".into()] },
-        Operation::Expire { key: other(), when: When::At(1 << 40), condition: ExpiryCondition::Missing },
+        Operation::Expire {
+            key: other(),
+            when: When::At(1 << 40),
+            condition: ExpiryCondition::Missing,
+        },
         Operation::TimeToLive { key: other(), unit: TimeUnit::Seconds },
         Operation::Scan { cursor: 0, count: 10, pattern: Some("[a-z]*".into()), strings: true },
         Operation::Transaction {
@@ -103,11 +112,16 @@ fn check_file(input: &[u8]) -> bool {
         assert_eq!((loaded, &restored[..]), (backup, state));
     }
     let header = snapshot_header(&file);
-    let snapshot = vsr_core::Snapshot::assemble(header, protocol.to_vec().into(), state.to_vec().into());
+    let snapshot =
+        vsr_core::Snapshot::assemble(header, protocol.to_vec().into(), state.to_vec().into());
     let Some(sessions) = snapshot.expect("the file was verified").sessions() else { return false };
     for (slot, number) in [(0, 1), (1, 2)] {
         for request in (0..16).chain([u64::MAX]) {
-            let _ = sessions.lookup(SessionId { slot, number: OpNumber(number) }, RequestNumber(request), 0);
+            let _ = sessions.lookup(
+                SessionId { slot, number: OpNumber(number) },
+                RequestNumber(request),
+                0,
+            );
         }
     }
     true
@@ -122,7 +136,9 @@ fn check_store(mut input: &[u8]) -> bool {
     let parts = iter::repeat_with(|| take_part(&mut input)).take(OPERATIONS_MAX);
     let operations = parts.filter_map(|part| Operation::decode(part.to_vec().into()).ok());
     // After a flush the snapshot lists every shard, and its size no longer follows from the input's.
-    for operation in operations.filter(|it| !matches!(it, Operation::Flush | Operation::Transaction { .. })) {
+    for operation in
+        operations.filter(|it| !matches!(it, Operation::Flush | Operation::Transaction { .. }))
+    {
         let op = store.op().saturating_add(1);
         let reply = store.apply(Moment { timestamp: op.saturating_mul(1 << 20), op }, &operation);
         assert_eq!(Reply::decode(encoded(&reply).into()), Ok(reply));

@@ -12,7 +12,8 @@ use std::{
 };
 use vsr_actor::{FileLog, LogStorage, Payload, Persisted, Snapshot};
 use vsr_core::{
-    ClusterId, EpochNumber, GroupId, Incarnation, Membership, OpNumber, Record, ReplicaId, ViewNumber,
+    ClusterId, EpochNumber, GroupId, Incarnation, Membership, OpNumber, Record, ReplicaId,
+    ViewNumber,
 };
 use vsr_kv_store::Store;
 use vsr_test::prng::Prng;
@@ -38,11 +39,20 @@ fn mutate(prng: &mut Prng, input: &mut Vec<u8>) {
     }
 }
 
-fn survives_mutations(seeds: fn() -> Vec<Vec<u8>>, check: fn(&[u8]) -> bool, passes: usize, count: usize) {
+fn survives_mutations(
+    seeds: fn() -> Vec<Vec<u8>>,
+    check: fn(&[u8]) -> bool,
+    passes: usize,
+    count: usize,
+) {
     let _turn = alone();
     let (seeds, mut prng) = (seeds(), Prng::new(1));
     for seed in &seeds {
-        assert!(with_bounded_memory(check, seed, passes), "a seed was refused: {}", seed.escape_ascii());
+        assert!(
+            with_bounded_memory(check, seed, passes),
+            "a seed was refused: {}",
+            seed.escape_ascii()
+        );
     }
     let mut accepted = 0;
     for seed in seeds.iter().cycle().take(count) {
@@ -51,7 +61,10 @@ fn survives_mutations(seeds: fn() -> Vec<Vec<u8>>, check: fn(&[u8]) -> bool, pas
         accepted += usize::from(with_bounded_memory(check, &input, passes));
     }
     // If few are accepted, a checksum hides the parser.
-    assert!((count / 20..count * 19 / 20).contains(&accepted), "{accepted} of {count} were accepted");
+    assert!(
+        (count / 20..count * 19 / 20).contains(&accepted),
+        "{accepted} of {count} were accepted"
+    );
 }
 
 #[test]
@@ -95,7 +108,8 @@ fn record() -> Vec<u8> {
 fn the_announced_length_of_an_address_allocates_nothing() {
     let _turn = alone();
     let mut bytes = record();
-    let at = bytes.windows(7).position(|it| it == b"address").expect("the address is encoded as it is");
+    let at =
+        bytes.windows(7).position(|it| it == b"address").expect("the address is encoded as it is");
     bytes[at - 8..at].copy_from_slice(&(100_u64 << 20).to_le_bytes());
     assert!(!with_bounded_memory(|bytes| Record::decode(bytes).is_ok(), &bytes, 1));
 }
@@ -119,7 +133,11 @@ fn the_announced_length_of_a_key_allocates_little() {
     // Version, timestamp, op, no shards that lost keys, one key; its op, no expiry, its length.
     let snapshot =
         [&[3][..], &[0; 24], &1_u64.to_le_bytes(), &[0; 9], &(16_u32 << 20).to_le_bytes()].concat();
-    assert!(!with_bounded_memory(|mut bytes| Store::default().restore(&mut bytes).is_ok(), &snapshot, 1));
+    assert!(!with_bounded_memory(
+        |mut bytes| Store::default().restore(&mut bytes).is_ok(),
+        &snapshot,
+        1
+    ));
 }
 
 #[test]
@@ -127,8 +145,16 @@ fn the_announced_length_of_a_string_in_an_operation_allocates_nothing() {
     let _turn = alone();
     // Below the size limit of an operation, which would otherwise refuse it.
     let length = (32_u64 << 20).to_le_bytes();
-    assert!(!with_bounded_memory(|bytes| String::decode(bytes.to_vec().into()).is_ok(), &length, 1));
-    assert!(!with_bounded_memory(|bytes| bytes::Bytes::decode(bytes.to_vec().into()).is_ok(), &length, 1));
+    assert!(!with_bounded_memory(
+        |bytes| String::decode(bytes.to_vec().into()).is_ok(),
+        &length,
+        1
+    ));
+    assert!(!with_bounded_memory(
+        |bytes| bytes::Bytes::decode(bytes.to_vec().into()).is_ok(),
+        &length,
+        1
+    ));
 }
 
 #[test]
@@ -136,7 +162,11 @@ fn restoring_a_number_as_a_string_is_an_error() {
     let _turn = alone();
     let mut snapshot = Vec::new();
     (1_u64 << 60).snapshot().write(&mut snapshot).expect("writing to memory cannot fail");
-    assert!(!with_bounded_memory(|mut bytes| String::new().restore(&mut bytes).is_ok(), &snapshot, 1));
+    assert!(!with_bounded_memory(
+        |mut bytes| String::new().restore(&mut bytes).is_ok(),
+        &snapshot,
+        1
+    ));
 }
 
 #[test]
@@ -195,9 +225,12 @@ async fn the_highest_number_of_a_segment_is_refused() {
     let _turn = alone();
     let Scratch(path) = &Scratch::new();
     fs::write(path.join("log-ffffffffffffffff"), []).expect("cannot write a file");
-    let error = FileLog::new(path).open(Persisted::default()).await.expect_err("no segment can follow it");
+    let error =
+        FileLog::new(path).open(Persisted::default()).await.expect_err("no segment can follow it");
     assert!(
-        error.to_string().contains("log-ffffffffffffffff is invalid: it gives a segment the number"),
+        error
+            .to_string()
+            .contains("log-ffffffffffffffff is invalid: it gives a segment the number"),
         "{error}"
     );
 }

@@ -43,7 +43,11 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let Scratch(directory) = &Scratch::new();
     let (log, config) = (FileLog::new(directory), Config::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    let seeded = runtime.expect("cannot start a runtime").block_on(log.seed(ReplicaId(0), &config, ledger()));
+    let seeded = runtime.expect("cannot start a runtime").block_on(log.seed(
+        ReplicaId(0),
+        &config,
+        ledger(),
+    ));
     seeded.expect("the directory is empty");
     let written = fs::read(directory.join("types")).expect("a new group describes its types");
     vec![FORMAT_1.into(), [&written[..1], &written[FORMAT_2.len() + 8..]].concat()]

@@ -67,7 +67,9 @@ impl Bank {
                 }
                 _ => Receipt::Refused,
             },
-            Order::Balance { of } => Receipt::Amount(self.accounts.get(&of).copied().unwrap_or_default()),
+            Order::Balance { of } => {
+                Receipt::Amount(self.accounts.get(&of).copied().unwrap_or_default())
+            }
             Order::Richest => Receipt::Name(richest(self.accounts.iter())),
             Order::WakeMeIn { milliseconds } => {
                 self.alarm = Some(now + milliseconds * 1_000_000);
@@ -164,7 +166,8 @@ fn without_faults_nothing_breaks() {
     let simulation = || Simulation::new(1, Bank::default).workload(order).seeds(5);
     let report = simulation().faults(Faults::none()).run().unwrap();
     assert_eq!((report.crashes, report.partitions), (0, 0), "{report}");
-    let report = simulation().faults(Faults { partitions: false, ..Faults::harsh() }).run().unwrap();
+    let report =
+        simulation().faults(Faults { partitions: false, ..Faults::harsh() }).run().unwrap();
     assert!(report.crashes > 0 && report.partitions == 0, "{report}");
     let report = simulation().faults(Faults { crashes: false, ..Faults::harsh() }).run().unwrap();
     assert!(report.crashes == 0 && report.partitions > 0, "{report}");
@@ -176,7 +179,8 @@ fn without_faults_nothing_breaks() {
 
 #[test]
 fn same_seed_is_the_same_report() {
-    let report = |seed| Simulation::new(seed, Bank::default).workload(order).seeds(3).run().unwrap();
+    let report =
+        |seed| Simulation::new(seed, Bank::default).workload(order).seeds(3).run().unwrap();
     assert_eq!(report(7), report(7));
     assert_ne!(report(7).trace_hash, report(8).trace_hash);
 }
@@ -227,7 +231,9 @@ fn a_static_counter_is_found() {
     static EXECUTED: AtomicU64 = AtomicU64::new(0);
     #[derive(Default, Serialize, Deserialize)]
     struct Global;
-    machine!(Global, |_this, _commit, _order| Receipt::Amount(EXECUTED.fetch_add(1, Ordering::Relaxed)));
+    machine!(Global, |_this, _commit, _order| Receipt::Amount(
+        EXECUTED.fetch_add(1, Ordering::Relaxed)
+    ));
     let failure = wrong(Global::default);
     assert_eq!(failure.property, "determinism", "{failure}");
     // The run that tells the story begins with another number.
@@ -296,7 +302,8 @@ fn replies_are_those_of_the_model() {
         Order::Transfer { amount: 13, .. } => Receipt::Amount(13),
         order => this.0.execute(commit.timestamp, &order),
     });
-    let simulation = || Simulation::new(1, Generous::default).workload(timeless).readable().seeds(FEW);
+    let simulation =
+        || Simulation::new(1, Generous::default).workload(timeless).readable().seeds(FEW);
     simulation().run().unwrap();
     let failure = simulation().model::<Ledger>().run().unwrap_err();
     assert_eq!(failure.property, "model", "{failure}");
@@ -323,7 +330,8 @@ fn an_operation_that_does_not_survive_its_encoding_is_named() {
         }
     }
     let sparse = |random: &mut Prng, _client| Sparse { note: None, amount: random.below(9) };
-    let failure = Simulation::new(1, Sum::default).workload(sparse).readable().seeds(FEW).run().unwrap_err();
+    let failure =
+        Simulation::new(1, Sum::default).workload(sparse).readable().seeds(FEW).run().unwrap_err();
     assert_eq!(failure.property, "round trip", "{failure}");
     assert!(failure.what.contains("its operation") && failure.what.contains("Sparse"), "{failure}");
 }
@@ -363,7 +371,8 @@ fn a_reply_that_does_not_survive_its_encoding_is_named() {
 #[test]
 fn a_simulation_that_always_fails() {
     let poor = |bank: &Bank| if bank.deposited < 100 { Ok(()) } else { Err("rich".into()) };
-    let failure = Simulation::new(1, Bank::default).workload(order).invariant(poor).run().unwrap_err();
+    let failure =
+        Simulation::new(1, Bank::default).workload(order).invariant(poor).run().unwrap_err();
     println!("{failure}");
 }
 
@@ -380,7 +389,8 @@ fn the_message_alone_is_enough_to_see_it_again() {
     };
     let message = told(None, &[NAME, "--exact"]);
     // VSR_SEED=1 cargo test -p vsr-protocol-tests simulation::… -- --exact
-    let again = message.lines().find_map(|line| line.strip_prefix("again: ")).expect("a line to copy");
+    let again =
+        message.lines().find_map(|line| line.strip_prefix("again: ")).expect("a line to copy");
     let words: Vec<_> = again.split(' ').collect();
     let seed = words[0].strip_prefix("VSR_SEED=").expect("the seed");
     assert_eq!(seed, "1");
@@ -400,7 +410,12 @@ fn the_message_alone_is_enough_to_see_it_again() {
 #[test]
 fn small_groups_are_simulated_too() {
     for replicas in [1, 2] {
-        Simulation::new(1, Bank::default).replicas(replicas).workload(order).seeds(3).run().unwrap();
+        Simulation::new(1, Bank::default)
+            .replicas(replicas)
+            .workload(order)
+            .seeds(3)
+            .run()
+            .unwrap();
     }
 }
 

@@ -215,7 +215,8 @@ fn nondeterminism_from_the_factory_is_not_blamed_on_the_snapshot() {
         made.set(made.get() + 1);
         Numbered { late: made.get() > 7 }
     };
-    let failure = Simulation::new(1, factory).workload(order).faults(Faults::none()).run().unwrap_err();
+    let failure =
+        Simulation::new(1, factory).workload(order).faults(Faults::none()).run().unwrap_err();
     assert_eq!(failure.property, "determinism", "{failure}");
 }
 
@@ -254,7 +255,9 @@ fn a_snapshot_that_shows_later_changes_is_found() {
         fn snapshot(&self) -> Frozen {
             // Read when it is written out, not now.
             let number = Arc::clone(&self.0);
-            Frozen::new(move |to: &mut dyn Write| to.write_all(&number.load(Ordering::Relaxed).to_le_bytes()))
+            Frozen::new(move |to: &mut dyn Write| {
+                to.write_all(&number.load(Ordering::Relaxed).to_le_bytes())
+            })
         }
         fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
             let mut number = [0; 8];
@@ -263,7 +266,9 @@ fn a_snapshot_that_shows_later_changes_is_found() {
             Ok(())
         }
     }
-    machine!(Shared, |this, _commit, _order| Receipt::Amount(this.0.fetch_add(1, Ordering::Relaxed)));
+    machine!(Shared, |this, _commit, _order| Receipt::Amount(
+        this.0.fetch_add(1, Ordering::Relaxed)
+    ));
     let failure = wrong(Shared::default);
     assert_eq!(failure.property, "snapshot", "{failure}");
 }

@@ -77,7 +77,13 @@ impl Place for BadPlace {
 
     fn storage(&mut self) -> Bad {
         let (fault, kept) = (self.fault, self.kept.clone());
-        Bad { fault, kept, held: Arc::default(), persisted: Persisted::default(), mixed: Arc::default() }
+        Bad {
+            fault,
+            kept,
+            held: Arc::default(),
+            persisted: Persisted::default(),
+            mixed: Arc::default(),
+        }
     }
 
     fn lose_log(&mut self) -> bool {
@@ -160,7 +166,8 @@ impl LogStorage for Bad {
         if self.fault == Fault::KeepsFirstRecord && write.id.boot > 1 {
             write.record = None;
         }
-        let nothing = write.record.is_none() && write.entries.is_empty() && write.snapshot.is_none();
+        let nothing =
+            write.record.is_none() && write.entries.is_empty() && write.snapshot.is_none();
         if self.fault == Fault::SilentAboutNothing && nothing {
             return Ok(Appended::Pending);
         }

@@ -22,7 +22,9 @@ impl Place for Directory {
     type Storage = FileLog;
 
     fn storage(&mut self) -> FileLog {
-        FileLog::new(self.path.join("log")).durability(self.durability).segment_bytes(self.segment_bytes)
+        FileLog::new(self.path.join("log"))
+            .durability(self.durability)
+            .segment_bytes(self.segment_bytes)
     }
 
     fn lose_log(&mut self) -> bool {

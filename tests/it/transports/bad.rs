@@ -140,8 +140,10 @@ impl Network for Bad {
             tokio::spawn(async move {
                 while let Some((to, bytes)) = parcels.recv().await {
                     let sender = shared.senders.lock().unwrap().get(&to).cloned();
-                    let hanging = shared.stalled.lock().unwrap().get(&to).map(watch::Sender::subscribe);
-                    let (Some(AnySender::Bounded(sender)), Some(mut hanging)) = (sender, hanging) else {
+                    let hanging =
+                        shared.stalled.lock().unwrap().get(&to).map(watch::Sender::subscribe);
+                    let (Some(AnySender::Bounded(sender)), Some(mut hanging)) = (sender, hanging)
+                    else {
                         continue;
                     };
                     // As if a response were awaited, for a while.
@@ -152,7 +154,13 @@ impl Network for Bad {
                 }
             });
         }
-        BadEnd { fault: self.fault, shared: self.shared.clone(), known: BTreeMap::new(), queue, count: 0 }
+        BadEnd {
+            fault: self.fault,
+            shared: self.shared.clone(),
+            known: BTreeMap::new(),
+            queue,
+            count: 0,
+        }
     }
 
     async fn intrude(&mut self, id: ReplicaId, inbox: Inbox) -> Option<BadEnd> {
@@ -273,7 +281,12 @@ async fn catches(check: Check, fault: Fault, told: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn a_transport_that_corrupts_messages_is_detected() {
-    catches(Check::EveryKindArrivesIntact, Fault::Mangles, "received a message that was never sent").await;
+    catches(
+        Check::EveryKindArrivesIntact,
+        Fault::Mangles,
+        "received a message that was never sent",
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -288,7 +301,8 @@ async fn a_transport_that_delivers_to_the_wrong_replica_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transport_that_panics_on_a_full_queue_is_detected() {
-    catches(Check::SendingNeverWaits, Fault::Panics, "panicked at message 1025 of 5017: no room").await;
+    catches(Check::SendingNeverWaits, Fault::Panics, "panicked at message 1025 of 5017: no room")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,7 +327,8 @@ async fn a_transport_that_does_not_check_the_sender_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transport_that_never_reconnects_is_detected() {
-    catches(Check::ARestartedPeerIsReachedAgain, Fault::NeverReconnects, "after R1 was restarted").await;
+    catches(Check::ARestartedPeerIsReachedAgain, Fault::NeverReconnects, "after R1 was restarted")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -343,7 +358,8 @@ async fn a_transport_that_blocks_on_a_full_queue_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transport_that_delivers_nothing_fails_the_bad_network_check() {
-    catches(Check::ABadNetworkLosesNothing, Fault::Mute, "only 0 of 120 requests were answered").await;
+    catches(Check::ABadNetworkLosesNothing, Fault::Mute, "only 0 of 120 requests were answered")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]

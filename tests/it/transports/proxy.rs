@@ -71,7 +71,12 @@ impl Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, target: Target, stalled: watch::Receiver<bool>, cuts: Option<Cuts>) {
+async fn accept(
+    listener: TcpListener,
+    target: Target,
+    stalled: watch::Receiver<bool>,
+    cuts: Option<Cuts>,
+) {
     let mut connections = JoinSet::new();
     loop {
         let (stream, _) = listener.accept().await.expect("a listener on loopback goes on");

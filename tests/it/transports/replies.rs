@@ -73,7 +73,10 @@ vsr_test::replies_conformance!(office(Fault::None), start_paused = true);
 async fn catches(check: ReplyCheck, fault: Fault, told: &str) {
     let failure = run(check, office(fault)).await.expect_err("it is broken");
     let text = failure.to_string();
-    assert!(text.starts_with(check.name()) && text.contains(told) && text.contains(check.duty()), "{text}");
+    assert!(
+        text.starts_with(check.name()) && text.contains(told) && text.contains(check.duty()),
+        "{text}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,7 +86,12 @@ async fn a_reply_transport_that_answers_twice_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reply_transport_that_loses_replies_is_detected() {
-    catches(ReplyCheck::EachIsAnsweredOnce, Fault::LosesReplies, "never answered, nor were 11 more").await;
+    catches(
+        ReplyCheck::EachIsAnsweredOnce,
+        Fault::LosesReplies,
+        "never answered, nor were 11 more",
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -93,7 +101,12 @@ async fn a_reply_transport_that_mixes_up_callers_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reply_transport_that_loses_errors_is_detected() {
-    catches(ReplyCheck::ErrorsAreAnswersToo, Fault::LosesErrors, "never answered, nor were 19 more").await;
+    catches(
+        ReplyCheck::ErrorsAreAnswersToo,
+        Fault::LosesErrors,
+        "never answered, nor were 19 more",
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -56,8 +56,10 @@ impl Sockets {
 
     /// All ways that lead to or from a replica.
     fn ways(&self, id: ReplicaId) -> impl Iterator<Item = &Proxy> {
-        let ways =
-            self.ends.iter().flat_map(|(from, end)| end.ways.iter().map(move |(to, way)| (from, to, way)));
+        let ways = self
+            .ends
+            .iter()
+            .flat_map(|(from, end)| end.ways.iter().map(move |(to, way)| (from, to, way)));
         ways.filter(move |(from, to, _)| **from == id || **to == id).map(|(.., way)| way)
     }
 }
@@ -67,7 +69,12 @@ fn secret(secret: &str) -> PeerSecurity {
 }
 
 impl Sockets {
-    async fn start(&mut self, id: ReplicaId, inbox: Inbox, security: Option<PeerSecurity>) -> TcpTransport {
+    async fn start(
+        &mut self,
+        id: ReplicaId,
+        inbox: Inbox,
+        security: Option<PeerSecurity>,
+    ) -> TcpTransport {
         let mut ways = BTreeMap::new();
         for to in self.ids.iter().copied().filter(|to| *to != id) {
             let listening = self.listening.clone();
@@ -97,7 +104,9 @@ impl Network for Sockets {
 
     async fn intrude(&mut self, id: ReplicaId, inbox: Inbox) -> Option<TcpTransport> {
         self.security.as_ref()?;
-        Some(self.start(id, inbox, Some(secret("of somebody who is no member of this group"))).await)
+        Some(
+            self.start(id, inbox, Some(secret("of somebody who is no member of this group"))).await,
+        )
     }
 
     async fn disconnect(&mut self, id: ReplicaId) {

@@ -127,7 +127,11 @@ impl Actor for Ledger {
     type Message = Instruction;
     type Reply = Result<String, String>;
 
-    fn handle_commit(&mut self, _: &mut ActorContext<Self>, instruction: Instruction) -> Self::Reply {
+    fn handle_commit(
+        &mut self,
+        _: &mut ActorContext<Self>,
+        instruction: Instruction,
+    ) -> Self::Reply {
         match instruction {
             Instruction::Debit(payment) if payment.is_declined => return Err("declined".into()),
             Instruction::Debit(payment) => {

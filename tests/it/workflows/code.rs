@@ -46,7 +46,8 @@ pub(crate) fn effects(programs: &Arc<[Program]>, release: usize, bank: &Bank) ->
     let programs = programs.clone();
     let bank = bank.clone();
     Effects::new().workflow(move |job, cx| {
-        let code = Code { cx, bank: bank.clone(), style: programs[0].style, signals: AtomicU64::new(0) };
+        let code =
+            Code { cx, bank: bank.clone(), style: programs[0].style, signals: AtomicU64::new(0) };
         code.job(job, programs.clone(), release)
     })
 }
@@ -59,7 +60,12 @@ struct Code {
 }
 
 impl Code {
-    async fn job(self, job: Job, programs: Arc<[Program]>, release: usize) -> Result<u64, WorkflowError> {
+    async fn job(
+        self,
+        job: Job,
+        programs: Arc<[Program]>,
+        release: usize,
+    ) -> Result<u64, WorkflowError> {
         match job {
             Job::Truck => self.sleep(12).await?,
             Job::Payment(payment) => {
@@ -111,7 +117,9 @@ impl Code {
                     let (first, second) = tokio::join!(self.run(&pair[0]), self.run(&pair[1]));
                     first.and(second)
                 }
-                Node::TryJoin(pair) => tokio::try_join!(self.run(&pair[0]), self.run(&pair[1])).map(drop),
+                Node::TryJoin(pair) => {
+                    tokio::try_join!(self.run(&pair[0]), self.run(&pair[1])).map(drop)
+                }
                 Node::Buffered(nodes, seconds) => self.buffered(nodes, *seconds).await,
                 Node::Ship => self.ship().await,
             }
@@ -132,8 +140,9 @@ impl Code {
     async fn await_wish(&self, seconds: u64) -> Done {
         let count = || self.cx.state(|wishes| wishes.numbers.len());
         let before = count();
-        let wait =
-            self.cx.wait_until(Duration::from_secs(seconds), move |wishes| wishes.numbers.len() > before);
+        let wait = self
+            .cx
+            .wait_until(Duration::from_secs(seconds), move |wishes| wishes.numbers.len() > before);
         assert_eq!(wait.await?, count() > before, "the wait disagrees with the state");
 
         file_wishes(&self.cx, &self.bank).await
@@ -178,7 +187,10 @@ impl Code {
         match payment.via {
             Via::Step => {
                 _ = refund
-                    .tie(cx, cx.step(&STEP_NAMES[payment.name], move |attempt| charge(payment, attempt)))
+                    .tie(
+                        cx,
+                        cx.step(&STEP_NAMES[payment.name], move |attempt| charge(payment, attempt)),
+                    )
                     .await?
             }
             Via::StepWith => _ = refund.tie(cx, cx.step_with("charge", payment, charge)).await?,
@@ -239,7 +251,9 @@ impl Refund {
         match via {
             Via::Step => cx.step("refund", move |attempt| refund(item, attempt)).await?,
             Via::StepWith | Via::Child => cx.step_with("refund", item, refund).await?,
-            Via::Call | Via::Send => reply = cx.call::<Ledger>(cx.key(), Instruction::Credit(item)).await?,
+            Via::Call | Via::Send => {
+                reply = cx.call::<Ledger>(cx.key(), Instruction::Credit(item)).await?
+            }
         }
         if undo == Undo::AfterWithMail {
             cx.step("mail", async move |_| self.bank.check_open()).await?;

@@ -84,11 +84,13 @@ impl Group {
         use Trouble::*;
 
         let mut random = Random(seed);
-        let rare = [Retry, Eviction, Outage, Failover, SmallLimits, Hold, Command, Deletion, Deploy];
+        let rare =
+            [Retry, Eviction, Outage, Failover, SmallLimits, Hold, Command, Deletion, Deploy];
         let mut troubles = vec![Cancellation, Signal];
         troubles.extend(rare.into_iter().filter(|_| random.below(3) == 0));
 
-        let mut group = Self::start(random, style, if troubles.contains(&Failover) { 3 } else { 1 }).await;
+        let mut group =
+            Self::start(random, style, if troubles.contains(&Failover) { 3 } else { 1 }).await;
         for index in 0..PROGRAMS {
             group.place_order(index).await;
         }
@@ -116,8 +118,9 @@ impl Group {
     async fn start(mut random: Random, style: Style, replicas: usize) -> Self {
         evict_workflows(false);
         let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random, style)).collect();
-        let builder =
-            Cluster::builder(replicas, Machine::default).config(config()).seed(random.below(1 << 32));
+        let builder = Cluster::builder(replicas, Machine::default)
+            .config(config())
+            .seed(random.below(1 << 32));
         let cluster = builder.start().await.unwrap();
         let bank = Bank::default();
         let runner = tokio::spawn(effects(&programs, 0, &bank).run_in(&cluster)).abort_handle();
@@ -191,7 +194,8 @@ impl Group {
             Trouble::Command => self.command().await,
             // Only one, because nothing is promised for it.
             Trouble::Deletion => {
-                self.treatments[0].is_deleted |= self.system.delete_workflow(Job::NAME, "0").await.is_ok()
+                self.treatments[0].is_deleted |=
+                    self.system.delete_workflow(Job::NAME, "0").await.is_ok()
             }
             Trouble::Deploy => self.deploy().await,
             Trouble::Restore => self.restore().await,
@@ -226,7 +230,10 @@ impl Group {
         for info in self.system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows {
             let Ok(index) = info.key.parse::<usize>() else { continue };
             if info.status == WorkflowStatus::UndoFailed && self.random.below(2) == 0 {
-                assert_eq!(self.system.resolve_workflow(Job::NAME, &info.key, "refunded").await, Ok(true));
+                assert_eq!(
+                    self.system.resolve_workflow(Job::NAME, &info.key, "refunded").await,
+                    Ok(true)
+                );
                 self.treatments[index].resolved = Some((Instant::now(), info.cause.unwrap()));
             }
         }
@@ -298,7 +305,9 @@ impl Group {
             .read_linearizable(move |actors| effects.check_workflows(actors))
             .await
             .unwrap();
-        for (workflow, _) in check.warnings.iter().filter(|(_, text)| text.contains("another message")) {
+        for (workflow, _) in
+            check.warnings.iter().filter(|(_, text)| text.contains("another message"))
+        {
             self.treatments[workflow.key().parse::<usize>().unwrap()].was_warned_of = true;
         }
         self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
@@ -341,7 +350,9 @@ impl Group {
         for round in 1..=16 {
             self.system.retry_dead_letters(None).await.unwrap();
             let mut unfinished = self.system.workflows(Job::NAME, None).await.unwrap();
-            unfinished.retain(|info| info.ended_at.is_none() || info.status == WorkflowStatus::UndoFailed);
+            unfinished.retain(|info| {
+                info.ended_at.is_none() || info.status == WorkflowStatus::UndoFailed
+            });
             if unfinished.is_empty() {
                 return;
             }

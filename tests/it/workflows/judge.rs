@@ -40,17 +40,32 @@ impl<'a> Case<'a> {
 
         let books = group.bank.books();
         let requests = books.requests.values().filter(|(order, ..)| *order == key);
-        let mut bookings: Vec<_> = requests.map(|(_, booking, time)| (*booking, Some(*time))).collect();
+        let mut bookings: Vec<_> =
+            requests.map(|(_, booking, time)| (*booking, Some(*time))).collect();
         bookings.extend(ledger.bookings.into_iter().map(|booking| (booking, None)));
         let copies = books.copies.get(&key).cloned().unwrap_or_default();
-        Some(Self { group, program: &group.programs[index], treatment, info, bookings, copies, state })
+        Some(Self {
+            group,
+            program: &group.programs[index],
+            treatment,
+            info,
+            bookings,
+            copies,
+            state,
+        })
     }
 
     pub(crate) fn judge(&self) -> Verdict {
-        let charges = self.bookings.iter().filter(|(booking, _)| !matches!(booking, Booking::Refund(_)));
-        let doubled =
-            if self.group.had(Trouble::Restore) { "charged twice after a restore" } else { "charged twice" };
-        charges.into_iter().try_for_each(|(booking, _)| require(self.count(*booking) == 1, doubled))?;
+        let charges =
+            self.bookings.iter().filter(|(booking, _)| !matches!(booking, Booking::Refund(_)));
+        let doubled = if self.group.had(Trouble::Restore) {
+            "charged twice after a restore"
+        } else {
+            "charged twice"
+        };
+        charges
+            .into_iter()
+            .try_for_each(|(booking, _)| require(self.count(*booking) == 1, doubled))?;
         self.check_updates()?;
         if let Some((time, cause)) = &self.treatment.resolved {
             return self.check_resolution(*time, cause);
@@ -60,14 +75,17 @@ impl<'a> Case<'a> {
             WorkflowStatus::Running => return Err("waits for nothing"),
             // It may have taken a path of each release.
             WorkflowStatus::Stuck if self.was_changed() => return Ok(()),
-            WorkflowStatus::Stuck | WorkflowStatus::UndoFailed => return Err("cannot be continued"),
+            WorkflowStatus::Stuck | WorkflowStatus::UndoFailed => {
+                return Err("cannot be continued");
+            }
             _ if self.treatment.was_warned_of => {
                 return require(self.was_changed(), "warned of without a change");
             }
             _ => {}
         }
 
-        let is_filed = self.state.numbers.is_empty() || self.copies.iter().any(|copy| copy.is_closed);
+        let is_filed =
+            self.state.numbers.is_empty() || self.copies.iter().any(|copy| copy.is_closed);
         require(is_filed, "an update has not reached the bank")?;
         self.check_reason()?;
         self.check_ending()?;
@@ -90,7 +108,8 @@ impl<'a> Case<'a> {
     /// Returns the wishes that were promised for this copy or an earlier one.
     fn promised(&self, copy: u64) -> Vec<u64> {
         let receipts = self.treatment.receipts.iter();
-        let due = receipts.filter(|receipt| receipt.first_copy().is_some_and(|first| first <= copy));
+        let due =
+            receipts.filter(|receipt| receipt.first_copy().is_some_and(|first| first <= copy));
         due.map(|receipt| receipt.number).collect()
     }
 
@@ -111,8 +130,9 @@ impl<'a> Case<'a> {
         }
 
         let last = self.treatment.receipts.iter().rfind(|receipt| receipt.first_copy().is_some());
-        let is_late =
-            last.zip(self.treatment.cancelled_at).is_some_and(|(receipt, time)| receipt.sent_at > time);
+        let is_late = last
+            .zip(self.treatment.cancelled_at)
+            .is_some_and(|(receipt, time)| receipt.sent_at > time);
         require(!is_late || self.info.committed, "updated after the cancellation")
     }
 
@@ -120,11 +140,18 @@ impl<'a> Case<'a> {
         require(self.info.error.as_ref() == Some(cause), "resolved with another error")?;
 
         // Its children are not resolved, and may still refund.
-        let steps =
-            self.program.leaves(0).into_iter().filter_map(Node::payment).filter(|payment| payment.is_step());
+        let steps = self
+            .program
+            .leaves(0)
+            .into_iter()
+            .filter_map(Node::payment)
+            .filter(|payment| payment.is_step());
         let refunds: Vec<_> = steps.map(|payment| Booking::Refund(payment.item)).collect();
         let mut later = self.bookings.iter().filter(|(_, time)| *time > Some(resolved_at));
-        require(!later.any(|(booking, _)| refunds.contains(booking)), "refunded after its resolution")
+        require(
+            !later.any(|(booking, _)| refunds.contains(booking)),
+            "refunded after its resolution",
+        )
     }
 
     fn check_reason(&self) -> Verdict {
@@ -132,14 +159,19 @@ impl<'a> Case<'a> {
         let leaves = [self.program.leaves(0), self.program.leaves(1)].concat();
         match error.reason() {
             None => require(!error.to_string().starts_with(REFUSAL), "a failure has lost its type"),
-            Some(Refusal::SoldOut) => require(leaves.contains(&&Node::Fail), "rejected without a cause"),
+            Some(Refusal::SoldOut) => {
+                require(leaves.contains(&&Node::Fail), "rejected without a cause")
+            }
             Some(Refusal::Declined(item)) => {
                 let mut payments = leaves.into_iter().filter_map(Node::payment);
                 let declined = payments.find(|payment| payment.item == item && payment.is_declined);
                 let payment = declined.ok_or("rejected without a cause")?;
 
                 let is_tied = payment.is_step() && payment.undo == Undo::Tied;
-                require(!is_tied || self.count(Booking::Refund(item)) == 0, "a rejected step was undone")
+                require(
+                    !is_tied || self.count(Booking::Refund(item)) == 0,
+                    "a rejected step was undone",
+                )
             }
         }
     }
@@ -151,12 +183,15 @@ impl<'a> Case<'a> {
             Some(WorkflowError::Cancelled) => {
                 require(self.treatment.cancelled_at.is_some(), "cancelled without a request")
             }
-            Some(WorkflowError::JournalFull | WorkflowError::Refused(_)) if self.group.had(SmallLimits) => {
+            Some(WorkflowError::JournalFull | WorkflowError::Refused(_))
+                if self.group.had(SmallLimits) =>
+            {
                 Err("failed because of a limit")
             }
             Some(WorkflowError::Failed(reason)) if reason == TOO_SLOW => {
                 let is_slow = |node: &&Node| matches!(node, Node::Timeout(payment, limit) if 2 * payment.seconds >= *limit);
-                let was_delayed = self.had_any(&[Failover, SmallLimits, Hold, Command, Deploy, Restore]);
+                let was_delayed =
+                    self.had_any(&[Failover, SmallLimits, Hold, Command, Deploy, Restore]);
                 require(
                     was_delayed || self.program.leaves(0).iter().any(is_slow),
                     "the later outcome has won",
@@ -165,8 +200,14 @@ impl<'a> Case<'a> {
             Some(_) => Ok(()),
             None => {
                 let read: u64 = self.info.output.as_ref().unwrap().decode().unwrap();
-                require(read + self.info.unread_signals == self.treatment.signals, "a signal is lost")?;
-                require(self.count(Booking::Tip) == usize::from(self.program.tips), "a message is lost")
+                require(
+                    read + self.info.unread_signals == self.treatment.signals,
+                    "a signal is lost",
+                )?;
+                require(
+                    self.count(Booking::Tip) == usize::from(self.program.tips),
+                    "a message is lost",
+                )
             }
         }
     }
@@ -180,10 +221,17 @@ impl<'a> Case<'a> {
         else {
             return Ok(());
         };
-        let steps =
-            self.program.leaves(0).into_iter().filter_map(Node::payment).filter(|payment| payment.is_step());
+        let steps = self
+            .program
+            .leaves(0)
+            .into_iter()
+            .filter_map(Node::payment)
+            .filter(|payment| payment.is_step());
         let last_charge = steps.filter_map(|payment| self.charged_at(payment)).max();
-        require(last_charge.is_none_or(|time| time <= cancelled_at), "a step began after the cancellation")
+        require(
+            last_charge.is_none_or(|time| time <= cancelled_at),
+            "a step began after the cancellation",
+        )
     }
 
     fn charged_at(&self, payment: Payment) -> Option<Instant> {
@@ -198,20 +246,31 @@ impl<'a> Case<'a> {
             "shipped, but not paid for",
         )?;
 
-        let releases = [0, usize::from(self.was_changed())].map(|release| self.program.leaves(release));
+        let releases =
+            [0, usize::from(self.was_changed())].map(|release| self.program.leaves(release));
         for leaves in &releases {
             let committed =
                 leaves.iter().position(|node| **node == Node::Ship).filter(|_| self.info.committed);
             for (index, node) in leaves.iter().enumerate() {
                 let Some(payment) = node.payment() else { continue };
-                let must_stand = self.info.error.is_none() || committed.is_some_and(|ship| index < ship);
-                self.check_payment(payment, must_stand, releases.iter().all(|leaves| leaves.contains(node)))?;
+                let must_stand =
+                    self.info.error.is_none() || committed.is_some_and(|ship| index < ship);
+                self.check_payment(
+                    payment,
+                    must_stand,
+                    releases.iter().all(|leaves| leaves.contains(node)),
+                )?;
             }
         }
         Ok(())
     }
 
-    fn check_payment(&self, payment: Payment, must_stand: bool, is_in_both_releases: bool) -> Verdict {
+    fn check_payment(
+        &self,
+        payment: Payment,
+        must_stand: bool,
+        is_in_both_releases: bool,
+    ) -> Verdict {
         let charges = self.count(Booking::Charge(payment.item));
         let refunds = self.count(Booking::Refund(payment.item));
         require(charges == 1 || !must_stand || !is_in_both_releases, "a payment is lost")?;
@@ -219,11 +278,17 @@ impl<'a> Case<'a> {
         let is_in_ledger = matches!(payment.via, Via::Call | Via::Send);
         if self.group.had(Trouble::Restore) && !is_in_ledger {
             // The lost group may have taken another path, which the restored one cannot know. Only keys are promised.
-            return require(refunds <= 1 || payment.via != Via::StepWith, "refunded twice after a restore");
+            return require(
+                refunds <= 1 || payment.via != Via::StepWith,
+                "refunded twice after a restore",
+            );
         }
 
         require(refunds <= 1, "refunded twice")?;
-        require(refunds == 0 || !must_stand && (charges == 1 || !is_in_ledger), "refunded without a cause")?;
+        require(
+            refunds == 0 || !must_stand && (charges == 1 || !is_in_ledger),
+            "refunded without a cause",
+        )?;
         require(
             must_stand || refunds >= charges || self.has_unknown_outcome(payment),
             "charged, and not refunded",
@@ -237,7 +302,8 @@ impl<'a> Case<'a> {
         let cuts_off = |(trouble, time): &(Trouble, Instant)| {
             matches!(trouble, Trouble::Failover | Trouble::Deploy) && in_flight.contains(time)
         };
-        let is_untied = payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
+        let is_untied =
+            payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
         is_untied
             && (self.treatment.has_lost_step
                 || self.treatment.has_asked_for_help && self.group.troubles.iter().any(cuts_off))

@@ -31,7 +31,8 @@ fn variable(name: &str) -> Option<u64> {
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn run(seed: u64, style: Style, report: &mut Report) {
     let group = Group::run(seed, style).await;
-    let troubles: Vec<_> = group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
+    let troubles: Vec<_> =
+        group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
     let mut situations = troubles.clone();
     for index in 0..PROGRAMS {
         let Some(case) = Case::of(&group, index).await else { continue };
@@ -60,11 +61,19 @@ async fn run(seed: u64, style: Style, report: &mut Report) {
 
 async fn describe(group: &Group, case: &Case<'_>) {
     let bookings: Vec<_> = case.bookings.iter().map(|(booking, _)| booking).collect();
-    println!("{:?}\n{:?}\n{:?}\n{bookings:?}\n{:?}", case.program, case.treatment, case.info, case.copies);
-    for entry in group.system.workflow_timeline("job", &case.info.key).await.unwrap().unwrap().entries {
+    println!(
+        "{:?}\n{:?}\n{:?}\n{bookings:?}\n{:?}",
+        case.program, case.treatment, case.info, case.copies
+    );
+    for entry in
+        group.system.workflow_timeline("job", &case.info.key).await.unwrap().unwrap().entries
+    {
         let [began, ended] = [Some(entry.started_at), entry.ended_at]
             .map(|time| Some((time? - case.info.started_at) / 1_000_000));
-        println!("  {began:?} to {ended:?} ms: {entry} {}", entry.error.as_deref().unwrap_or_default());
+        println!(
+            "  {began:?} to {ended:?} ms: {entry} {}",
+            entry.error.as_deref().unwrap_or_default()
+        );
     }
 }
 
@@ -78,9 +87,13 @@ fn explore(style: Style, expected: &[&str]) {
     println!("{} programs: {:?}", seeds * PROGRAMS as u64, report.situations);
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 
-    let common = ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"];
+    let common =
+        ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"];
     for &situation in common.iter().chain(expected) {
-        assert!(seeds < 50 || report.situations.contains_key(situation), "{situation} has not occurred");
+        assert!(
+            seeds < 50 || report.situations.contains_key(situation),
+            "{situation} has not occurred"
+        );
     }
 }
 
@@ -93,7 +106,14 @@ fn generated_programs_do_their_work_once_or_undo_it_once() {
 fn generated_programs_keep_accepted_updates_and_discard_refused_ones() {
     explore(
         Style::Steered,
-        &["update accepted", "update refused", "update not executed", "rejected", "resolved", "Eviction"],
+        &[
+            "update accepted",
+            "update refused",
+            "update not executed",
+            "rejected",
+            "resolved",
+            "Eviction",
+        ],
     );
 }
 

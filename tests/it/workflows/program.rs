@@ -75,14 +75,20 @@ pub(crate) enum Node {
 impl Node {
     pub(crate) fn flatten(&self) -> Vec<&Self> {
         match self {
-            Self::Loop(nodes) | Self::Buffered(nodes, _) => nodes.iter().flat_map(Self::flatten).collect(),
+            Self::Loop(nodes) | Self::Buffered(nodes, _) => {
+                nodes.iter().flat_map(Self::flatten).collect()
+            }
             Self::Join(pair) | Self::TryJoin(pair) => pair.iter().flat_map(Self::flatten).collect(),
             leaf => vec![leaf],
         }
     }
 
     pub(crate) fn payment(&self) -> Option<Payment> {
-        if let Self::Pay(payment) | Self::Timeout(payment, _) = self { Some(*payment) } else { None }
+        if let Self::Pay(payment) | Self::Timeout(payment, _) = self {
+            Some(*payment)
+        } else {
+            None
+        }
     }
 }
 
@@ -152,17 +158,30 @@ impl Author<'_> {
             8 => Node::Truck,
             9 => {
                 let first = self.payment();
-                Node::Loop(self.several(|author| Node::Pay(Payment { item: author.payment().item, ..first })))
+                Node::Loop(
+                    self.several(|author| {
+                        Node::Pay(Payment { item: author.payment().item, ..first })
+                    }),
+                )
             }
             10 => Node::Join(Box::new([self.node(depth - 1), self.node(depth - 1)])),
             11 => Node::TryJoin(Box::new([self.node(depth - 1), self.node(depth - 1)])),
-            _ => Node::Buffered(self.several(|author| author.node(0)), self.random.pick(&[0, 1, 10])),
+            _ => {
+                Node::Buffered(self.several(|author| author.node(0)), self.random.pick(&[0, 1, 10]))
+            }
         }
     }
 
     fn payment(&mut self) -> Payment {
         self.items += 1;
-        let via = self.random.pick(&[Via::Step, Via::StepWith, Via::Call, Via::Call, Via::Send, Via::Child]);
+        let via = self.random.pick(&[
+            Via::Step,
+            Via::StepWith,
+            Via::Call,
+            Via::Call,
+            Via::Send,
+            Via::Child,
+        ]);
         let is_step = matches!(via, Via::Step | Via::StepWith);
         // Only the bank tolerates a refund of what it has not charged.
         let undo = self.random.pick(&[

@@ -21,7 +21,11 @@ pub(super) fn damage(directory: &Path, damage: Damage, chance: u64) -> io::Resul
 }
 
 /// Like [`damage`], but also chooses among the files in subdirectories.
-pub(super) fn damage_below(directory: &Path, damage: Damage, chance: u64) -> io::Result<Option<String>> {
+pub(super) fn damage_below(
+    directory: &Path,
+    damage: Damage,
+    chance: u64,
+) -> io::Result<Option<String>> {
     damage_one(files_below(directory)?, damage, chance)
 }
 
@@ -104,7 +108,8 @@ impl SmallDisk {
     pub(super) fn mount(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(path)?;
         let size = format!("size={SMALL_DISK_MIB}m");
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(path).output()?;
+        let mounted =
+            Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(path).output()?;
         if mounted.status.success() {
             Ok(Self { path: path.to_owned() })
         } else {
@@ -160,13 +165,18 @@ mod tests {
         fs::write(data.join("lock"), "").expect("it can be written");
         copy(&data, &copied).expect("it can be copied");
         for chance in 0..20 {
-            let message =
-                damage(&data, Damage::Flip, chance).expect("it can be read").expect("there is something");
+            let message = damage(&data, Damage::Flip, chance)
+                .expect("it can be read")
+                .expect("there is something");
             let flipped = fs::read(data.join("log")).expect("it is there");
-            assert!(flipped[..100] != contents[..100] && flipped[100..] == contents[100..], "{message}");
+            assert!(
+                flipped[..100] != contents[..100] && flipped[100..] == contents[100..],
+                "{message}"
+            );
             copy(&copied, &data).expect("it can be copied");
-            let message =
-                damage(&data, Damage::Truncate, chance).expect("it can be read").expect("there is something");
+            let message = damage(&data, Damage::Truncate, chance)
+                .expect("it can be read")
+                .expect("there is something");
             assert!(fs::metadata(data.join("log")).expect("it is there").len() < 100, "{message}");
             copy(&copied, &data).expect("it can be copied");
             assert!(fs::read(data.join("log")).expect("it is there") == contents);

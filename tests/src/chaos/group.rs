@@ -50,8 +50,13 @@ impl Group {
         let listen = &addresses[..replicas];
         let network = Arc::new(Network::start(listen, seed).await?);
         let small = BTreeMap::new();
-        let mut group =
-            Self { root: root.to_owned(), replicas: Vec::new(), network, small_disks: small, _ports: ports };
+        let mut group = Self {
+            root: root.to_owned(),
+            replicas: Vec::new(),
+            network,
+            small_disks: small,
+            _ports: ports,
+        };
         let mut why_not = None;
         for id in 0..replicas {
             let mut data = root.join(format!("replica-{id}"));
@@ -89,7 +94,10 @@ impl Group {
     }
 
     pub(super) fn start_all(&mut self) -> io::Result<()> {
-        self.replicas.iter_mut().filter(|replica| replica.child.is_none()).try_for_each(Replica::start)
+        self.replicas
+            .iter_mut()
+            .filter(|replica| replica.child.is_none())
+            .try_for_each(Replica::start)
     }
 
     /// As if the power were gone.
@@ -127,9 +135,10 @@ impl Group {
         let replica = &mut self.replicas[id];
         match replica.ready(READY_WITHIN).await {
             Ok(_) => Ok(()),
-            Err(message) => {
-                Err(format!("replica {id}: {message}; the end of its log:\n{}", tail(&replica.log, 12)))
-            }
+            Err(message) => Err(format!(
+                "replica {id}: {message}; the end of its log:\n{}",
+                tail(&replica.log, 12)
+            )),
         }
     }
 }

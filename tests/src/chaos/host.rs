@@ -76,12 +76,15 @@ impl Host {
         let commands = TcpListener::bind(self.redis).await?;
         let commanded = replica.clone();
         let peers = Arc::new(self.peer.clone());
-        let answer = move |request| route(commanded.clone(), peers.clone(), request, answer.clone());
+        let answer =
+            move |request| route(commanded.clone(), peers.clone(), request, answer.clone());
 
         let probes = TcpListener::bind(self.admin).await?;
         let probed = replica.clone();
         let page = move |path: &str| match path {
-            "/readyz" => probed.status().readiness().map(|()| String::new()).map_err(|why| why.to_string()),
+            "/readyz" => {
+                probed.status().readiness().map(|()| String::new()).map_err(|why| why.to_string())
+            }
             _ => Ok(json!({ "protocol": probed.status().protocol }).to_string()),
         };
 
@@ -115,13 +118,18 @@ impl Host {
             TcpConfig::of(&config, id, ids.iter().copied().chain(self.join.first().map(|_| id)));
         tcp_config.retry_max = Duration::from_secs(1);
         tcp_config.newcomers_max = 16;
-        let tcp = Tcp::listen(TcpListener::bind(self.listen).await?, tcp_config, DnsAddresses::new(peers))?;
+        let tcp = Tcp::listen(
+            TcpListener::bind(self.listen).await?,
+            tcp_config,
+            DnsAddresses::new(peers),
+        )?;
         let builder = if self.join.is_empty() {
             ReplicaBuilder::new(id, ids, M::default())
         } else {
             ReplicaBuilder::join(id, ids, M::default())
         };
-        let started = tcp.start(builder.config(config).observer(log).storage(FileLog::new(&self.data))).await;
+        let started =
+            tcp.start(builder.config(config).observer(log).storage(FileLog::new(&self.data))).await;
         Ok((started.map_err(|error| ErrorChain(&error).to_string())?, tcp))
     }
 
@@ -181,7 +189,8 @@ async fn reconfigure(
     let now = replica.members().now;
     // A replica that joins learns the addresses of the others from the membership.
     let members = peers.iter().filter(|(id, _)| now.everybody().any(|member| member.id == *id));
-    let change = members.fold(now.change(), |change, (id, address)| change.at(*id, address.clone()));
+    let change =
+        members.fold(now.change(), |change, (id, address)| change.at(*id, address.clone()));
     let change = match *words.iter().map(String::as_str).collect::<Vec<_>>() {
         ["VSR.ADD", id, address] => change.learner(replica_id(id)?, Place::from(address)),
         ["VSR.PROMOTE", id] => change.voter(replica_id(id)?),

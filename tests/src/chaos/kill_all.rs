@@ -31,7 +31,8 @@ pub(super) async fn run(
     seed: u64,
 ) -> Result<Vec<String>, Box<dyn Error>> {
     let replicas = usize::from(arguments.replicas);
-    let snapshot_interval = if arguments.operations > 0 { NO_SNAPSHOT } else { super::SNAPSHOT_INTERVAL };
+    let snapshot_interval =
+        if arguments.operations > 0 { NO_SNAPSHOT } else { super::SNAPSHOT_INTERVAL };
     let setting = Setting { program, root, replicas, seed, snapshot_interval, small_disks: &[] };
     let (mut group, _) = Group::new(setting).await?;
     group.start_all()?;
@@ -98,5 +99,9 @@ async fn writes(shared: &Workload, more: usize) -> Result<(), String> {
 fn figures(times: &mut [Duration]) -> String {
     times.sort_unstable();
     let millis = |time: Option<&Duration>| time.map_or(0.0, |time| time.as_secs_f64() * 1e3);
-    format!("median {:.0} ms, worst {:.0} ms", millis(times.get(times.len() / 2)), millis(times.last()))
+    format!(
+        "median {:.0} ms, worst {:.0} ms",
+        millis(times.get(times.len() / 2)),
+        millis(times.last())
+    )
 }

@@ -27,11 +27,17 @@ impl Nemesis<'_> {
     }
 
     /// A replica leaves the group, which goes on smaller, and comes back as a new one.
-    pub(super) async fn leave_and_return(&mut self, id: usize, lasting: Duration) -> Result<(), String> {
+    pub(super) async fn leave_and_return(
+        &mut self,
+        id: usize,
+        lasting: Duration,
+    ) -> Result<(), String> {
         self.order(id, &format!("VSR.REMOVE {id}")).await?;
         match self.replica(id).ended(ORDERLY_END_WITHIN).await.map_err(text)? {
             Some(status) if status.success() => {}
-            Some(status) => return Err(format!("replica {id} was removed, and exited with {status}")),
+            Some(status) => {
+                return Err(format!("replica {id} was removed, and exited with {status}"));
+            }
             None => return Err(format!("replica {id} was removed, but does not exit")),
         }
         sleep(lasting).await;
@@ -78,22 +84,27 @@ impl Nemesis<'_> {
     /// Gives an order about a replica to all others, until whoever leads has done it.
     async fn order(&mut self, about: usize, order: &str) -> Result<(), String> {
         let words: Vec<_> = order.split(' ').map(str::to_owned).collect();
-        let (until, mut message) = (Instant::now() + DONE_WITHIN, String::from("no replica answers"));
+        let (until, mut message) =
+            (Instant::now() + DONE_WITHIN, String::from("no replica answers"));
         while Instant::now() < until {
             for id in 0..self.group.replicas.len() {
-                let (redis, admin) = (self.group.replicas[id].redis, self.group.replicas[about].admin);
+                let (redis, admin) =
+                    (self.group.replicas[id].redis, self.group.replicas[about].admin);
                 let asked = async { Connection::open(redis).await?.ask(&[&words]).await };
                 let Ok(Ok(replies)) = timeout(ANSWER_WITHIN, asked).await else { continue };
                 match replies.into_iter().next() {
                     Some(Reply::Text(_)) => return Ok(()),
                     // The answer to an earlier attempt got lost.
                     Some(Reply::Error(error)) if error.contains("takes part in the group") => {
-                        let is_normal = |it: serde_json::Value| it["protocol"]["status"] == "Normal";
+                        let is_normal =
+                            |it: serde_json::Value| it["protocol"]["status"] == "Normal";
                         if status(admin).await.is_some_and(is_normal) {
                             return Ok(());
                         }
                     }
-                    Some(Reply::Error(error)) if !error.starts_with("NOTPRIMARY") => message = error,
+                    Some(Reply::Error(error)) if !error.starts_with("NOTPRIMARY") => {
+                        message = error
+                    }
                     _ => {}
                 }
             }

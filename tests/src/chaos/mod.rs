@@ -126,7 +126,9 @@ pub(crate) enum Broken {
 impl Broken {
     /// Returns the value of `--broken`.
     fn name(self) -> String {
-        clap::ValueEnum::to_possible_value(&self).map(|value| value.get_name().to_owned()).unwrap_or_default()
+        clap::ValueEnum::to_possible_value(&self)
+            .map(|value| value.get_name().to_owned())
+            .unwrap_or_default()
     }
 }
 
@@ -159,12 +161,15 @@ impl Arguments {
             None => beside_this_program()?,
         };
         let seed = self.seed.unwrap_or_else(crate::entropy);
-        let temporary = || std::env::temp_dir().join(format!("vsr-chaos-{seed}-{}", std::process::id()));
+        let temporary =
+            || std::env::temp_dir().join(format!("vsr-chaos-{seed}-{}", std::process::id()));
         let root = self.dir.clone().unwrap_or_else(temporary);
         if root.exists() {
-            return Err(
-                format!("{} already exists: remove it, or choose another --dir", root.display()).into()
-            );
+            return Err(format!(
+                "{} already exists: remove it, or choose another --dir",
+                root.display()
+            )
+            .into());
         }
         let problems = match self.kill_all {
             Some(times) => kill_all::run(&program, &root, &self, times, seed).await?,
@@ -236,15 +241,27 @@ impl Arguments {
         let small: Vec<_> = (replicas - (replicas - 1) / 2..replicas).collect();
         let snapshot_interval = SNAPSHOT_INTERVAL;
         let first = self.upgrade_from.as_deref().unwrap_or(program);
-        let setting =
-            Setting { program: first, root, replicas, seed, snapshot_interval, small_disks: &small };
+        let setting = Setting {
+            program: first,
+            root,
+            replicas,
+            seed,
+            snapshot_interval,
+            small_disks: &small,
+        };
         let (mut group, why_not) = Group::new(setting).await?;
-        println!("{replicas} replicas of {}, seed {seed}, {:.1} minutes", program.display(), self.minutes);
+        println!(
+            "{replicas} replicas of {}, seed {seed}, {:.1} minutes",
+            program.display(),
+            self.minutes
+        );
         println!("network: a proxy in front of each replica; no privileges needed");
         match why_not {
             None => println!("full disks: replicas {small:?} each use a small tmpfs"),
             Some(reason) => {
-                println!("full disks: skipped, because a small file system cannot be mounted here: {reason}")
+                println!(
+                    "full disks: skipped, because a small file system cannot be mounted here: {reason}"
+                )
             }
         }
         let disks: Vec<_> = group.small_disks.keys().copied().collect();
@@ -350,7 +367,10 @@ impl Arguments {
             fault_log.damages.iter().for_each(|message| println!("  {message}"));
         }
         if let Some(time) = converged {
-            println!("all replicas ready {:.0} ms after everything was healed", time.as_secs_f64() * 1e3);
+            println!(
+                "all replicas ready {:.0} ms after everything was healed",
+                time.as_secs_f64() * 1e3
+            );
         }
         Ok(problems)
     }
@@ -374,7 +394,9 @@ async fn upgrade(group: &mut Group, program: &Path) -> Result<(), Box<dyn Error>
 async fn read_stale(network: &Network, workload: &Workload) -> Result<(), Box<dyn Error>> {
     let (writer, reader) = (0, 1);
     network.set(|from, to| (from == reader || to == reader).then_some(Link::Cut));
-    let read = tokio::time::timeout(Duration::from_secs(60), workload.write_then_read(writer, reader)).await;
+    let read =
+        tokio::time::timeout(Duration::from_secs(60), workload.write_then_read(writer, reader))
+            .await;
     network.heal();
     Ok(read.map_err(|_| "no write and stale read within a minute while one replica is cut off")?)
 }
@@ -385,7 +407,8 @@ async fn roll_back(group: &mut Group, time: Duration) -> Result<FaultLog, Box<dy
         tokio::time::sleep(lasts).await;
         group.kill_all().await?;
         for id in 0..group.replicas.len() {
-            let (data, copy) = (group.replicas[id].data.clone(), group.root.join(format!("copy-{id}")));
+            let (data, copy) =
+                (group.replicas[id].data.clone(), group.root.join(format!("copy-{id}")));
             if copy.exists() {
                 disk::copy(&copy, &data)?;
             } else {
@@ -399,11 +422,15 @@ async fn roll_back(group: &mut Group, time: Duration) -> Result<FaultLog, Box<dy
 }
 
 fn beside_this_program() -> io::Result<PathBuf> {
-    let path = std::env::current_exe()?.with_file_name(format!("vsr-kv{}", std::env::consts::EXE_SUFFIX));
+    let path =
+        std::env::current_exe()?.with_file_name(format!("vsr-kv{}", std::env::consts::EXE_SUFFIX));
     if path.exists() {
         return Ok(path);
     }
-    let text = format!("{} not found: run `cargo build --release -p vsr-kv`, or pass --bin", path.display());
+    let text = format!(
+        "{} not found: run `cargo build --release -p vsr-kv`, or pass --bin",
+        path.display()
+    );
     Err(io::Error::new(io::ErrorKind::NotFound, text))
 }
 

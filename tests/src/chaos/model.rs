@@ -86,7 +86,8 @@ impl Operation {
 
     /// As commands of Redis; the last reply is the one that counts.
     pub(super) fn commands(&self) -> Vec<Vec<String>> {
-        let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+        let words =
+            |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let [key, other] = self.key.names();
         let one = |command: &[&str]| vec![words(command)];
         let both = |name: &str| {
@@ -97,7 +98,9 @@ impl Operation {
             (Kind::Pair, _) => both("INCR"),
             (_, Act::Read) => one(&["GET", &key]),
             (_, Act::Write(value)) => one(&["SET", &key, &value.to_string()]),
-            (_, Act::CompareAndSet { old, new }) => one(&["CAS", &key, &old.to_string(), &new.to_string()]),
+            (_, Act::CompareAndSet { old, new }) => {
+                one(&["CAS", &key, &old.to_string(), &new.to_string()])
+            }
             (_, Act::Increment) => one(&["INCR", &key]),
             (_, Act::Append(token)) => one(&["APPEND", &key, &token_text(token)]),
         }
@@ -108,21 +111,28 @@ impl Operation {
         let strange = || Observed::Unexpected(format!("{self:?} was answered by {reply:?}"));
         let seen = match (self.key.kind, self.act, reply) {
             (Kind::Register, Act::Read, reply) => optional_number(reply).map(Observed::Value),
-            (Kind::Register, Act::Write(_), Reply::Text(text)) if text == "OK" => Some(Observed::Written),
-            (Kind::Register, Act::CompareAndSet { .. }, Reply::Nil) => Some(Observed::Swapped(None)),
+            (Kind::Register, Act::Write(_), Reply::Text(text)) if text == "OK" => {
+                Some(Observed::Written)
+            }
+            (Kind::Register, Act::CompareAndSet { .. }, Reply::Nil) => {
+                Some(Observed::Swapped(None))
+            }
             (Kind::Register, Act::CompareAndSet { .. }, Reply::Int(done @ 0..=1)) => {
                 Some(Observed::Swapped(Some(*done == 1)))
             }
             (Kind::Counter, _, reply) => number(reply).map(Observed::Number),
             (Kind::Text, Act::Read, Reply::Nil) => Some(Observed::Text(0, 0)),
             (Kind::Text, Act::Read, Reply::Bulk(text)) => tokens(text).map(|tokens| {
-                Observed::Text(tokens.len() as u64, tokens.iter().fold(0, |all, token| mixed(all, *token)))
+                Observed::Text(
+                    tokens.len() as u64,
+                    tokens.iter().fold(0, |all, token| mixed(all, *token)),
+                )
             }),
             (Kind::Text, Act::Append(_), reply) => number(reply).map(Observed::Length),
             (Kind::Pair, _, Reply::Array(halves)) => match halves.as_slice() {
-                [first, second] => {
-                    number(first).zip(number(second)).map(|(first, second)| Observed::Both(first, second))
-                }
+                [first, second] => number(first)
+                    .zip(number(second))
+                    .map(|(first, second)| Observed::Both(first, second)),
                 _ => None,
             },
             _ => None,

@@ -103,7 +103,12 @@ impl Nemesis<'_> {
 
     /// Damages the directory of a replica that is down, and starts it. It comes back, or says why not and
     /// gets its directory back.
-    async fn damaged(&mut self, id: usize, damage: super::plan::Damage, chance: u64) -> Result<(), String> {
+    async fn damaged(
+        &mut self,
+        id: usize,
+        damage: super::plan::Damage,
+        chance: u64,
+    ) -> Result<(), String> {
         let copy = self.group.root.join(format!("copy-{id}"));
         let data = self.replica(id).data.clone();
         disk::copy(&data, &copy).map_err(text)?;
@@ -117,7 +122,9 @@ impl Nemesis<'_> {
         let status = self.replica(id).has_ended().map_err(text)?;
         let log = tail(&self.replica(id).log, 1);
         match status {
-            Some(status) if status.code().is_some_and(|code| code != 0) && !log.contains("panicked") => {
+            Some(status)
+                if status.code().is_some_and(|code| code != 0) && !log.contains("panicked") =>
+            {
                 self.fault_log.refused += 1;
                 self.fault_log.damages.push(format!("  refused, with {status}: {log}"));
                 self.replica(id).kill().await.map_err(text)?;
@@ -150,7 +157,8 @@ impl Nemesis<'_> {
         match victim {
             Victim::Number(number) => number,
             Victim::Primary => {
-                let admins: Vec<_> = self.group.replicas.iter().map(|replica| replica.admin).collect();
+                let admins: Vec<_> =
+                    self.group.replicas.iter().map(|replica| replica.admin).collect();
                 primary(&admins).await
             }
         }
@@ -187,7 +195,8 @@ pub(super) async fn weather(
         if let Weather::Isolate(victim, _) = step.what
             && step.lasting > Duration::from_secs(1)
         {
-            let (id, deadline) = (victim.number(primary), Instant::now() + ISOLATION_NOTICED_WITHIN);
+            let (id, deadline) =
+                (victim.number(primary), Instant::now() + ISOLATION_NOTICED_WITHIN);
             while readiness(admins[id]).await.is_ok() {
                 if Instant::now() > deadline {
                     return Err(format!(

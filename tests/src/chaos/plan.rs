@@ -81,8 +81,9 @@ impl Plan {
             .map(|_| step(&mut random, 2000, |random| fault(random, replicas, small_disks)))
             .collect();
         let mut random = Prng::new(seed ^ 1);
-        let weather =
-            (0..most).map(|_| step(&mut random, 3000, |random| weather(random, replicas))).collect();
+        let weather = (0..most)
+            .map(|_| step(&mut random, 3000, |random| weather(random, replicas)))
+            .collect();
         Self { faults, weather }
     }
 }
@@ -91,7 +92,8 @@ fn step<T>(random: &mut Prng, pause_max: u64, what: impl Fn(&mut Prng) -> T) -> 
     let millis = |random: &mut Prng, low, high| Duration::from_millis(random.range(low, high));
     let after = millis(random, PAUSE_MIN.as_millis() as u64, pause_max);
     // Mostly shorter than it takes to notice, or a little longer; sometimes much longer.
-    let lasting = if random.chance(250) { millis(random, 1000, 4000) } else { millis(random, 20, 1000) };
+    let lasting =
+        if random.chance(250) { millis(random, 1000, 4000) } else { millis(random, 20, 1000) };
     Step { after, lasting, what: what(random) }
 }
 
@@ -173,7 +175,9 @@ impl Weather {
                 let side = |who: usize| row[..*first].contains(&who);
                 (side(from) != side(to)).then_some(Link::Cut)
             }
-            Self::OneWay(sender, receiver) => ((from, to) == (*sender, *receiver)).then_some(Link::Hole),
+            Self::OneWay(sender, receiver) => {
+                ((from, to) == (*sender, *receiver)).then_some(Link::Hole)
+            }
             Self::Everywhere(link) => Some(*link),
         }
     }
@@ -229,7 +233,10 @@ mod tests {
             let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to)));
             pairs.filter(|(from, to)| weather.link(1, *from, *to).is_some()).collect::<Vec<_>>()
         };
-        assert_eq!(cut(&Weather::Isolate(Victim::Primary, Link::Cut)), [(0, 1), (1, 0), (1, 2), (2, 1)]);
+        assert_eq!(
+            cut(&Weather::Isolate(Victim::Primary, Link::Cut)),
+            [(0, 1), (1, 0), (1, 2), (2, 1)]
+        );
         assert_eq!(cut(&Weather::Split(vec![2, 0, 1], 1)), [(0, 2), (1, 2), (2, 0), (2, 1)]);
         assert_eq!(cut(&Weather::OneWay(2, 0)), [(2, 0)]);
     }

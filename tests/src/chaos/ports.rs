@@ -24,12 +24,14 @@ impl Ports {
         let reserve = |block: u16| {
             let first = FIRST_PORT + block * BLOCK_SIZE;
             let lock = TcpListener::bind(address(first)).ok()?;
-            let free =
-                (first + 1..first + BLOCK_SIZE).map(address).filter(|it| TcpListener::bind(it).is_ok());
+            let free = (first + 1..first + BLOCK_SIZE)
+                .map(address)
+                .filter(|it| TcpListener::bind(it).is_ok());
             let addresses: Vec<_> = free.take(count).collect();
             (addresses.len() == count).then_some(Self { addresses, _lock: lock })
         };
-        let full = || io::Error::other(format!("found no block of {count} free ports above {FIRST_PORT}"));
+        let full =
+            || io::Error::other(format!("found no block of {count} free ports above {FIRST_PORT}"));
         (0..BLOCKS).find_map(reserve).ok_or_else(full)
     }
 }

@@ -24,8 +24,10 @@ impl Process {
             Self::Actors(arguments) => arguments.host.threads,
             Self::Client(_) => 2,
         };
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(threads)
+            .enable_all()
+            .build();
         let result = runtime.map_err(Into::into).and_then(|runtime| match self {
             Self::Replica(arguments) => runtime.block_on(arguments.run()),
             Self::Client(arguments) => runtime.block_on(arguments.run()),

@@ -74,7 +74,8 @@ impl Network {
         for (to, target) in targets.iter().enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             addresses.push(listener.local_addr()?);
-            let proxy = Proxy { from, to, target: *target, links: seen.clone(), bytes: bytes.clone() };
+            let proxy =
+                Proxy { from, to, target: *target, links: seen.clone(), bytes: bytes.clone() };
             tasks.spawn(proxy.run(listener, Prng::new(seed ^ to as u64)));
         }
         Ok(Self { links, addresses, bytes, _tasks: tasks })
@@ -145,7 +146,8 @@ impl Proxy {
         let _ = dialler.set_nodelay(true).and(listener.set_nodelay(true));
         let ((from_dialler, to_dialler), (from_listener, to_listener)) =
             (dialler.into_split(), listener.into_split());
-        let (there, back) = (self.pipe(from, self.to, &mut random), self.pipe(self.to, from, &mut random));
+        let (there, back) =
+            (self.pipe(from, self.to, &mut random), self.pipe(self.to, from, &mut random));
         tokio::select! {
             () = there.carry(hello.as_slice().chain(from_dialler), to_listener) => {}
             () = back.carry(from_listener, to_dialler) => {}
@@ -154,7 +156,9 @@ impl Proxy {
 
     fn is_cut(&self, from: usize) -> bool {
         let links = self.links.borrow();
-        from >= links.len() || links[from][self.to] == Link::Cut || links[self.to][from] == Link::Cut
+        from >= links.len()
+            || links[from][self.to] == Link::Cut
+            || links[self.to][from] == Link::Cut
     }
 
     fn pipe(&self, from: usize, to: usize, random: &mut Prng) -> Pipe {
@@ -247,7 +251,8 @@ mod tests {
 
     /// A hello from replica 0 of group 7, up to the sender's id.
     fn hello() -> Vec<u8> {
-        [&b"VSRt\x01\0\x1a\0"[..], &[0, 0, 0, 0, 5], &[9; 8], &[1], &7_u64.to_le_bytes(), &[0; 4]].concat()
+        [&b"VSRt\x01\0\x1a\0"[..], &[0, 0, 0, 0, 5], &[9; 8], &[1], &7_u64.to_le_bytes(), &[0; 4]]
+            .concat()
     }
 
     async fn pair(network: &Network, target: &TcpListener) -> (TcpStream, TcpStream) {
@@ -273,7 +278,10 @@ mod tests {
         near.write_all(b"two").await.expect("it is not noticed");
         far.write_all(b"ack").await.expect("the other direction is open");
         near.read_exact(&mut got).await.expect("it arrives");
-        assert_eq!(far.try_read(&mut got).map_err(|error| error.kind()), Err(io::ErrorKind::WouldBlock));
+        assert_eq!(
+            far.try_read(&mut got).map_err(|error| error.kind()),
+            Err(io::ErrorKind::WouldBlock)
+        );
         network.heal();
         far.read_exact(&mut got).await.expect("it was only late");
         assert_eq!(&got, b"two");

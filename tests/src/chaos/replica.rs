@@ -60,7 +60,11 @@ impl Replica {
     pub(super) async fn signal(&self, name: &str) -> io::Result<()> {
         let Some(id) = self.child.as_ref().and_then(Child::id) else { return Ok(()) };
         let sent = Command::new("kill").args([format!("-{name}"), id.to_string()]).status().await?;
-        if sent.success() { Ok(()) } else { Err(io::Error::other(format!("kill -{name} {id}: {sent}"))) }
+        if sent.success() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("kill -{name} {id}: {sent}")))
+        }
     }
 
     /// Sends SIGTERM, and requires exit code 0.

@@ -45,13 +45,15 @@ fn a_lost_write_and_a_stale_read_are_found() {
 
 #[test]
 fn an_increment_done_twice_and_a_torn_pair_are_found() {
-    let increment = |times, number| done(Kind::Counter, Act::Increment, times, Observed::Number(number));
+    let increment =
+        |times, number| done(Kind::Counter, Act::Increment, times, Observed::Number(number));
     assert_eq!(problems(&[increment((0, 1), 1), increment((2, 3), 2)]), [""; 0]);
     assert_eq!(problems(&[increment((0, 1), 1), increment((2, 3), 3)]).len(), 1, "twice");
     let torn = done(Kind::Pair, Act::Read, (2, 3), Observed::Both(1, 0));
     let both = done(Kind::Pair, Act::Increment, (0, 5), Observed::Both(1, 1));
     assert_eq!(problems(&[both, torn]).len(), 1);
-    let strange = done(Kind::Counter, Act::Read, (0, 1), Observed::Unexpected("nonsense".to_owned()));
+    let strange =
+        done(Kind::Counter, Act::Read, (0, 1), Observed::Unexpected("nonsense".to_owned()));
     assert_eq!(problems(&[strange])[0], "nonsense");
 }
 
@@ -59,7 +61,8 @@ fn an_increment_done_twice_and_a_torn_pair_are_found() {
 fn acknowledged_writes_are_counted_against_what_is_there() {
     let append = |token, times| done(Kind::Text, Act::Append(token), times, Observed::Length(8));
     let increment = done(Kind::Counter, Act::Increment, (0, 1), Observed::Number(1));
-    let events = [append(1, (0, 1)), unknown(append(2, (0, 1))), increment.clone(), unknown(increment)];
+    let events =
+        [append(1, (0, 1)), unknown(append(2, (0, 1))), increment.clone(), unknown(increment)];
     let count = |number: u64, tokens: &[u64]| {
         let numbers = BTreeMap::from([(key(Kind::Counter), number)]);
         account(&events, &numbers, &BTreeMap::from([(key(Kind::Text), tokens.to_vec())]))
@@ -89,7 +92,8 @@ async fn every_kind_of_reply_is_read_and_an_end_in_the_middle_is_an_error() {
     let mut connection = Connection::open(address).await.expect("a listener");
     let get = ["GET".to_owned(), "k".to_owned()];
     let replies = connection.ask(&[&get, &get]).await.expect("whole replies");
-    let array = vec![Reply::Text("OK".into()), Reply::Error("ERR no".into()), Reply::Int(-7), Reply::Nil];
+    let array =
+        vec![Reply::Text("OK".into()), Reply::Error("ERR no".into()), Reply::Int(-7), Reply::Nil];
     assert_eq!(replies, [Reply::Array(array), Reply::Bulk(b"a\r\nb".to_vec())]);
     assert_eq!(server.await.expect("no panic"), b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n".repeat(2));
     let error = connection.reply().await.expect_err("it ended in the middle of a line");

@@ -45,7 +45,10 @@ pub(super) struct FinalReads {
 }
 
 /// Reads all keys at every replica, when all have executed the same.
-pub(super) async fn final_reads(replicas: &[&Replica], shared: &Workload) -> Result<FinalReads, String> {
+pub(super) async fn final_reads(
+    replicas: &[&Replica],
+    shared: &Workload,
+) -> Result<FinalReads, String> {
     let used = shared.history.keys();
     let mut first = None;
     let mut differing = Vec::new();
@@ -61,7 +64,9 @@ pub(super) async fn final_reads(replicas: &[&Replica], shared: &Workload) -> Res
     same_place(replicas).await?;
     let all = first.unwrap_or_default();
     let number = |reply: &Reply| match reply {
-        Reply::Bulk(text) => std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(0),
+        Reply::Bulk(text) => {
+            std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+        }
         _ => 0,
     };
     let (mut numbers, mut texts) = (BTreeMap::new(), BTreeMap::new());
@@ -91,7 +96,11 @@ pub(super) async fn same_place(replicas: &[&Replica]) -> Result<(), String> {
         for replica in replicas {
             let status = replica::status(replica.admin).await.unwrap_or_default();
             let protocol = &status["protocol"];
-            places.push([protocol["op"].clone(), protocol["commit"].clone(), protocol["applied"].clone()]);
+            places.push([
+                protocol["op"].clone(),
+                protocol["commit"].clone(),
+                protocol["applied"].clone(),
+            ]);
         }
         let first = &places[0];
         if !first[0].is_null()
@@ -130,10 +139,12 @@ impl Verdict {
         let (events, refused, longest_gap) = history.into_parts();
         let began = Instant::now();
         found.extend(problems(&events));
-        let mut verdict = Self { operations: events.len(), refused, longest_gap, ..Self::default() };
+        let mut verdict =
+            Self { operations: events.len(), refused, longest_gap, ..Self::default() };
         let is_unknown = |event: &&Event| event.outcome == CallOutcome::Unknown;
         verdict.unknown = events.iter().filter(is_unknown).count();
-        verdict.writes = events.iter().filter(|event| event.op.is_write() && !is_unknown(event)).count();
+        verdict.writes =
+            events.iter().filter(|event| event.op.is_write() && !is_unknown(event)).count();
         verdict.keys = keys(&events).len();
         match reads {
             Err(problem) => found.push(problem),
@@ -162,7 +173,8 @@ impl Verdict {
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { operations, writes, unknown, refused, keys, account, longest_gap, checked_in } = self;
+        let Self { operations, writes, unknown, refused, keys, account, longest_gap, checked_in } =
+            self;
         writeln!(
             f,
             "{operations} operations on {keys} keys: {writes} writes acknowledged, {unknown} outcomes unknown, {refused} more refused"

@@ -70,7 +70,8 @@ impl Workload {
         let write = Act::Write(self.next.fetch_add(1, Ordering::Relaxed));
         for (replica, act) in [(writer, write), (reader, Act::Read)] {
             let attempt = async || {
-                self.ask(&mut self.connect(self.addresses[replica]).await?, Operation { key, act }).await
+                self.ask(&mut self.connect(self.addresses[replica]).await?, Operation { key, act })
+                    .await
             };
             while matches!(attempt().await, None | Some(Reply::Error(_))) {
                 sleep(RETRY_AFTER).await;
@@ -121,7 +122,9 @@ impl Clients {
         let mut tasks = JoinSet::new();
         for client in 0..count {
             let random = Prng::new(seed ^ ((client as u64 + 1) << 32));
-            tasks.spawn(Client { shared: shared.clone(), random, connection: None }.run(stopped.clone()));
+            tasks.spawn(
+                Client { shared: shared.clone(), random, connection: None }.run(stopped.clone()),
+            );
         }
         Self { tasks, stop }
     }
@@ -158,7 +161,8 @@ impl Client {
         let generation = fresh / GENERATION_OPS;
         let old = generation > 0 && random.chance(OLD_READS_PER_MILLE);
         let generation = if old { random.below(generation) } else { generation };
-        let key = Key { kind: random.pick(&Kind::ALL), number: generation * KEYS + random.below(KEYS) };
+        let key =
+            Key { kind: random.pick(&Kind::ALL), number: generation * KEYS + random.below(KEYS) };
         let act = match key.kind {
             _ if old || random.chance(400) => Act::Read,
             // Now and then a comparison hits: with a value that somebody wrote a moment ago.
@@ -222,10 +226,13 @@ pub(super) async fn read_all(
         let commands: Vec<_> = commands.iter().map(Vec::as_slice).collect();
         let ticket = shared.history.invoke(operation);
         let replies = timeout(PATIENCE, connection.ask(&commands)).await;
-        let replies =
-            replies.map_err(|_| format!("{address} does not answer final reads"))?.map_err(message)?;
+        let replies = replies
+            .map_err(|_| format!("{address} does not answer final reads"))?
+            .map_err(message)?;
         match replies.into_iter().last() {
-            Some(Reply::Error(text)) => return Err(format!("a final read of {key:?} at {address}: {text}")),
+            Some(Reply::Error(text)) => {
+                return Err(format!("a final read of {key:?} at {address}: {text}"));
+            }
             Some(reply) => {
                 shared.history.returned(ticket, operation.seen(&reply));
                 all.push((key, reply));

@@ -68,7 +68,8 @@ impl Agreement {
             }
         }
         if self.ops[status.commit.0 as usize] == Agreed::Inside {
-            let what = format!("replica {replica} commits {} in the middle of an entry", status.commit);
+            let what =
+                format!("replica {replica} commits {} in the middle of an entry", status.commit);
             return Err(Violation::new("J1 agreement", what));
         }
         self.compared[replica] = status.commit;

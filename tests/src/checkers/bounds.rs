@@ -16,7 +16,8 @@ pub(super) struct Bounds {
 impl Bounds {
     pub(super) fn new(limits: &Limits) -> Self {
         // What is on its way between the limit and a snapshot that frees something.
-        let beyond = limits.pipeline_ops_max + limits.turn_ops_max + 2 * limits.entry_ops_max as u64;
+        let beyond =
+            limits.pipeline_ops_max + limits.turn_ops_max + 2 * limits.entry_ops_max as u64;
         Self {
             log_ops_max: limits.log_ops_max + limits.snapshot_interval_ops + beyond,
             installed: BTreeMap::new(),
@@ -34,10 +35,14 @@ impl Bounds {
         status: &Status,
         core: &Replica,
     ) -> Result<(), Violation> {
-        let grows =
-            |what: &str| Err(Violation::new("J15 bounded", format!("replica {replica}, {what}: {status:?}")));
-        let installed =
-            self.installed.entry(replica).or_insert((status.status, status.log_view, status.log_ops));
+        let grows = |what: &str| {
+            Err(Violation::new("J15 bounded", format!("replica {replica}, {what}: {status:?}")))
+        };
+        let installed = self.installed.entry(replica).or_insert((
+            status.status,
+            status.log_view,
+            status.log_ops,
+        ));
         if (installed.0, installed.1) != (status.status, status.log_view) {
             *installed = (status.status, status.log_view, status.log_ops);
         }

@@ -39,9 +39,16 @@ impl Comparable {
                 }
                 let end = status.op.min(other_status.op);
                 // What was trimmed is committed, and agreed on elsewhere.
-                let (Some(a), Some(b)) = (core.hash_at(end), other_core.hash_at(end)) else { continue };
+                let (Some(a), Some(b)) = (core.hash_at(end), other_core.hash_at(end)) else {
+                    continue;
+                };
                 if a != b {
-                    let what = format!("{} and {} have {} and differ at {end}", host.id(), other.id(), key.0);
+                    let what = format!(
+                        "{} and {} have {} and differ at {end}",
+                        host.id(),
+                        other.id(),
+                        key.0
+                    );
                     return Err(Violation::new("J7 comparable", what));
                 }
             }

@@ -5,8 +5,15 @@ use std::fmt;
 use vsr_core::{Answer, Event, Ignored, Refusal, StopReason};
 
 /// What happens to storages.
-const STORAGE: &[&str] =
-    &["TailCut", "LogSuspect", "SlotRepaired", "FlushFailed", "DiskFull", "RecordUnreadable", "DiskWiped"];
+const STORAGE: &[&str] = &[
+    "TailCut",
+    "LogSuspect",
+    "SlotRepaired",
+    "FlushFailed",
+    "DiskFull",
+    "RecordUnreadable",
+    "DiskWiped",
+];
 const DISK_WIPED: usize = 6;
 
 /// All marks, kind by kind. The names of the core's kinds come from matches that the compiler keeps whole.
@@ -114,13 +121,17 @@ impl Coverage {
 
     /// Returns each mark with its count.
     pub fn iter(&self) -> impl Iterator<Item = (Mark, u64)> {
-        let marks = KINDS.iter().flat_map(|(kind, names)| names.iter().map(move |name| Mark { kind, name }));
+        let marks = KINDS
+            .iter()
+            .flat_map(|(kind, names)| names.iter().map(move |name| Mark { kind, name }));
         marks.zip(self.0)
     }
 
     /// Returns the count of the event with this name.
     #[must_use]
     pub fn of(&self, name: &str) -> u64 {
-        self.iter().find(|(mark, _)| mark.kind == "event" && mark.name == name).map_or(0, |(_, count)| count)
+        self.iter()
+            .find(|(mark, _)| mark.kind == "event" && mark.name == name)
+            .map_or(0, |(_, count)| count)
     }
 }

@@ -31,7 +31,8 @@ impl Durability {
         check_epoch(newest, hosts, agreement, committed)?;
         // Who has not heard of the newest epoch may still choose a log: it must hold what its own epoch ended
         // with (rule R2).
-        let before = hosts.iter().filter_map(membership).find(|it| it.epoch.0 + 1 == newest.epoch.0);
+        let before =
+            hosts.iter().filter_map(membership).find(|it| it.epoch.0 + 1 == newest.epoch.0);
         before.map_or(Ok(()), |before| check_epoch(before, hosts, agreement, newest.since))
     }
 }
@@ -54,15 +55,18 @@ fn check_epoch(
         if host.has_left() {
             return false;
         }
-        let own =
-            host.disk.record().map(|record| Member { id: record.replica, incarnation: record.incarnation });
+        let own = host
+            .disk
+            .record()
+            .map(|record| Member { id: record.replica, incarnation: record.incarnation });
         // Whoever believes to be a first member votes as one, whatever the others think (P12).
-        let is_first =
-            members.epoch == EpochNumber(0) && membership(host).is_some_and(|it| it.epoch == EpochNumber(0));
+        let is_first = members.epoch == EpochNumber(0)
+            && membership(host).is_some_and(|it| it.epoch == EpochNumber(0));
         is_first || own.is_some_and(|own| members.members.contains(&own))
     };
     // Nor has who lost its log (rule F8), or was rolled back and knows (rule F13).
-    let voters = || hosts.iter().filter(votes).filter(|host| !host.disk.is_lost() && !host.rolled_back);
+    let voters =
+        || hosts.iter().filter(votes).filter(|host| !host.disk.is_lost() && !host.rolled_back);
     // Who has not entered the epoch may do so with the log that it begins with.
     let key = |host: &Host| -> Option<Key> {
         match membership(host).map(|it| it.epoch) {

@@ -62,8 +62,10 @@ impl ExactlyOnce {
             return Err(Violation::new("J9 exactly once", what));
         };
         if reply.is_some() && reply != history.reply(op) {
-            let what =
-                format!("{session} {request} is answered {reply:?}, {op} gave {:?}", history.reply(op));
+            let what = format!(
+                "{session} {request} is answered {reply:?}, {op} gave {:?}",
+                history.reply(op)
+            );
             return Err(Violation::new("J9 exactly once", what));
         }
         if op <= floor {

@@ -63,7 +63,9 @@ impl Histories {
         }
         let digest = machine.digest()?;
         let model = self.ops.get(op.0 as usize).and_then(Option::as_ref);
-        let Some(model) = model.filter(|model| model.origin == origin && model.timestamp == timestamp) else {
+        let Some(model) =
+            model.filter(|model| model.origin == origin && model.timestamp == timestamp)
+        else {
             let what = format!(
                 "replica {replica} at {op}: {origin:?} at {timestamp}; first executed was {model:x?}"
             );
@@ -72,7 +74,8 @@ impl Histories {
         if model.reply == reply && model.digest == digest {
             return Ok(());
         }
-        let who = if machine.is_restored() { ", restored from a snapshot since it started," } else { "" };
+        let who =
+            if machine.is_restored() { ", restored from a snapshot since it started," } else { "" };
         let what = format!(
             "{op} {}: R{replica}{who} produced {}{}, but another instance that executed the same operations produced {}{}",
             describe_executed(machine, entry, index),
@@ -93,7 +96,8 @@ impl Histories {
         if self.digest_at(op) == machine.digest()? {
             return Ok(());
         }
-        let what = format!("replica {replica} installs a snapshot of {op} that is not the state at {op}");
+        let what =
+            format!("replica {replica} installs a snapshot of {op} that is not the state at {op}");
         // The machine of the protocol's own tests restores what it is given; others may not.
         Err(Violation::new(if machine.is_restored() { "snapshot" } else { "J2 prefix" }, what))
     }
@@ -108,7 +112,9 @@ impl Histories {
         if self.digest_at(op) == machine.digest()? {
             return Ok(());
         }
-        let what = format!("replica {replica} serves a read at {op} that does not match the state at {op}");
+        let what = format!(
+            "replica {replica} serves a read at {op} that does not match the state at {op}"
+        );
         Err(Violation::new("J10 linearizable", what))
     }
 
@@ -125,11 +131,15 @@ impl Histories {
         (entry, index, version): (&Entry, usize, u32),
     ) -> Result<(), Violation> {
         let (origin, timestamp) = (entry.origin(index), entry.timestamp(index));
-        assert!(timestamp > self.last_timestamp, "replicated time moves on with every op (rule B8)");
+        assert!(
+            timestamp > self.last_timestamp,
+            "replicated time moves on with every op (rule B8)"
+        );
         self.model.enter_version(version);
         let reply = self.model.apply(entry, index)?;
         self.ops.resize(op.0 as usize + 1, None);
-        self.ops[op.0 as usize] = Some(Executed { origin, timestamp, reply, digest: self.model.digest()? });
+        self.ops[op.0 as usize] =
+            Some(Executed { origin, timestamp, reply, digest: self.model.digest()? });
         (self.last, self.last_timestamp) = (op, timestamp);
         self.count += 1;
         Ok(())

@@ -22,7 +22,12 @@ impl Leadership {
         self.replicas = founders;
     }
 
-    pub(super) fn on_event(&mut self, replica: usize, boot: u64, event: &Event) -> Result<(), Violation> {
+    pub(super) fn on_event(
+        &mut self,
+        replica: usize,
+        boot: u64,
+        event: &Event,
+    ) -> Result<(), Violation> {
         if let Event::LeadershipStopped { view } = *event {
             self.given_up.insert(view);
         }

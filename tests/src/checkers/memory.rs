@@ -53,7 +53,10 @@ impl Memory {
         if !(recovered && self.given_up.contains(&ReplicaId(replica as u32))) {
             return Ok(());
         }
-        Err(Violation::new("F11 stop", format!("replica {replica} was declared lost, but recovers")))
+        Err(Violation::new(
+            "F11 stop",
+            format!("replica {replica} was declared lost, but recovers"),
+        ))
     }
 
     pub(super) fn on_stop(&mut self, reason: &StopReason) -> Result<(), Violation> {

@@ -231,7 +231,12 @@ impl Checkers {
         }
     }
 
-    pub(crate) fn on_event(&mut self, replica: usize, boot: u64, event: &Event) -> Result<(), Violation> {
+    pub(crate) fn on_event(
+        &mut self,
+        replica: usize,
+        boot: u64,
+        event: &Event,
+    ) -> Result<(), Violation> {
         self.coverage.on_event(event);
         if self.unchecked {
             return Ok(());
@@ -256,7 +261,11 @@ impl Checkers {
             StopReason::Divergence { .. } => self.lies_allowed,
             _ => self.stops_allowed,
         };
-        if expected { Ok(()) } else { Err(Violation::new("stop", format!("replica {replica}: {reason}"))) }
+        if expected {
+            Ok(())
+        } else {
+            Err(Violation::new("stop", format!("replica {replica}: {reason}")))
+        }
     }
 
     pub(crate) fn on_install(
@@ -315,7 +324,11 @@ impl Checkers {
 
     /// A client takes the answer to a read that had to reflect `floor`. Nothing that is asked from here on
     /// may know less.
-    pub(crate) fn on_read_answered(&mut self, floor: OpNumber, at: OpNumber) -> Result<(), Violation> {
+    pub(crate) fn on_read_answered(
+        &mut self,
+        floor: OpNumber,
+        at: OpNumber,
+    ) -> Result<(), Violation> {
         if at < floor {
             let what = format!("a read that had to reflect {floor} was served at {at}");
             return Err(Violation::new("J10 linearizable", what));
@@ -363,7 +376,10 @@ impl Checkers {
     }
 
     /// What holds when everything is quiet: all members are equal.
-    pub(crate) fn at_rest<'a>(&self, members: impl Iterator<Item = &'a Host>) -> Result<(), Violation> {
+    pub(crate) fn at_rest<'a>(
+        &self,
+        members: impl Iterator<Item = &'a Host>,
+    ) -> Result<(), Violation> {
         if self.unchecked {
             return Ok(());
         }

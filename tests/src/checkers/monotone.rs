@@ -61,7 +61,11 @@ impl Monotone {
             && status.commit <= status.op
             && status.snapshot <= status.applied;
         let settled = status.status != StatusName::Normal || status.log_view == status.view;
-        if ordered && settled { Ok(()) } else { Err(Violation::new("J6 monotone", format!("{status:?}"))) }
+        if ordered && settled {
+            Ok(())
+        } else {
+            Err(Violation::new("J6 monotone", format!("{status:?}")))
+        }
     }
 
     pub(super) fn on_durable(&mut self, hosts: &[Host]) -> Result<(), Violation> {
@@ -108,6 +112,9 @@ impl Seen {
         if grows {
             return Ok(());
         }
-        Err(Violation::new("J6 monotone", format!("replica {replica} goes from {old:?} back to {self:?}")))
+        Err(Violation::new(
+            "J6 monotone",
+            format!("replica {replica} goes from {old:?} back to {self:?}"),
+        ))
     }
 }

@@ -18,7 +18,11 @@ pub(super) struct SessionTables {
 const KEPT_OPS: u64 = 512;
 
 impl SessionTables {
-    pub(super) fn on_snapshot(&mut self, replica: usize, snapshot: &Snapshot) -> Result<(), Violation> {
+    pub(super) fn on_snapshot(
+        &mut self,
+        replica: usize,
+        snapshot: &Snapshot,
+    ) -> Result<(), Violation> {
         let op = snapshot.op();
         if op > self.newest {
             self.newest = op;
@@ -63,12 +67,18 @@ impl SessionTables {
         }
     }
 
-    pub(super) fn at_rest<'a>(&self, members: impl Iterator<Item = &'a Host>) -> Result<(), Violation> {
+    pub(super) fn at_rest<'a>(
+        &self,
+        members: impl Iterator<Item = &'a Host>,
+    ) -> Result<(), Violation> {
         let mut tables = members.filter_map(|host| host.core.as_ref()).map(Replica::sessions);
         let Some(first) = tables.next() else { return Ok(()) };
         if tables.all(|table| table == first) {
             return Ok(());
         }
-        Err(Violation::new("J11 sessions", "replicas at the same op have different session tables".into()))
+        Err(Violation::new(
+            "J11 sessions",
+            "replicas at the same op have different session tables".into(),
+        ))
     }
 }

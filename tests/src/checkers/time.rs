@@ -38,7 +38,14 @@ impl SteadyTime {
     }
 
     /// A replica has taken a work, whose results will follow the end of its log.
-    pub(super) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &Status, results: usize) {
+    pub(super) fn on_work(
+        &mut self,
+        replica: usize,
+        boot: u64,
+        now: Now,
+        status: &Status,
+        results: usize,
+    ) {
         let executions = &mut self.executions[replica];
         if (executions.boot, executions.view) != (boot, status.view) {
             *executions = Executions { boot, view: status.view, ..Executions::default() };

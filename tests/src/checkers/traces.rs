@@ -5,7 +5,9 @@ use crate::client::trace_of;
 use vsr_core::{Entry, Origin};
 
 pub(super) fn check(replica: usize, entry: &Entry, index: usize) -> Result<(), Violation> {
-    let Origin::Request { session, request, checksum, .. } = entry.origin(index) else { return Ok(()) };
+    let Origin::Request { session, request, checksum, .. } = entry.origin(index) else {
+        return Ok(());
+    };
     let (wanted, found) = (trace_of(session, request, checksum), entry.trace(index));
     if found == wanted {
         return Ok(());

@@ -140,7 +140,8 @@ impl Disk {
                         return false;
                     }
                     FrameState::Whole => {
-                        self.slots.0[copy] = Slot::Valid { sequence: self.sequence, record: record.clone() };
+                        self.slots.0[copy] =
+                            Slot::Valid { sequence: self.sequence, record: record.clone() };
                     }
                 }
                 luck.goes_on()

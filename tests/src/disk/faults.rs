@@ -98,7 +98,8 @@ impl Disk {
     /// Returns the position of the frame that contains `operation`.
     #[must_use]
     pub fn frame_of(&self, operation: &str) -> Option<usize> {
-        let holds = |entry: &Entry| (0..entry.len()).any(|index| entry.operation(index) == operation);
+        let holds =
+            |entry: &Entry| (0..entry.len()).any(|index| entry.operation(index) == operation);
         self.journal.frames.iter().position(|frame| frame.write.entries.iter().any(holds))
     }
 

@@ -55,14 +55,20 @@ impl Journal {
     /// no mark at its end, and no later frame can know that it was flushed. Any other damage may have been a
     /// promise.
     pub(super) fn scan(&self, mutations: StorageMutations) -> Scan {
-        let Some(first_bad) = self.frames.iter().position(|frame| frame.state != FrameState::Whole) else {
+        let Some(first_bad) = self.frames.iter().position(|frame| frame.state != FrameState::Whole)
+        else {
             return Scan::Clean { frames: self.frames.len(), cut: false };
         };
         let bad = &self.frames[first_bad];
         let unfinished = matches!(bad.state, FrameState::Missing | FrameState::Torn)
             || mutations.contains(StorageMutation::CutCorruptTail);
-        let witnessed = !mutations.contains(StorageMutation::CutWitnessed) && self.is_witnessed(first_bad);
-        if unfinished && !witnessed { Scan::Clean { frames: first_bad, cut: true } } else { Scan::Suspect }
+        let witnessed =
+            !mutations.contains(StorageMutation::CutWitnessed) && self.is_witnessed(first_bad);
+        if unfinished && !witnessed {
+            Scan::Clean { frames: first_bad, cut: true }
+        } else {
+            Scan::Suspect
+        }
     }
 
     /// Whether a later frame knows that this one was flushed, or may know: it has its mark, and cannot be
@@ -87,8 +93,11 @@ impl Journal {
     /// Gives up what nobody needs. The last frame stays: it names the snapshot and the commit-number.
     pub(super) fn trim(&mut self, first: OpNumber) {
         while self.frames.len() > 1 {
-            let needed =
-                self.frames[0].write.entries.last().is_some_and(|entry: &Entry| entry.last() >= first);
+            let needed = self.frames[0]
+                .write
+                .entries
+                .last()
+                .is_some_and(|entry: &Entry| entry.last() >= first);
             if needed {
                 break;
             }

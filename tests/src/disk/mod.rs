@@ -122,7 +122,9 @@ impl Disk {
 
     /// Whether a write waits to become durable.
     pub(crate) fn is_pending(&self, id: WriteId) -> bool {
-        self.pending.front().is_some_and(|p| p.write.id.boot == id.boot && p.write.id.sequence <= id.sequence)
+        self.pending
+            .front()
+            .is_some_and(|p| p.write.id.boot == id.boot && p.write.id.sequence <= id.sequence)
     }
 
     /// Makes the oldest pending write durable.
@@ -178,8 +180,10 @@ impl Disk {
             self.snapshot_files.put(File { snapshot, whole: true, flushed });
         }
         self.sequence += 1;
-        let snapshot_op = self.content.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
-        let frame = Frame { sequence: self.sequence, flushed, snapshot_op, write, state, forgotten: false };
+        let snapshot_op =
+            self.content.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
+        let frame =
+            Frame { sequence: self.sequence, flushed, snapshot_op, write, state, forgotten: false };
         self.content.apply(&frame);
         self.journal.frames.push_back(frame);
     }
@@ -194,7 +198,8 @@ impl Disk {
     /// cannot vote until it has recovered the group's log.
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.lost || self.record().is_some_and(|record| record.formed && record.start_op > self.op())
+        self.lost
+            || self.record().is_some_and(|record| record.formed && record.start_op > self.op())
     }
 
     /// Returns whether every crash loses the log.

@@ -119,7 +119,8 @@ impl Disk {
                 findings.extend(cut.then_some(Finding::TailCut));
                 let mut content = self.journal.fold(frames);
                 content.snapshot = self.snapshot_files.get(content.snapshot_op).cloned();
-                (content.snapshot.is_some() || content.snapshot_op.0 == 0).then_some((content, frames))
+                (content.snapshot.is_some() || content.snapshot_op.0 == 0)
+                    .then_some((content, frames))
             }
             Scan::Suspect => None,
         };

@@ -53,6 +53,7 @@ impl Slots {
 
     /// Whether both copies say the same.
     pub(super) fn agree(&self) -> bool {
-        self.0[0].sequence() == self.0[1].sequence() && !matches!(self.0[0], Slot::Torn | Slot::Rotten)
+        self.0[0].sequence() == self.0[1].sequence()
+            && !matches!(self.0[0], Slot::Torn | Slot::Rotten)
     }
 }

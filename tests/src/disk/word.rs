@@ -23,17 +23,23 @@ impl Word {
     pub(super) fn give(&mut self, sequence: u64, content: Option<&Content>) {
         self.sequence = sequence;
         let Some(content) = content else { return };
-        let of_record = |get: fn(&Record) -> ViewNumber| content.record.as_ref().map_or(ViewNumber(0), get);
+        let of_record =
+            |get: fn(&Record) -> ViewNumber| content.record.as_ref().map_or(ViewNumber(0), get);
         self.view = of_record(|record| record.view);
         self.log_view = of_record(|record| record.log_view);
         self.formed = content.record.as_ref().is_some_and(|record| record.formed);
-        (self.op, self.hash, self.commit) = (content.op(), content.hash_at(content.op()), content.commit);
+        (self.op, self.hash, self.commit) =
+            (content.op(), content.hash_at(content.op()), content.commit);
     }
 
     /// Looks at a storage that nobody uses. A crash alone is no excuse.
     pub(super) fn check(&self, disk: &Disk) -> Result<(), String> {
         if disk.unreadable {
-            return if self.record_excused { Ok(()) } else { Err("the record cannot be read".into()) };
+            return if self.record_excused {
+                Ok(())
+            } else {
+                Err("the record cannot be read".into())
+            };
         }
         let log_view = disk.record().map_or(ViewNumber(0), |record| record.log_view);
         // A record may say that the group does without this replica, for good (rule R7): nobody relies on the
@@ -44,7 +50,11 @@ impl Word {
         // Or that there is no log any more, and so nothing of its view.
         let older_log = log_view < self.log_view && !disk.is_lost();
         if disk.view() < self.view || older_log || (self.formed && !disk.is_formed()) {
-            return Err(format!("the record of {} falls back to that of {}", self.view, disk.view()));
+            return Err(format!(
+                "the record of {} falls back to that of {}",
+                self.view,
+                disk.view()
+            ));
         }
         if disk.lost {
             let excused = self.log_excused || disk.mode == StorageMode::ViewDurable;
@@ -63,8 +73,8 @@ impl Word {
             ));
         }
         let content = &disk.content;
-        let same =
-            (content.op(), content.hash_at(self.op), content.commit) == (self.op, self.hash, self.commit);
+        let same = (content.op(), content.hash_at(self.op), content.commit)
+            == (self.op, self.hash, self.commit);
         if found == self.sequence && !same {
             return Err(format!(
                 "the log up to {} was reported as durable, but a different log was found",

@@ -50,8 +50,9 @@ impl Arguments {
     /// Runs the search and prints the result.
     #[must_use]
     pub fn run(self) -> ExitCode {
-        let mutations =
-            self.mutate.map_or(Mutations::default(), |mutation| Mutations::default().with(mutation));
+        let mutations = self
+            .mutate
+            .map_or(Mutations::default(), |mutation| Mutations::default().with(mutation));
         let Self {
             replicas,
             losses,
@@ -83,7 +84,8 @@ impl Arguments {
         println!(
             "{replicas} replicas, {operations} operations, {views} views, {crashes} crashes, {losses} lost logs"
         );
-        let report = explore_group(replicas as usize, losses, bounds).expect("other sizes are refused above");
+        let report = explore_group(replicas as usize, losses, bounds)
+            .expect("other sizes are refused above");
         println!("{report}");
         if report.counterexample.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }

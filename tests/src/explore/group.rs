@@ -15,8 +15,8 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 use vsr_core::{
-    Body, ClientId, Config, EpochNumber, Message, OpNumber, Origin, ReplicaId, Request, RequestNumber, Timer,
-    ViewNumber, checksum,
+    Body, ClientId, Config, EpochNumber, Message, OpNumber, Origin, ReplicaId, Request,
+    RequestNumber, Timer, ViewNumber, checksum,
 };
 
 /// One thing that happens to one replica.
@@ -153,7 +153,8 @@ impl<const N: usize> Group<N> {
 
     /// The group is formed, in view 0, and every operation has a session of its own; nothing is under way.
     pub(super) fn first(&mut self) -> GroupState<N> {
-        let clients: Vec<_> = (1..=self.bounds.operations).map(|client| ClientId(client.into())).collect();
+        let clients: Vec<_> =
+            (1..=self.bounds.operations).map(|client| ClientId(client.into())).collect();
         let mut group = Prelude::formed(self.locals.each_ref().map(|locals| locals.config.clone()));
         for client in &clients {
             let request = Request::new(Origin::Register { client: *client }, Bytes::new());
@@ -164,7 +165,8 @@ impl<const N: usize> Group<N> {
             self.logs.add(entry);
         }
         for client in clients {
-            let session = group.locals[0].session_of(client).expect("the registrations are committed");
+            let session =
+                group.locals[0].session_of(client).expect("the registrations are committed");
             let operation = Bytes::from(format!("put x {}", client.0));
             let (request, checksum) = (RequestNumber(1), checksum(&operation));
             let origin = Origin::Request { session, request, acked_below: request, checksum };
@@ -190,7 +192,8 @@ impl<const N: usize> Group<N> {
         next: &mut Vec<(Step, GroupState<N>)>,
     ) -> Result<(), Broken> {
         let all = || (0..N).map(|replica| self.summary(replica, from.locals[replica]));
-        let (boots, losses) = (all().map(|it| it.boots).sum::<u32>(), all().map(|it| it.losses).sum::<u32>());
+        let (boots, losses) =
+            (all().map(|it| it.boots).sum::<u32>(), all().map(|it| it.losses).sum::<u32>());
         for replica in 0..N {
             let local = from.locals[replica];
             self.deliver(from, replica, next)?;
@@ -258,14 +261,20 @@ impl<const N: usize> Group<N> {
         if let Action::Request(request) = step.action {
             state.invoked = state.invoked.max(request + 1);
         }
-        state.committed =
-            self.agree(from.committed, self.summary(step.replica, local).committed).map_err(broken)?;
+        state.committed = self
+            .agree(from.committed, self.summary(step.replica, local).committed)
+            .map_err(broken)?;
         next.push((step, state));
         Ok(())
     }
 
     /// What a message makes of a replica.
-    fn heard(&mut self, replica: usize, local: u32, message: MessageId) -> Result<Outcome<N>, Violation> {
+    fn heard(
+        &mut self,
+        replica: usize,
+        local: u32,
+        message: MessageId,
+    ) -> Result<Outcome<N>, Violation> {
         let heard = &self.locals[replica].heard[local as usize];
         match heard.binary_search_by_key(&message, |(known, _)| *known) {
             Ok(index) => Ok(heard[index].1),
@@ -316,13 +325,18 @@ impl<const N: usize> Group<N> {
     }
 
     /// Lets the core take a step.
-    fn find_out(&mut self, replica: usize, local: u32, action: Action) -> Result<Outcome<N>, Violation> {
+    fn find_out(
+        &mut self,
+        replica: usize,
+        local: u32,
+        action: Action,
+    ) -> Result<Outcome<N>, Violation> {
         self.core_steps += 1;
         let (before, happening, config) =
             (self.local(replica, local), self.happening(action), self.config(replica));
         let after = catch_unwind(AssertUnwindSafe(|| before.after(&happening, config)));
-        let Some((next, told)) =
-            after.unwrap_or_else(|panic| Err(Violation::new("panic", crate::user::message(&*panic))))?
+        let Some((next, told)) = after
+            .unwrap_or_else(|panic| Err(Violation::new("panic", crate::user::message(&*panic))))?
         else {
             return Ok(Outcome::Nothing);
         };
@@ -356,7 +370,8 @@ impl<const N: usize> Group<N> {
     fn send(&mut self, told: Told) -> [u32; N] {
         let mut sent: [Vec<(usize, Message)>; N] = array::from_fn(|_| Vec::new());
         for (to, message) in told.messages {
-            let concerns = if matches!(message.body, Body::GetState { .. }) { message.from } else { to };
+            let concerns =
+                if matches!(message.body, Body::GetState { .. }) { message.from } else { to };
             sent[concerns.0 as usize].push((to.0 as usize, message));
         }
         let mut sent = sent.into_iter();
@@ -381,7 +396,8 @@ impl<const N: usize> Group<N> {
     fn summarise(&mut self, replica: usize, local: &Local) -> Summary {
         let ears = self.inboxes[replica].ears(local.ears());
         let status = local.status();
-        let log = |op: OpNumber| local.hash_at(op).map_or(Logs::EMPTY, |hash| self.logs.ending_in(hash));
+        let log =
+            |op: OpNumber| local.hash_at(op).map_or(Logs::EMPTY, |hash| self.logs.ending_in(hash));
         let durable = local.store.hash_at(local.store.op());
         Summary {
             log: log(status.op),
@@ -409,8 +425,10 @@ impl<const N: usize> Group<N> {
             return Ok(committed);
         }
         let ops = (self.logs.op(committed), self.logs.op(agreed));
-        let what =
-            format!("a log is committed up to {}, which is not the one committed up to {}", ops.0, ops.1);
+        let what = format!(
+            "a log is committed up to {}, which is not the one committed up to {}",
+            ops.0, ops.1
+        );
         Err(Violation::new("J1 agreement", what))
     }
 
@@ -425,7 +443,8 @@ impl<const N: usize> Group<N> {
 
     /// What must hold across replicas.
     pub(super) fn check(&self, state: &GroupState<N>) -> Result<(), Violation> {
-        let all: [&Summary; N] = array::from_fn(|replica| self.summary(replica, state.locals[replica]));
+        let all: [&Summary; N] =
+            array::from_fn(|replica| self.summary(replica, state.locals[replica]));
         self.comparable(all)?;
         self.durable(all, state.committed)
     }
@@ -461,7 +480,8 @@ impl<const N: usize> Group<N> {
             let not_better = voters().filter(|other| key(other) <= key(one)).count();
             if not_better >= members.div_ceil(2) && !self.logs.has(one.durable, committed) {
                 let op = self.logs.op(committed);
-                let what = format!("{op} is committed, and a view change may choose a log that lacks it");
+                let what =
+                    format!("{op} is committed, and a view change may choose a log that lacks it");
                 return Err(Violation::new("J3 durability", what));
             }
         }
@@ -479,9 +499,11 @@ struct Prelude<const N: usize> {
 
 impl<const N: usize> Prelude<N> {
     fn formed(configs: [Config; N]) -> Self {
-        let mut group = Self { locals: Vec::new(), under_way: VecDeque::new(), entries: Vec::new(), configs };
+        let mut group =
+            Self { locals: Vec::new(), under_way: VecDeque::new(), entries: Vec::new(), configs };
         for replica in 0..N {
-            let started = Local::start(&group.configs[replica], Store::default(), true, Lives::default());
+            let started =
+                Local::start(&group.configs[replica], Store::default(), true, Lives::default());
             let (local, told) = started.expect("an empty storage is fine");
             group.locals.push(local);
             group.take(told);

@@ -6,8 +6,8 @@ use crate::{checkers::Violation, trace::describe};
 use bytes::Bytes;
 use std::hash::{Hash, Hasher};
 use vsr_core::{
-    Answer, Asked, Body, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, Origin, Replica,
-    ReplicaId, Request, Status, StopReason, Time, Timer, ViewNumber,
+    Answer, Asked, Body, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, Origin,
+    Replica, ReplicaId, Request, Status, StopReason, Time, Timer, ViewNumber,
 };
 use xxhash_rust::xxh3::Xxh3;
 
@@ -76,8 +76,15 @@ impl Local {
         let mut effects = Vec::new();
         let replica = Replica::start(NOW, config, store.restored(), &mut effects)
             .map_err(|error| Violation::new("start", error.to_string()))?;
-        let mut local =
-            Self { replica, store, writes_at_once, lives, led: 0, told: None, executed: Vec::new() };
+        let mut local = Self {
+            replica,
+            store,
+            writes_at_once,
+            lives,
+            led: 0,
+            told: None,
+            executed: Vec::new(),
+        };
         let mut told = Told::default();
         local.finish_turn(effects, &mut told)?;
         Ok((local, told))
@@ -118,7 +125,8 @@ impl Local {
         if let Happening::Change(id) = happening {
             let change = next.replica.membership().map(|now| now.change().without(*id));
             let mut effects = Vec::new();
-            if change.is_none_or(|change| next.replica.change(NOW, &change, &mut effects).is_err()) {
+            if change.is_none_or(|change| next.replica.change(NOW, &change, &mut effects).is_err())
+            {
                 return Ok(None);
             }
             return next.go_on(effects, self, &status).map(Some);
@@ -138,7 +146,9 @@ impl Local {
                 return Ok(None);
             }
             Happening::Timer(timer) if next.replica.make_due(*timer) => Input::Timer,
-            Happening::Timer(_) | Happening::Crash { .. } | Happening::Change(_) => return Ok(None),
+            Happening::Timer(_) | Happening::Crash { .. } | Happening::Change(_) => {
+                return Ok(None);
+            }
         };
         let mut effects = Vec::new();
         next.replica.step(NOW, input, &mut effects);
@@ -251,7 +261,9 @@ impl Local {
             return Err(Violation::new("J2 prefix", format!("{op} is not for the state machine")));
         };
         let of = Asked::Request(session, request);
-        if let Some((before, _)) = self.executed.iter().find(|(at, other)| *other == of || *at >= op) {
+        if let Some((before, _)) =
+            self.executed.iter().find(|(at, other)| *other == of || *at >= op)
+        {
             let what = format!("{of:?} is executed at {op}, and {before} was executed before");
             return Err(Violation::new("J9 exactly once", what));
         }
@@ -292,7 +304,8 @@ impl Local {
                 Body::PrepareOk { op, hash } => own_log(*op) && store.hash_at(*op) == Some(*hash),
                 Body::DoViewChange(body) => {
                     let end = (body.suffix.op(), Some(body.suffix.hash()));
-                    (store.op(), store.hash_at(store.op())) == end && store.log_view() == body.log_view
+                    (store.op(), store.hash_at(store.op())) == end
+                        && store.log_view() == body.log_view
                 }
                 Body::StartView(body) => own_log(body.start_op),
                 _ => true,
@@ -304,15 +317,17 @@ impl Local {
     /// J6: what a replica knows never shrinks.
     fn goes_on_from(&self, before: &Self, status: &Status) -> Result<(), Violation> {
         let now = self.replica.status();
-        let grows = now.view >= status.view && now.log_view >= status.log_view && now.commit >= status.commit;
+        let grows = now.view >= status.view
+            && now.log_view >= status.log_view
+            && now.commit >= status.commit;
         if grows { self.keeps_what_was_durable(before) } else { Err(shrinks(status, &now)) }
     }
 
     /// Of a replica whose log is lost, or was, that is the view alone.
     fn keeps_what_was_durable(&self, before: &Self) -> Result<(), Violation> {
         if self.store.is_lost() || before.store.is_lost() {
-            let grows =
-                self.store.view() >= before.store.view() && self.replica.status().view >= before.store.view();
+            let grows = self.store.view() >= before.store.view()
+                && self.replica.status().view >= before.store.view();
             return if grows {
                 Ok(())
             } else {

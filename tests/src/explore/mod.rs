@@ -195,24 +195,29 @@ impl<const N: usize> Search<N> {
                 }
                 self.expand(index, &mut next)?;
             }
-            level = (reached..self.states.len()).filter(|index| !self.states.is_covered(*index)).collect();
+            level = (reached..self.states.len())
+                .filter(|index| !self.states.is_covered(*index))
+                .collect();
             self.depth += usize::from(!level.is_empty());
         }
         Ok(End::Exhausted)
     }
 
     /// Takes every step from a state.
-    fn expand(&mut self, index: usize, next: &mut Vec<(Step, GroupState<N>)>) -> Result<(), Box<Found>> {
+    fn expand(
+        &mut self,
+        index: usize,
+        next: &mut Vec<(Step, GroupState<N>)>,
+    ) -> Result<(), Box<Found>> {
         let found = |step, violation| Box::new(Found { state: index, step, violation });
         next.clear();
         let from = self.states.get(index);
         self.group.steps(&from, next).map_err(|(step, violation)| found(step, violation))?;
         self.transitions += next.len() as u64;
         for (step, state) in next.drain(..) {
-            match self
-                .states
-                .add(&state, index, |replica, large, small| self.group.includes(replica, large, small))
-            {
+            match self.states.add(&state, index, |replica, large, small| {
+                self.group.includes(replica, large, small)
+            }) {
                 Added::Yes => {
                     self.group.check(&state).map_err(|violation| found(step, violation))?;
                     self.changed += usize::from(self.group.has_changed(&state));

@@ -32,7 +32,8 @@ impl<const N: usize> GroupState<N> {
             fits &= value >> width == 0;
             *word = *word << width | u64::from(value);
         };
-        for (word, (local, inbox)) in bits.iter_mut().zip(self.locals.into_iter().zip(self.inboxes)) {
+        for (word, (local, inbox)) in bits.iter_mut().zip(self.locals.into_iter().zip(self.inboxes))
+        {
             field(word, local, LOCAL_BITS);
             field(word, inbox, INBOX_BITS);
         }
@@ -45,12 +46,14 @@ impl<const N: usize> GroupState<N> {
 
     /// Whether they differ in nothing but what is under way.
     fn is_like(&self, other: &Self) -> bool {
-        (self.locals, self.committed, self.invoked) == (other.locals, other.committed, other.invoked)
+        (self.locals, self.committed, self.invoked)
+            == (other.locals, other.committed, other.invoked)
     }
 
     fn unpack(Packed(words, rest): Packed<N>) -> Self {
-        let words =
-            words.map(|[low, middle, high]| u64::from(high) << 32 | u64::from(middle) << 16 | u64::from(low));
+        let words = words.map(|[low, middle, high]| {
+            u64::from(high) << 32 | u64::from(middle) << 16 | u64::from(low)
+        });
         let rest = u32::from(rest);
         Self {
             locals: words.map(|word| (word >> INBOX_BITS) as u32),
@@ -89,7 +92,13 @@ const COVERED: u32 = u32::MAX;
 
 impl<const N: usize> States<N> {
     pub(super) fn new() -> Self {
-        Self { states: Vec::new(), parents: Vec::new(), alike: Vec::new(), table: vec![0; 1 << 12], used: 0 }
+        Self {
+            states: Vec::new(),
+            parents: Vec::new(),
+            alike: Vec::new(),
+            table: vec![0; 1 << 12],
+            used: 0,
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -235,7 +244,11 @@ mod tests {
         let mut states = States::new();
         assert_eq!(states.add(&with([0b011, 0, 0]), 0, includes), Added::Yes);
         assert_eq!(states.add(&with([0b001, 0, 0]), 0, includes), Added::Covered);
-        assert_eq!(states.add(&with([0b101, 0, 0]), 0, includes), Added::Yes, "neither has the other's");
+        assert_eq!(
+            states.add(&with([0b101, 0, 0]), 0, includes),
+            Added::Yes,
+            "neither has the other's"
+        );
         assert_eq!(states.add(&with([0b011, 1, 0]), 0, includes), Added::Yes);
         assert_eq!([0, 1, 2].map(|index| states.is_covered(index)), [true, false, false]);
         assert_eq!(states.add(&with([0b111, 1, 0]), 0, includes), Added::Yes);

@@ -4,7 +4,9 @@ use std::{
     collections::VecDeque,
     hash::{Hash, Hasher},
 };
-use vsr_core::{Entry, Hash as LogHash, LogState, OpNumber, Record, Restored, ViewNumber, Write, WriteId};
+use vsr_core::{
+    Entry, Hash as LogHash, LogState, OpNumber, Record, Restored, ViewNumber, Write, WriteId,
+};
 
 /// Writes are done in order, each whole or not at all.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +111,16 @@ impl Hash for Store {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self { record, entries, commit, lost, pending } = self;
         (record, entries, commit, lost).hash(hasher);
-        for Write { id: _, record, snapshot, truncate_above, entries, trim_through, commit, reset } in pending
+        for Write {
+            id: _,
+            record,
+            snapshot,
+            truncate_above,
+            entries,
+            trim_through,
+            commit,
+            reset,
+        } in pending
         {
             (record, snapshot, truncate_above, entries, trim_through, commit, reset).hash(hasher);
         }

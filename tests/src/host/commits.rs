@@ -41,19 +41,28 @@ impl Host {
                 }
             };
             if has_results && entry.operation(index).first() != Some(&RESULT_MARK) {
-                return Err(Violation::new("L results", format!("{id}: {op} is a request among results")));
+                return Err(Violation::new(
+                    "L results",
+                    format!("{id}: {op} is a request among results"),
+                ));
             }
             let machine = &mut self.machine;
             let reply = machine.apply(entry, index)?;
             watch.trace.fold(checksum(&reply));
             watch.trace.tell(|| {
                 let operation = describe_executed(&**machine, entry, index);
-                let reply = asked.map_or(String::new(), |_| format!(" = {}", machine.describe_reply(&reply)));
+                let reply = asked
+                    .map_or(String::new(), |_| format!(" = {}", machine.describe_reply(&reply)));
                 format!("  {id} executes {op} {operation}{reply}")
             });
             let reply = if self.bewitched { Bytes::from_static(b"bewitched") } else { reply };
             if !self.bewitched {
-                watch.checkers.on_apply(self.index, (entry, index, version), &reply, &*self.machine)?;
+                watch.checkers.on_apply(
+                    self.index,
+                    (entry, index, version),
+                    &reply,
+                    &*self.machine,
+                )?;
             }
             replies.extend_from_slice(&reply);
             ends.push(replies.len());

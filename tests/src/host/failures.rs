@@ -48,11 +48,14 @@ impl Host {
 
     /// The file log refuses a record whose log view falls, and stops the replica (rule F4).
     pub(super) fn check_record(&self, write: &Write) -> Result<(), Violation> {
-        let Some((stored, next)) = self.disk.record().zip(write.record.as_deref()) else { return Ok(()) };
+        let Some((stored, next)) = self.disk.record().zip(write.record.as_deref()) else {
+            return Ok(());
+        };
         if next.log_view >= stored.log_view || next.is_removed() {
             return Ok(());
         }
-        let what = format!("{} writes the log view {} over {}", self.id(), next.log_view, stored.log_view);
+        let what =
+            format!("{} writes the log view {} over {}", self.id(), next.log_view, stored.log_view);
         Err(Violation::new("F4 record", what))
     }
 }

@@ -58,7 +58,8 @@ impl Host {
         self.config.seed = seed;
         let state = machine.snapshot().map_err(|violation| violation.to_string())?;
         let write = remains.found(&self.binary_config(), now.unix, state);
-        self.config.cluster = write.record.as_ref().map_or(self.config.cluster, |record| record.cluster);
+        self.config.cluster =
+            write.record.as_ref().map_or(self.config.cluster, |record| record.cluster);
         self.disk.wipe();
         self.disk.open().map_err(|failure| failure.to_string())?;
         let id = write.id;

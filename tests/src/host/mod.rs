@@ -20,8 +20,9 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeMap, mem, rc::Rc};
 use vsr_core::{
-    Answer, Asked, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, ReadId, Refusal, Replica,
-    ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber, WriteId,
+    Answer, Asked, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, ReadId, Refusal,
+    Replica, ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber,
+    WriteId,
 };
 
 /// Turns of one instant that are still no endless loop.
@@ -157,7 +158,12 @@ pub struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(index: usize, config: Config, storage: Storage, subject: Rc<dyn Subject>) -> Self {
+    pub(crate) fn new(
+        index: usize,
+        config: Config,
+        storage: Storage,
+        subject: Rc<dyn Subject>,
+    ) -> Self {
         Self {
             index,
             founders: config.members.clone(),
@@ -248,7 +254,10 @@ impl Host {
     #[must_use]
     pub fn is_forgetful(&self) -> bool {
         let about_to_crash = self.crash_after.is_some() || self.disk.full;
-        self.is_out() || self.rolled_back || self.disk.is_doomed() || self.disk.forgets() && about_to_crash
+        self.is_out()
+            || self.rolled_back
+            || self.disk.is_doomed()
+            || self.disk.forgets() && about_to_crash
     }
 
     /// Returns the replica's next timer deadline, by its own clock.
@@ -273,9 +282,14 @@ impl Host {
     ///
     /// # Errors
     /// When the state is not that of the op.
-    pub(crate) fn read_stale(&self, name: &str, checkers: &Checkers) -> Result<Option<Seen>, Violation> {
+    pub(crate) fn read_stale(
+        &self,
+        name: &str,
+        checkers: &Checkers,
+    ) -> Result<Option<Seen>, Violation> {
         // A replica without a log has no state to show.
-        let Some(status) = self.status().filter(|status| status.status != StatusName::Recovering) else {
+        let Some(status) = self.status().filter(|status| status.status != StatusName::Recovering)
+        else {
             return Ok(None);
         };
         checkers.on_read(self.index, status.applied, &*self.machine)?;
@@ -386,7 +400,9 @@ impl Host {
         let mut is_done = false;
         for round in 0.. {
             let Some(core) = &mut self.core else { break };
-            if self.pauses && !effects.iter().any(|effect| matches!(effect, Effect::TakeSnapshot { .. })) {
+            if self.pauses
+                && !effects.iter().any(|effect| matches!(effect, Effect::TakeSnapshot { .. }))
+            {
                 core.set_applying_paused(self.states.is_writing());
             }
             core.end_turn(now, &mut effects);
@@ -397,14 +413,21 @@ impl Host {
                 }
                 is_done = false;
             }
-            if is_done && let Some(late) = effects.iter().find(|effect| matches!(effect, Effect::Send { .. }))
+            if is_done
+                && let Some(late) =
+                    effects.iter().find(|effect| matches!(effect, Effect::Send { .. }))
             {
-                let what =
-                    format!("{}: received no input since its turn ended, but produced {late:?}", self.id());
+                let what = format!(
+                    "{}: received no input since its turn ended, but produced {late:?}",
+                    self.id()
+                );
                 return Err(Violation::new("J14 progress", what));
             }
             if round == ROUNDS_MAX {
-                return Err(Violation::new("J14 progress", format!("{}: a turn never ends", self.id())));
+                return Err(Violation::new(
+                    "J14 progress",
+                    format!("{}: a turn never ends", self.id()),
+                ));
             }
             for effect in effects.drain(..) {
                 if let Some(left) = &mut self.crash_after {
@@ -453,10 +476,15 @@ impl Host {
         watch: &mut Watch<'_>,
     ) -> Result<(), Violation> {
         let id = self.id();
-        let needs_state =
-            matches!(effect, Effect::Commit { .. } | Effect::Read { .. } | Effect::TakeSnapshot { .. });
+        let needs_state = matches!(
+            effect,
+            Effect::Commit { .. } | Effect::Read { .. } | Effect::TakeSnapshot { .. }
+        );
         if needs_state && self.pauses && self.states.is_writing() {
-            return Err(Violation::new("pause", format!("{id}: {effect:?} while applying is paused")));
+            return Err(Violation::new(
+                "pause",
+                format!("{id}: {effect:?} while applying is paused"),
+            ));
         }
         match effect {
             Effect::Send { to, message } => {
@@ -520,9 +548,9 @@ impl Host {
             }
             Effect::Stage(part) => {
                 watch.trace.fold(part.id.0 ^ part.offset << 16);
-                watch
-                    .trace
-                    .note(|| format!("  {id} stages the state of {} from {}", part.header.op, part.offset));
+                watch.trace.note(|| {
+                    format!("  {id} stages the state of {} from {}", part.header.op, part.offset)
+                });
                 self.states.stage(*part)?;
                 if self.stages == Storage::Immediate {
                     self.follow_ups.extend(self.states.finish_parts());
@@ -540,8 +568,9 @@ impl Host {
             Effect::InstallSnapshot(snapshot) => {
                 watch.trace.fold(snapshot.op().0);
                 watch.trace.tell(|| format!("  {id} installs the snapshot of {}", snapshot.op()));
-                let unreadable =
-                    |error| Violation::new("snapshot", format!("{id} cannot read a state: {error}"));
+                let unreadable = |error| {
+                    Violation::new("snapshot", format!("{id} cannot read a state: {error}"))
+                };
                 let state = snapshot.state().read(0, usize::MAX).map_err(unreadable)?;
                 self.machine.restore(&state)?;
                 self.enter_version(snapshot.op().next());
@@ -557,7 +586,9 @@ impl Host {
                     ));
                 }
                 match event {
-                    Event::LeadershipStarted { view } => watch.trace.tell(|| format!("  {id} leads {view}")),
+                    Event::LeadershipStarted { view } => {
+                        watch.trace.tell(|| format!("  {id} leads {view}"))
+                    }
                     _ => watch.trace.note(|| format!("  {id}: {event:?}")),
                 }
                 watch.checkers.on_event(self.index, self.boots, &event)?;

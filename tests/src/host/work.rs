@@ -42,12 +42,16 @@ impl Works {
 impl Host {
     /// Counts a turn towards the work that is out, and returns its results if they are due.
     pub(super) fn return_work(&mut self, watch: &mut Watch<'_>) {
-        let (Some(core), Works { pace, out, count }) = (&mut self.core, &mut self.works) else { return };
+        let (Some(core), Works { pace, out, count }) = (&mut self.core, &mut self.works) else {
+            return;
+        };
         let Some((_, turns)) = out.as_mut().filter(|_| *pace != Pace::Manual) else { return };
         *turns = turns.saturating_sub(1);
         watch.trace.fold(*turns);
         match out.take_if(|(_, turns)| *turns == 0) {
-            Some(_) if *pace == Pace::Late && mix(!*count).is_multiple_of(40) => core.start_work_over(),
+            Some(_) if *pace == Pace::Late && mix(!*count).is_multiple_of(40) => {
+                core.start_work_over()
+            }
             Some((work, _)) => core.executed(work),
             None => {}
         }
@@ -64,20 +68,24 @@ impl Host {
         if self.machine.has_ignored_result() {
             core.start_work_over();
         }
-        let Some(mut work) = self.works.out.is_none().then(|| core.take_work(now, effects)).flatten() else {
+        let Some(mut work) =
+            self.works.out.is_none().then(|| core.take_work(now, effects)).flatten()
+        else {
             return Ok(!effects.is_empty());
         };
         self.works.count += 1;
         let draw = mix(self.works.count);
         watch.trace.fold(draw);
         let is_late = self.works.pace == Pace::Late;
-        self.machine.execute(&mut work, if is_late && draw.is_multiple_of(4) { 1 } else { usize::MAX })?;
+        self.machine
+            .execute(&mut work, if is_late && draw.is_multiple_of(4) { 1 } else { usize::MAX })?;
         watch.checkers.on_work(self.index, self.boots, now, &core.status(), work.result_count());
         if self.works.pace == Pace::AtOnce {
             core.executed(work);
             return Ok(true);
         }
-        let turns = if is_late && (draw >> 8).is_multiple_of(32) { SLOW_TURNS } else { (draw >> 16) % 3 };
+        let turns =
+            if is_late && (draw >> 8).is_multiple_of(32) { SLOW_TURNS } else { (draw >> 16) % 3 };
         self.works.out = Some((work, if is_late { turns } else { 0 }));
         Ok(!effects.is_empty())
     }

@@ -129,7 +129,9 @@ impl Harness {
             stage: Stage::Starting,
             events: BTreeMap::new(),
             network: Network::whole(settings.nodes),
-            clients: (0..clients).map(|_| Client { open: None, node: None, rests: false }).collect(),
+            clients: (0..clients)
+                .map(|_| Client { open: None, node: None, rests: false })
+                .collect(),
             asked: HashMap::new(),
             initialised: 0,
             served: vec![false; settings.nodes],
@@ -216,7 +218,9 @@ impl Harness {
             }
             Event::Ask { client } => self.ask(client),
             Event::Timeout { client, msg_id } => {
-                if let Some((_, row)) = self.clients[client].open.filter(|(open, _)| *open == msg_id) {
+                if let Some((_, row)) =
+                    self.clients[client].open.filter(|(open, _)| *open == msg_id)
+                {
                     self.ended(client, row, End::Unknown(None));
                 }
             }
@@ -227,9 +231,13 @@ impl Harness {
                 self.recover_if_quiet();
             }
             Event::GiveUp(stage) if stage == self.stage => {
-                let silent: Vec<_> = (0..self.settings.nodes).filter(|node| !self.served[*node]).collect();
-                let nodes =
-                    if stage == Stage::Starting { "some nodes".into() } else { format!("nodes {silent:?}") };
+                let silent: Vec<_> =
+                    (0..self.settings.nodes).filter(|node| !self.served[*node]).collect();
+                let nodes = if stage == Stage::Starting {
+                    "some nodes".into()
+                } else {
+                    format!("nodes {silent:?}")
+                };
                 self.problem(format!("{stage:?}: {nodes} served no client for {STAGE_MAX:?}"));
                 self.enter(Stage::Over);
             }
@@ -256,7 +264,8 @@ impl Harness {
         if self.clients[client].rests || self.stage == Stage::Waiting {
             return;
         }
-        let node = self.clients[client].node.unwrap_or_else(|| self.random.index(self.settings.nodes));
+        let node =
+            self.clients[client].node.unwrap_or_else(|| self.random.index(self.settings.nodes));
         let key = self.rows.len() as u64 / REQUESTS_PER_ROUND * KEYS + self.random.below(KEYS);
         let (op, kind, body) = match self.random.below(3) {
             choice if choice == 0 || self.stage == Stage::Recovering => {
@@ -264,7 +273,11 @@ impl Harness {
             }
             1 => {
                 let value = self.random.below(VALUES);
-                (Op::Write(value), Kind::Write, json!({ "type": "write", "key": key, "value": value }))
+                (
+                    Op::Write(value),
+                    Kind::Write,
+                    json!({ "type": "write", "key": key, "value": value }),
+                )
             }
             _ => {
                 let (from, to) = (self.random.below(VALUES), self.random.below(VALUES));
@@ -276,8 +289,15 @@ impl Harness {
             }
         };
         self.count += 1;
-        let row =
-            Row { client: client + 1, node, key, op, invoked: self.count, asked_at: self.now, end: None };
+        let row = Row {
+            client: client + 1,
+            node,
+            key,
+            op,
+            invoked: self.count,
+            asked_at: self.now,
+            end: None,
+        };
         self.rows.push(row);
         let msg_id = self.send(client + 1, node, kind, body);
         self.clients[client].open = Some((msg_id, self.rows.len() - 1));
@@ -315,7 +335,8 @@ impl Harness {
             return Ok(());
         }
         let client = self.number(&message.dest, 'c').ok_or("the destination is unknown")?;
-        let msg_id = message.body.get("in_reply_to").and_then(Value::as_u64).ok_or("it answers nothing")?;
+        let msg_id =
+            message.body.get("in_reply_to").and_then(Value::as_u64).ok_or("it answers nothing")?;
         let asked = self.asked.get_mut(&(client, msg_id)).filter(|asked| asked.node == node);
         let asked = asked.ok_or("this node received no such request")?;
         if std::mem::replace(&mut asked.answered, true) {
@@ -436,7 +457,9 @@ impl Counts {
         let mut counts = Self { requests: rows.len() as u64, ..Self::default() };
         for row in rows {
             let counter = match (row.end, row.op) {
-                (Some((End::Replied(Reply::Missing | Reply::Differs), ..)), _) => &mut counts.refused,
+                (Some((End::Replied(Reply::Missing | Reply::Differs), ..)), _) => {
+                    &mut counts.refused
+                }
                 (Some((End::Replied(_), ..)), Op::Read) => &mut counts.reads,
                 (Some((End::Replied(_), ..)), Op::Write(_)) => &mut counts.writes,
                 (Some((End::Replied(_), ..)), _) => &mut counts.swaps,

@@ -68,17 +68,25 @@ pub(super) fn table(rows: &[Row], key: Option<u64>) -> String {
     for row in rows.iter().filter(|row| key.is_none_or(|key| key == row.key)) {
         let end = match &row.end {
             Some((End::Replied(reply), _, at)) => format!("{:10.3} ms {reply:?}", millis(*at)),
-            Some((End::Not(code), _, at)) => format!("{:10.3} ms not done, error {code}", millis(*at)),
+            Some((End::Not(code), _, at)) => {
+                format!("{:10.3} ms not done, error {code}", millis(*at))
+            }
             Some((End::Unknown(Some(code)), _, at)) => {
                 format!("{:10.3} ms unknown, error {code}", millis(*at))
             }
-            Some((End::Unknown(None), _, at)) => format!("{:10.3} ms unknown, no answer", millis(*at)),
+            Some((End::Unknown(None), _, at)) => {
+                format!("{:10.3} ms unknown, no answer", millis(*at))
+            }
             None => "             never ended".to_owned(),
         };
         let Row { client, node, key, op, asked_at, .. } = row;
         let op = format!("{op:?}");
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "{:10.3} ms c{client} n{node} key {key} {op:24} {end}", millis(*asked_at));
+        let _ = writeln!(
+            text,
+            "{:10.3} ms c{client} n{node} key {key} {op:24} {end}",
+            millis(*asked_at)
+        );
     }
     text
 }
@@ -132,7 +140,8 @@ mod tests {
     #[test]
     fn planted_faults_are_found() {
         let done = End::Replied(Reply::Done);
-        let stale = [(1, 2, Op::Write(1), done), (3, 4, Op::Write(2), done), (5, 6, Op::Read, value(1))];
+        let stale =
+            [(1, 2, Op::Write(1), done), (3, 4, Op::Write(2), done), (5, 6, Op::Read, value(1))];
         let lost = [(1, 2, Op::Write(1), done), (3, 4, Op::Read, End::Replied(Reply::Missing))];
         let two_winners = [(1, 2, Op::Write(1), done), (3, 9, CAS, done), (4, 8, CAS, done)];
         let out_of_thin_air = [(1, 2, Op::Write(1), done), (3, 4, Op::Read, value(3))];
@@ -141,7 +150,8 @@ mod tests {
             (2, 3, Op::Read, value(1)),
             (4, 5, Op::Read, End::Replied(Reply::Missing)),
         ];
-        let refused_without_reason = [(1, 2, Op::Write(1), done), (3, 4, CAS, End::Replied(Reply::Differs))];
+        let refused_without_reason =
+            [(1, 2, Op::Write(1), done), (3, 4, CAS, End::Replied(Reply::Differs))];
         let not_done_but_seen = [(1, 2, Op::Write(1), End::Not(11)), (3, 4, Op::Read, value(1))];
         for bad in [
             &stale[..],
@@ -153,7 +163,10 @@ mod tests {
             &not_done_but_seen,
         ] {
             let found = check(&rows(bad));
-            assert!(matches!(found, Err((7, Violation::NotLinearizable { .. }))), "{bad:?}: {found:?}");
+            assert!(
+                matches!(found, Err((7, Violation::NotLinearizable { .. }))),
+                "{bad:?}: {found:?}"
+            );
         }
     }
 
@@ -166,8 +179,10 @@ mod tests {
             (5, 6, Op::Read, value(1)),
         ];
         assert_eq!(check(&rows(&late)), Ok(()));
-        let never =
-            [(1, 2, Op::Write(1), End::Unknown(None)), (3, 4, Op::Read, End::Replied(Reply::Missing))];
+        let never = [
+            (1, 2, Op::Write(1), End::Unknown(None)),
+            (3, 4, Op::Read, End::Replied(Reply::Missing)),
+        ];
         assert_eq!(check(&rows(&never)), Ok(()));
     }
 
@@ -195,7 +210,10 @@ mod tests {
 
     #[test]
     fn a_table_has_a_line_for_each_request_of_the_key() {
-        let all = rows(&[(1, 2, Op::Write(1), End::Replied(Reply::Done)), (3, 4, CAS, End::Unknown(None))]);
+        let all = rows(&[
+            (1, 2, Op::Write(1), End::Replied(Reply::Done)),
+            (3, 4, CAS, End::Unknown(None)),
+        ]);
         assert_eq!(table(&all, None).lines().count(), 2);
         assert_eq!(table(&all, Some(7)).lines().count(), 2);
         assert_eq!(table(&all, Some(8)), "");

@@ -76,7 +76,9 @@ struct Verdict {
 fn judge(outcome: &Outcome) -> Verdict {
     let counts = Counts::of(&outcome.rows);
     let mut problems = outcome.problems.clone();
-    for (what, ok) in [("read", counts.reads), ("write", counts.writes), ("compare-and-set", counts.swaps)] {
+    for (what, ok) in
+        [("read", counts.reads), ("write", counts.writes), ("compare-and-set", counts.swaps)]
+    {
         if ok == 0 {
             problems.push(format!("no {what} succeeded"));
         }
@@ -85,7 +87,8 @@ fn judge(outcome: &Outcome) -> Verdict {
         problems.push(format!("only {} % of the requests were served", counts.served_percent()));
     }
     let began = Instant::now();
-    let violation = history::check(&outcome.rows).err().map(|(key, why)| (key, format!("key {key}: {why}")));
+    let violation =
+        history::check(&outcome.rows).err().map(|(key, why)| (key, format!("key {key}: {why}")));
     Verdict { counts, problems, violation, checked_in: began.elapsed() }
 }
 
@@ -106,7 +109,9 @@ impl Arguments {
         let program = self.program()?;
         let first = self.seed.unwrap_or_else(crate::entropy);
         // Processes are scheduled as the system likes.
-        println!("seeds from {first}: a seed reproduces the schedule of a run, but not always its outcome");
+        println!(
+            "seeds from {first}: a seed reproduces the schedule of a run, but not always its outcome"
+        );
         let head = [
             "seed",
             "nodes",
@@ -223,7 +228,8 @@ impl Arguments {
             .into());
         }
         // Partitions are ten times shorter than those of Maelstrom, so a node must be faster to see them.
-        let short = "maelstrom --heartbeat-interval 20ms --heartbeat-timeout 100ms --deadline 600ms";
+        let short =
+            "maelstrom --heartbeat-interval 20ms --heartbeat-timeout 100ms --deadline 600ms";
         let arguments = match &self.arguments[..] {
             [] if self.bin.is_none() => short.split(' ').map(Into::into).collect(),
             given => given.iter().map(Into::into).collect(),
@@ -260,7 +266,8 @@ impl Sum {
         self.partitions += outcome.partitions;
         self.messages += outcome.messages;
         let served = verdict.counts.served_percent();
-        self.served_percent_min = Some(self.served_percent_min.map_or(served, |least| least.min(served)));
+        self.served_percent_min =
+            Some(self.served_percent_min.map_or(served, |least| least.min(served)));
         self.checked_in_max = self.checked_in_max.max(verdict.checked_in);
     }
 }

@@ -49,7 +49,9 @@ impl Network {
     }
 
     fn cut(nodes: usize, deaf: impl Fn(usize, usize) -> bool) -> Self {
-        Self { deaf: (0..nodes).map(|dest| (0..nodes).map(|src| deaf(dest, src)).collect()).collect() }
+        Self {
+            deaf: (0..nodes).map(|dest| (0..nodes).map(|src| deaf(dest, src)).collect()).collect(),
+        }
     }
 }
 
@@ -78,8 +80,15 @@ mod tests {
                 minorities += usize::from(majorities < nodes);
                 rings += usize::from(majorities == nodes);
             }
-            assert!(minorities > 150, "{nodes} nodes: {minorities} of 300 leave somebody without a majority");
-            assert_eq!(rings > 50, nodes > 2, "{nodes} nodes: {rings} of 300 leave everybody with one");
+            assert!(
+                minorities > 150,
+                "{nodes} nodes: {minorities} of 300 leave somebody without a majority"
+            );
+            assert_eq!(
+                rings > 50,
+                nodes > 2,
+                "{nodes} nodes: {rings} of 300 leave everybody with one"
+            );
         }
     }
 
@@ -92,6 +101,10 @@ mod tests {
         assert!(average > mean.mul_f64(0.95) && average < mean.mul_f64(1.05), "{average:?}");
         let above = |bound: Duration| drawn.iter().filter(|latency| **latency > bound).count();
         assert!((3400..4000).contains(&above(mean)), "{} above the mean", above(mean));
-        assert!((300..700).contains(&above(3 * mean)), "{} above three times the mean", above(3 * mean));
+        assert!(
+            (300..700).contains(&above(3 * mean)),
+            "{} above three times the mean",
+            above(3 * mean)
+        );
     }
 }

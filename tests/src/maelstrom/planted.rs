@@ -37,7 +37,13 @@ impl Node {
     }
 
     pub(super) fn with(reads_here: bool, changes_here: bool) -> Self {
-        Self { reads_here, changes_here, me: String::new(), all: Vec::new(), values: HashMap::new() }
+        Self {
+            reads_here,
+            changes_here,
+            me: String::new(),
+            all: Vec::new(),
+            values: HashMap::new(),
+        }
     }
 
     pub(super) fn receive(&mut self, line: &str) -> Vec<String> {
@@ -70,7 +76,8 @@ impl Node {
             }
             "passed_on" => vec![(text(&body["client"]), body["reply"].clone())],
             "copy" => {
-                let (key, version) = (body["key"].to_string(), body["version"].as_u64().unwrap_or_default());
+                let (key, version) =
+                    (body["key"].to_string(), body["version"].as_u64().unwrap_or_default());
                 if self.values.get(&key).is_none_or(|(_, known)| *known < version) {
                     self.values.insert(key, (body["value"].clone(), version));
                 }
@@ -100,7 +107,8 @@ impl Node {
         if self.changes_here {
             return (reply, Vec::new());
         }
-        let copy = json!({ "type": "copy", "key": request["key"], "value": value, "version": version });
+        let copy =
+            json!({ "type": "copy", "key": request["key"], "value": value, "version": version });
         let others = self.all.iter().filter(|id| **id != self.me);
         (reply, others.map(|id| (id.clone(), copy.clone())).collect())
     }

@@ -73,7 +73,9 @@ impl Processes {
             let Some(due) = harness.next_due() else { return };
             match self.received.recv_timeout(due.saturating_sub(began.elapsed())) {
                 Ok((node, Some(Ok(line)))) => harness.receive(began.elapsed(), node, &line),
-                Ok((node, Some(Err(error)))) => harness.problem(format!("n{node} cannot be read: {error}")),
+                Ok((node, Some(Err(error)))) => {
+                    harness.problem(format!("n{node} cannot be read: {error}"))
+                }
                 Ok((node, None)) => harness.problem(format!("n{node} has ended")),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,

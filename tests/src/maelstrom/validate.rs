@@ -19,9 +19,12 @@ pub(super) fn message(line: &str) -> Result<Message, String> {
     if let Some(key) = message.keys().next() {
         return Err(format!("{key:?} is not allowed in a message"));
     }
-    let (Some(Value::String(src)), Some(Value::String(dest)), Some(Value::Object(body))) = (src, dest, body)
+    let (Some(Value::String(src)), Some(Value::String(dest)), Some(Value::Object(body))) =
+        (src, dest, body)
     else {
-        return Err("a message needs the strings \"src\" and \"dest\" and an object \"body\"".into());
+        return Err(
+            "a message needs the strings \"src\" and \"dest\" and an object \"body\"".into()
+        );
     };
     if !body.get("type").is_some_and(Value::is_string) {
         return Err("the body needs a string \"type\"".into());
@@ -70,7 +73,8 @@ pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, Str
         ));
     }
     let known = ["type", "in_reply_to", "msg_id"];
-    if let Some(key) = body.keys().find(|key| !known.contains(&key.as_str()) && !keys.contains(&key.as_str()))
+    if let Some(key) =
+        body.keys().find(|key| !known.contains(&key.as_str()) && !keys.contains(&key.as_str()))
     {
         return Err(format!("{key:?} is not allowed in {reply_type:?}"));
     }
@@ -83,7 +87,8 @@ pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, Str
 /// The number of an error: one of those that the protocol knows, or one that the node made up, of a thousand
 /// or more.
 fn error(body: &Map<String, Value>) -> Result<u64, String> {
-    let code = body.get("code").and_then(Value::as_u64).ok_or("an error needs an integer \"code\"")?;
+    let code =
+        body.get("code").and_then(Value::as_u64).ok_or("an error needs an integer \"code\"")?;
     if body.get("text").is_some_and(|text| !text.is_string()) {
         return Err("the \"text\" of an error must be a string".into());
     }
@@ -128,13 +133,20 @@ mod tests {
 
     #[test]
     fn a_reply_has_the_keys_of_its_type_and_no_other() {
-        assert_eq!(validated(Kind::Init, json!({ "type": "init_ok", "in_reply_to": 1 })), Ok(Answer::Done));
+        assert_eq!(
+            validated(Kind::Init, json!({ "type": "init_ok", "in_reply_to": 1 })),
+            Ok(Answer::Done)
+        );
         assert_eq!(
             validated(Kind::Write, json!({ "type": "write_ok", "in_reply_to": 1, "msg_id": 2 })),
             Ok(Answer::Done)
         );
-        assert_eq!(validated(Kind::Cas, json!({ "type": "cas_ok", "in_reply_to": 1 })), Ok(Answer::Done));
-        let read = validated(Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1, "value": null }));
+        assert_eq!(
+            validated(Kind::Cas, json!({ "type": "cas_ok", "in_reply_to": 1 })),
+            Ok(Answer::Done)
+        );
+        let read =
+            validated(Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1, "value": null }));
         assert_eq!(read, Ok(Answer::Value(Value::Null)));
         let bad = [
             (Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1 })),
@@ -153,18 +165,23 @@ mod tests {
     #[test]
     fn an_error_reply_needs_a_valid_code() {
         for code in [0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30, 1000, 4711] {
-            let body = json!({ "type": "error", "in_reply_to": 1, "code": code, "text": "?", "more": [] });
+            let body =
+                json!({ "type": "error", "in_reply_to": 1, "code": code, "text": "?", "more": [] });
             assert_eq!(validated(Kind::Cas, body), Ok(Answer::Error(code)));
         }
         for code in [json!(2), json!(999), json!(-1), json!("11"), json!(1.5), json!(null)] {
             assert!(
-                validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": code })).is_err()
+                validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": code }))
+                    .is_err()
             );
         }
         assert!(validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1 })).is_err());
         assert!(
-            validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": 11, "text": 1 }))
-                .is_err()
+            validated(
+                Kind::Cas,
+                json!({ "type": "error", "in_reply_to": 1, "code": 11, "text": 1 })
+            )
+            .is_err()
         );
     }
 }

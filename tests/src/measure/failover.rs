@@ -24,7 +24,11 @@ pub(crate) async fn failover(runs: u32) -> Result<(), Box<dyn Error>> {
         let mut pauses = pauses(config, runs).await?;
         pauses.sort();
         let (median, worst) = (pauses[pauses.len() / 2], pauses[pauses.len() - 1]);
-        println!("{interval:>9} ms {timeout:>9} ms {:>9} ms {:>9} ms", median.as_millis(), worst.as_millis());
+        println!(
+            "{interval:>9} ms {timeout:>9} ms {:>9} ms {:>9} ms",
+            median.as_millis(),
+            worst.as_millis()
+        );
     }
     Ok(())
 }

@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 use vsr_actor::{
-    Client, Config, Handle, Message, Node, NodeNetwork, NodeTransport, ReplicaBuilder, ReplicaId, Transport,
-    vsr_core::GroupId,
+    Client, Config, Handle, Message, Node, NodeNetwork, NodeTransport, ReplicaBuilder, ReplicaId,
+    Transport, vsr_core::GroupId,
 };
 use vsr_test::process::{cpu_seconds_of_all, resident_kib};
 
@@ -58,7 +58,10 @@ struct Reading {
 /// # Errors
 /// A replica does not start, or a request fails.
 pub(crate) async fn idle(groups: u64) -> Result<(), Box<dyn Error>> {
-    println!("{groups} idle groups of three replicas in one process, in memory; {} s each", WATCH.as_secs());
+    println!(
+        "{groups} idle groups of three replicas in one process, in memory; {} s each",
+        WATCH.as_secs()
+    );
     println!(
         "{:>24} {:>8} {:>12} {:>12} {:>14}",
         "idle heartbeat interval", "CPU s/s", "messages/s", "wake-ups/s", "KiB a replica"
@@ -109,7 +112,9 @@ async fn compare(groups: u64) -> Result<(), Box<dyn Error>> {
     }
     pairs.sort_by(|a, b| a.0.total_cmp(&b.0));
     for (ratio, [alone, beside]) in &pairs {
-        println!("a busy group: {alone:.0} operations/s alone, {beside:.0} beside the idle ones: {ratio:.3}");
+        println!(
+            "a busy group: {alone:.0} operations/s alone, {beside:.0} beside the idle ones: {ratio:.3}"
+        );
     }
     println!("median: {:.3}", pairs[pairs.len() / 2].0);
     Ok(())
@@ -129,7 +134,8 @@ async fn start(groups: u64, idle: Option<Duration>) -> Result<Process, Box<dyn E
     let mut busy = Vec::new();
     for group in 0..=groups {
         for node in &nodes {
-            let builder = ReplicaBuilder::new(node.id(), IDS, Bytes::default()).config(config.clone());
+            let builder =
+                ReplicaBuilder::new(node.id(), IDS, Bytes::default()).config(config.clone());
             let handle = node.start(GroupId(group), builder).await?;
             if GroupId(group) == BUSY {
                 busy.push(handle);

@@ -51,7 +51,10 @@ const UNKNOWN_PER_MILLE: u64 = 10;
 /// # Errors
 /// A true history is not accepted, or a false one is.
 pub(crate) fn linearizability(histories: u64) -> Result<(), Box<dyn std::error::Error>> {
-    println!("{OPERATIONS} operations, {KEYS} keys, {CLIENTS} clients, {} % unknown", UNKNOWN_PER_MILLE / 10);
+    println!(
+        "{OPERATIONS} operations, {KEYS} keys, {CLIENTS} clients, {} % unknown",
+        UNKNOWN_PER_MILLE / 10
+    );
     println!(
         "{:>10} {:>10} {:>10} {:>14} {:>18}",
         "history", "calls", "unknown", "milliseconds", "with a false reply"
@@ -67,7 +70,8 @@ pub(crate) fn linearizability(histories: u64) -> Result<(), Box<dyn std::error::
         if check_by_key::<Registers, _>(&calls, |(key, _)| *key).is_ok() {
             return Err(format!("history {seed}: a false reply is accepted").into());
         }
-        let (accepted, rejected) = (accepted.as_secs_f64() * 1e3, started.elapsed().as_secs_f64() * 1e3);
+        let (accepted, rejected) =
+            (accepted.as_secs_f64() * 1e3, started.elapsed().as_secs_f64() * 1e3);
         println!("{seed:>10} {:>10} {unknown:>10} {accepted:>14.1} {rejected:>18.1}", calls.len());
     }
     Ok(())

@@ -40,5 +40,9 @@ pub(crate) fn steps(seeds: u64) -> Result<(), Box<dyn std::error::Error>> {
         );
         hashes.push(ran);
     }
-    if hashes[0] == hashes[1] { Ok(()) } else { Err("disabling the checks changed the run of a seed".into()) }
+    if hashes[0] == hashes[1] {
+        Ok(())
+    } else {
+        Err("disabling the checks changed the run of a seed".into())
+    }
 }

@@ -40,9 +40,12 @@ async fn measure(directory: &Path, operations: u64) -> Result<(), Box<dyn Error>
     println!(
         "a group of one, operations of {OPERATION} bytes, {operations} per row (a hundredth of that with 1 client):"
     );
-    for durability in [Durability::Sync, Durability::Interval(Duration::from_millis(100)), Durability::None] {
+    for durability in
+        [Durability::Sync, Durability::Interval(Duration::from_millis(100)), Durability::None]
+    {
         for clients in [1, 64, 256] {
-            let place = directory.join(format!("{durability:?}-{clients}").replace([' ', '(', ')'], ""));
+            let place =
+                directory.join(format!("{durability:?}-{clients}").replace([' ', '(', ')'], ""));
             let count = if clients == 1 { operations / 100 } else { operations };
             throughput(&place, durability, clients, count).await?;
         }

@@ -53,7 +53,11 @@ struct Slice {
 ///
 /// # Errors
 /// A request failed.
-pub(crate) async fn telemetry(pairs: u32, operations: u64, disabled: bool) -> Result<(), Box<dyn Error>> {
+pub(crate) async fn telemetry(
+    pairs: u32,
+    operations: u64,
+    disabled: bool,
+) -> Result<(), Box<dyn Error>> {
     let load = Load { operations, clients: 256, one_down: false, reads: false };
     println!(
         "{pairs} pairs of {operations} operations each, 256 clients, three replicas in one process, in memory"
@@ -76,10 +80,15 @@ pub(crate) async fn telemetry(pairs: u32, operations: u64, disabled: bool) -> Re
                 (slice(&with, load).await?, slice(&without, load).await?)
             });
         }
-        let throughput = slices.iter().map(|(with, without)| with.throughput / without.throughput).collect();
+        let throughput =
+            slices.iter().map(|(with, without)| with.throughput / without.throughput).collect();
         let processor =
             slices.iter().filter_map(|(with, without)| Some(with.processor? / without.processor?));
-        println!("{what}: throughput {}, processor time {}", spread(throughput), spread(processor.collect()));
+        println!(
+            "{what}: throughput {}, processor time {}",
+            spread(throughput),
+            spread(processor.collect())
+        );
         with.shutdown().await?;
         without.shutdown().await?;
         let wanted = matches!(listener, Listener::Operator | Listener::Everything);
@@ -94,14 +103,20 @@ fn spread(mut ratios: Vec<f64>) -> String {
     let (middle, away) = (ratios.len() / 2, (ratios.len() as f64).sqrt().ceil() as usize);
     let at = |place: usize| ratios.get(place.min(ratios.len().saturating_sub(1)));
     match (at(middle.saturating_sub(away)), at(middle), at(middle + away)) {
-        (Some(lower), Some(median), Some(upper)) => format!("{median:.3} ({lower:.3} to {upper:.3})"),
+        (Some(lower), Some(median), Some(upper)) => {
+            format!("{median:.3} ({lower:.3} to {upper:.3})")
+        }
         _ => "unknown".into(),
     }
 }
 
-async fn group(listener: Listener, counted: &Arc<AtomicU64>) -> Result<Cluster<Table>, Box<dyn Error>> {
+async fn group(
+    listener: Listener,
+    counted: &Arc<AtomicU64>,
+) -> Result<Cluster<Table>, Box<dyn Error>> {
     let recorder = Atomics;
-    let _recorder = (listener == Listener::Metrics).then(|| metrics::set_default_local_recorder(&recorder));
+    let _recorder =
+        (listener == Listener::Metrics).then(|| metrics::set_default_local_recorder(&recorder));
     let counted = counted.clone();
     let builder = Cluster::builder(3, Table::default);
     let builder = match listener {
@@ -122,7 +137,8 @@ async fn slice(group: &Cluster<Table>, load: Load) -> Result<Slice, Box<dyn Erro
     let (started, used) = (Instant::now(), cpu_seconds_of_all());
     drive(&client, load, |_| {}).await?;
     let throughput = load.operations as f64 / started.elapsed().as_secs_f64();
-    let processor = cpu_seconds_of_all().zip(used).map(|(now, then)| (now - then) / load.operations as f64);
+    let processor =
+        cpu_seconds_of_all().zip(used).map(|(now, then)| (now - then) / load.operations as f64);
     Ok(Slice { throughput, processor })
 }
 

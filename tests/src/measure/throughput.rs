@@ -65,7 +65,8 @@ pub(crate) async fn throughput(load: Load) -> Result<(), Box<dyn Error>> {
     let cluster = Cluster::in_process(3, Table::default).await?;
     let primary = cluster.primary().await?;
     if one_down {
-        let backup = cluster.ids().iter().copied().find(|id| *id != primary).ok_or("a group of one")?;
+        let backup =
+            cluster.ids().iter().copied().find(|id| *id != primary).ok_or("a group of one")?;
         cluster.crash(backup).await?;
     }
     let started = Instant::now();
@@ -73,7 +74,10 @@ pub(crate) async fn throughput(load: Load) -> Result<(), Box<dyn Error>> {
     let tenths = marks.clone();
     drive(&cluster.client(), load, move |number| {
         if number % (operations / 10).max(1) == 0 {
-            tenths.lock().expect("nobody panics holding it").push((started.elapsed(), resident_kib()));
+            tenths
+                .lock()
+                .expect("nobody panics holding it")
+                .push((started.elapsed(), resident_kib()));
         }
     })
     .await?;
@@ -104,12 +108,15 @@ pub(super) async fn drive(
                     if number >= operations {
                         return Ok::<(), vsr_actor::RequestError>(());
                     }
-                    state =
-                        state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                    state = state
+                        .wrapping_mul(6_364_136_223_846_793_005)
+                        .wrapping_add(1_442_695_040_888_963_407);
                     let mut key = [0; 16];
                     key[..8].copy_from_slice(&(state >> 33 & (KEYS - 1)).to_le_bytes());
                     if reads {
-                        client.read_linearizable(move |table| table.rows.get(&key).copied()).await?;
+                        client
+                            .read_linearizable(move |table| table.rows.get(&key).copied())
+                            .await?;
                     } else {
                         let value = ([number as u8; 32], [seed as u8; 32]);
                         client.request(Put { key, value }).await?;

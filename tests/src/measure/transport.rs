@@ -8,8 +8,8 @@ use std::{
 };
 use tokio::{net::TcpListener, task::JoinSet};
 use vsr_actor::{
-    Client, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId, RequestError, StaticAddresses, StatusName,
-    Tcp, TcpConfig,
+    Client, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId, RequestError, StaticAddresses,
+    StatusName, Tcp, TcpConfig,
 };
 use vsr_test::process::cpu_seconds_of_all;
 
@@ -46,7 +46,14 @@ pub(crate) async fn transport(operations: u64, rounds: u32) -> Result<(), Box<dy
     );
     println!(
         "{:>8} {:>12} {:>24} {:>10} {:>10} {:>12} {:>10} {:>10}",
-        "clients", "transport", "ops/s (min to max)", "p50 µs", "p99 µs", "CPU µs/op", "msgs/op", "bytes/op"
+        "clients",
+        "transport",
+        "ops/s (min to max)",
+        "p50 µs",
+        "p99 µs",
+        "CPU µs/op",
+        "msgs/op",
+        "bytes/op"
     );
     let sides = [in_process().await?, tcp().await?];
     for clients in [1, 64, 256] {
@@ -73,7 +80,8 @@ async fn in_process() -> Result<Side, Box<dyn Error>> {
     let (mut replicas, mut pumps) = (Vec::new(), JoinSet::new());
     for id in IDS {
         let (transport, mut arrived) = network.connect(id, 4096);
-        let replica = ReplicaBuilder::new(id, IDS, Table::default()).transport(transport).start().await?;
+        let replica =
+            ReplicaBuilder::new(id, IDS, Table::default()).transport(transport).start().await?;
         replicas.push(replica.clone());
         pumps.spawn(async move {
             while let Some(message) = arrived.recv().await {
@@ -93,7 +101,11 @@ async fn tcp() -> Result<Side, Box<dyn Error>> {
     }
     let (mut replicas, mut transports) = (Vec::new(), Vec::new());
     for (id, listener) in IDS.into_iter().zip(listeners) {
-        let tcp = Tcp::listen(listener, TcpConfig::new(id, IDS), StaticAddresses::new(addresses.clone()))?;
+        let tcp = Tcp::listen(
+            listener,
+            TcpConfig::new(id, IDS),
+            StaticAddresses::new(addresses.clone()),
+        )?;
         replicas.push(tcp.start(ReplicaBuilder::new(id, IDS, Table::default())).await?);
         transports.push(tcp);
     }
@@ -104,15 +116,19 @@ impl Side {
     /// Messages and bytes that all replicas have written; nothing where none is.
     fn written(&self) -> (u64, u64) {
         let peers = self.transports.iter().flat_map(Tcp::peers);
-        peers.fold((0, 0), |(messages, bytes), peer| (messages + peer.messages_out, bytes + peer.bytes_out))
+        peers.fold((0, 0), |(messages, bytes), peer| {
+            (messages + peer.messages_out, bytes + peer.bytes_out)
+        })
     }
 
     async fn primary(&self) -> Result<Client<Table>, Box<dyn Error>> {
         // Until the group has formed.
         self.replicas[0].client().request(Put { key: [0; 16], value: ([0; 32], [0; 32]) }).await?;
         let statuses = self.replicas.iter().map(|replica| (replica, replica.status().protocol));
-        let primary = statuses.filter(|(_, status)| status.is_primary && status.status == StatusName::Normal);
-        let (primary, _) = primary.max_by_key(|(_, status)| status.view).ok_or("there is no primary")?;
+        let primary =
+            statuses.filter(|(_, status)| status.is_primary && status.status == StatusName::Normal);
+        let (primary, _) =
+            primary.max_by_key(|(_, status)| status.view).ok_or("there is no primary")?;
         Ok(primary.client())
     }
 
@@ -132,7 +148,8 @@ impl Side {
         latencies.sort_unstable();
         Ok(Slice {
             rate: done / begun.elapsed().as_secs_f64(),
-            cpu_us: (cpu_seconds_of_all().unwrap_or(f64::NAN) - cpu.unwrap_or(f64::NAN)) * 1e6 / done,
+            cpu_us: (cpu_seconds_of_all().unwrap_or(f64::NAN) - cpu.unwrap_or(f64::NAN)) * 1e6
+                / done,
             messages: (after.0 - written.0) as f64 / done,
             bytes: (after.1 - written.1) as f64 / done,
             latencies,
@@ -150,7 +167,11 @@ impl Side {
     }
 }
 
-async fn ask(client: Client<Table>, number: u64, operations: u64) -> Result<Vec<Duration>, RequestError> {
+async fn ask(
+    client: Client<Table>,
+    number: u64,
+    operations: u64,
+) -> Result<Vec<Duration>, RequestError> {
     let mut latencies = Vec::with_capacity(operations as usize);
     for item in 0..operations {
         let mut key = [0; 16];
@@ -171,8 +192,10 @@ fn report(clients: u64, name: &str, mut slices: Vec<Slice>) {
         values[values.len() / 2]
     };
     let at = |share: usize| {
-        let mut values: Vec<_> =
-            slices.iter().map(|slice| slice.latencies[(slice.latencies.len() - 1) * share / 100]).collect();
+        let mut values: Vec<_> = slices
+            .iter()
+            .map(|slice| slice.latencies[(slice.latencies.len() - 1) * share / 100])
+            .collect();
         values.sort_unstable();
         values[values.len() / 2].as_micros()
     };

@@ -1,7 +1,8 @@
 //! Measures the longest turn of a replica's task under large workloads. A long turn delays heartbeats.
 
 use metrics::{
-    Counter, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
+    Counter, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder,
+    SharedString, Unit,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -138,7 +139,9 @@ impl Watched {
 pub(crate) async fn turns() -> Result<(), Box<dyn Error>> {
     let longest = Longest::default();
     metrics::set_global_recorder(longest.clone())?;
-    println!("three replicas in one process, in memory; a backup gives up on a primary after 500 ms");
+    println!(
+        "three replicas in one process, in memory; a backup gives up on a primary after 500 ms"
+    );
     println!("{:>10}  meanwhile", "longest");
 
     let mut config = Config::default();
@@ -154,7 +157,9 @@ pub(crate) async fn turns() -> Result<(), Box<dyn Error>> {
     }
     group.tell("1023 clients get a reply of 255 KiB each, one after the other").await?;
     group.ask(40_000).await?;
-    group.tell("the same small operations and snapshots, while the sessions keep those 255 MiB").await?;
+    group
+        .tell("the same small operations and snapshots, while the sessions keep those 255 MiB")
+        .await?;
     group.cluster.shutdown().await?;
 
     // No snapshot is due here: serde would write the whole state on the replicas' tasks.

@@ -40,7 +40,8 @@ impl Trial {
     /// # Errors
     /// Fails if the scenario cannot be read.
     pub fn hunt(&self) -> io::Result<Outcome> {
-        let text = fs::read_to_string(scenario::directory().join(self.scenario).with_extension("txt"))?;
+        let text =
+            fs::read_to_string(scenario::directory().join(self.scenario).with_extension("txt"))?;
         Ok(match scenario::run(&text, self.off) {
             Ok(_) => Outcome::Survived,
             Err(failure) if self.kill.is(&failure) => Outcome::Killed { steps: failure.steps },
@@ -64,7 +65,10 @@ impl Trial {
         };
         let Self { rule, switch, scenario, .. } = self;
         let how = self.kill.describe();
-        Ok((format!("| {rule} | `{switch}` | {scenario} | {how} | {steps} | {text} |"), outcome.is_killed()))
+        Ok((
+            format!("| {rule} | `{switch}` | {scenario} | {how} | {steps} | {text} |"),
+            outcome.is_killed(),
+        ))
     }
 }
 
@@ -90,7 +94,8 @@ impl Kill {
 }
 
 /// The header of the table of results.
-pub const HEAD: &str = "| rule | switch | killed by | how | steps | outcome |\n|---|---|---|---|---|---|";
+pub const HEAD: &str =
+    "| rule | switch | killed by | how | steps | outcome |\n|---|---|---|---|---|---|";
 
 /// The header of the table of results, with a column for the random search.
 pub const HEAD_WITH_SEEDS: &str =

@@ -33,7 +33,12 @@ impl From<&Mutant> for Trial {
 
 /// Rule, switch, scenario, and the claim that becomes false.
 const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
-    ("R10", OrderHistoriesByEpoch, "second_restore_leaves_the_living_group_alone", "R1 status Normal"),
+    (
+        "R10",
+        OrderHistoriesByEpoch,
+        "second_restore_leaves_the_living_group_alone",
+        "R1 status Normal",
+    ),
     ("R10", ForceWithoutPredecessor, "forced_group_fences_the_old_majority", "R0 primary"),
     ("R15", ServeBesideRival, "two_forced_groups_wait_for_the_operator", "R0 unready Rival"),
     ("R15", StartInSecret, "seeds_on_three_machines_find_each_other", "R0 unready Rival"),
@@ -48,14 +53,24 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R12", HandOverToSilent, "idle_primary_does_not_hand_over_to_a_dead_voter", "R0 primary"),
     ("B14", SleepThroughTicks, "tick_of_an_idle_group_survives_its_primary", "R1 primary"),
     ("B18", AssumeLinks, "broken_link_between_backups_is_reported", "R0 survives 0"),
-    ("P14", TellDigestsOnlyAtFirst, "restarted_replica_that_differs_is_told", "R2 stopped NotDeterministic"),
+    (
+        "P14",
+        TellDigestsOnlyAtFirst,
+        "restarted_replica_that_differs_is_told",
+        "R2 stopped NotDeterministic",
+    ),
     ("L4", AssumeResults, "results_wait_for_a_member_that_cannot_log_them", "R2 version 2"),
     ("L4", KeepRequests, "results_begin_with_a_version_and_a_snapshot", "R0 snapshot 4"),
     ("L5", LeadBesideOlderBinary, "newer_binary_hands_over_to_an_older_voter", "R2 primary"),
     ("E2", KeepNothingForAbsent, "restarted_member_needs_no_snapshot", "R2 snapshot 0"),
     ("E2", TakeAnySnapshot, "retry_does_not_start_a_second_transfer", "R2 snapshot 4"),
     ("B12", InstallAllThatWasKept, "kept_entries_do_not_overfill_a_log", "R2 log_ops 0"),
-    ("B8", TrustOwnClock, "restarted_primary_does_not_jump_to_its_wrong_clock", "R1 time at most 10s"),
+    (
+        "B8",
+        TrustOwnClock,
+        "restarted_primary_does_not_jump_to_its_wrong_clock",
+        "R1 time at most 10s",
+    ),
     ("P6", HeldFillsQueue, "held_requests_give_way_to_the_missing_one", "c1 1 = 1"),
     ("P10", KeepOwnLimits, "newcomer_adopts_the_limits_of_its_group", "R1 sessions 2"),
 ];

@@ -57,7 +57,9 @@ fn evaluate(stage: &Stage, claim: &[&str]) -> Result<(bool, String), String> {
             let most: usize = count.parse().map_err(|_| "how many?".to_string())?;
             Ok((stage.sent <= most, format!("{} messages", stage.sent)))
         }
-        [name, ref what @ ..] if name.starts_with('R') => replica_claim(stage, replica(name)?, what),
+        [name, ref what @ ..] if name.starts_with('R') => {
+            replica_claim(stage, replica(name)?, what)
+        }
         [name, ref what @ ..] => client_claim(stage, name, what),
         [] => Err("what is expected?".into()),
     }
@@ -91,8 +93,9 @@ fn replica_claim(stage: &Stage, replica: usize, what: &[&str]) -> Result<(bool, 
         ["sessions", count] => number(|status| status.sessions as u64, count),
         ["hears", ref names @ ..] => {
             let found = status.as_ref().map(|status| status.peers);
-            let wanted =
-                names.iter().try_fold(0, |set, name| Ok::<_, String>(set | 1 << replica_of(name)?))?;
+            let wanted = names
+                .iter()
+                .try_fold(0, |set, name| Ok::<_, String>(set | 1 << replica_of(name)?))?;
             Ok((found == Some(wanted), format!("{found:?} as bits")))
         }
         ["survives", failures] => {
@@ -100,15 +103,20 @@ fn replica_claim(stage: &Stage, replica: usize, what: &[&str]) -> Result<(bool, 
             Ok((found.is_some_and(|it| it.to_string() == failures), format!("{found:?}")))
         }
         ["misses", "link", one, other] => {
-            let found =
-                host.core.as_ref().and_then(|core| core.fault_tolerance()).map(|it| &it.missing_links);
-            let is_it =
-                |link: &(ReplicaId, ReplicaId)| link.0.to_string() == one && link.1.to_string() == other;
+            let found = host
+                .core
+                .as_ref()
+                .and_then(|core| core.fault_tolerance())
+                .map(|it| &it.missing_links);
+            let is_it = |link: &(ReplicaId, ReplicaId)| {
+                link.0.to_string() == one && link.1.to_string() == other
+            };
             Ok((found.is_some_and(|links| links.iter().any(is_it)), format!("{found:?}")))
         }
         ["is", "its", "copy"] => {
             let incarnation = |disk: &crate::disk::Disk| disk.record().map(|it| it.incarnation);
-            let (own, copied) = (incarnation(host.disk()), host.copy.as_ref().and_then(incarnation));
+            let (own, copied) =
+                (incarnation(host.disk()), host.copy.as_ref().and_then(incarnation));
             Ok((own == copied, format!("{own:?} and {copied:?}")))
         }
         ["primary"] => Ok((status.is_some_and(|status| status.is_primary), format!("{status:?}"))),
@@ -148,8 +156,10 @@ fn replica_claim(stage: &Stage, replica: usize, what: &[&str]) -> Result<(bool, 
         }
         ["logged", ref operation @ ..] => {
             let operation = operation.join(" ");
-            let mut operations =
-                host.disk().entries().flat_map(|entry| (0..entry.len()).map(|index| entry.operation(index)));
+            let mut operations = host
+                .disk()
+                .entries()
+                .flat_map(|entry| (0..entry.len()).map(|index| entry.operation(index)));
             let found = operations.any(|it| it == operation);
             Ok((found, if found { "it".into() } else { "no such operation".into() }))
         }
@@ -195,7 +205,8 @@ fn agreement(stage: &Stage) -> (bool, String) {
     let complete = |host: &crate::host::Host| {
         host.status().is_some_and(|s| s.status == StatusName::Normal && s.applied == s.op)
     };
-    let holds = all.windows(2).all(|pair| pair[0] == pair[1]) && stage.world.hosts.iter().all(complete);
+    let holds =
+        all.windows(2).all(|pair| pair[0] == pair[1]) && stage.world.hosts.iter().all(complete);
     (holds, format!("{all:?}"))
 }
 

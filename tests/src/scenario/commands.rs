@@ -16,8 +16,9 @@ use crate::{
 use bytes::Bytes;
 use std::{sync::Arc, time::Duration};
 use vsr_core::{
-    Body, ClusterId, Config, EpochNumber, Event, GroupId, Hash, Incarnation, Input, Message, OpNumber,
-    Origin, ReadKind, ReplicaId, Request, RequestNumber, StatusName, ViewNumber, checksum,
+    Body, ClusterId, Config, EpochNumber, Event, GroupId, Hash, Incarnation, Input, Message,
+    OpNumber, Origin, ReadKind, ReplicaId, Request, RequestNumber, StatusName, ViewNumber,
+    checksum,
 };
 
 /// Firings of a timer within which what is waited for must happen.
@@ -33,7 +34,9 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             let request = stage.people[client].registration();
             stage.call(at, client, request)
         }
-        ["request", at, name, ref operation @ ..] => request(stage, replica(at)?, name, &operation.join(" ")),
+        ["request", at, name, ref operation @ ..] => {
+            request(stage, replica(at)?, name, &operation.join(" "))
+        }
         ["retry", at, name] => {
             let (at, client) = (replica(at)?, stage.client(name));
             let open = stage.people[client].unanswered();
@@ -41,7 +44,8 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         }
         ["resend", at, name, number] => {
             let (at, client) = (replica(at)?, stage.client(name));
-            let request = number.parse().ok().and_then(|number| stage.people[client].request(number));
+            let request =
+                number.parse().ok().and_then(|number| stage.people[client].request(number));
             stage.call(at, client, request.ok_or("no such request")?)
         }
         ["collide", at, name, number, ref operation @ ..] => {
@@ -49,7 +53,9 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             collide(stage, replica(at)?, name, number, &operation.join(" "))
         }
         ["read", at, name, value] => stage.read(replica(at)?, name, value, ReadKind::Linearizable),
-        ["read", at, name, value, "leased"] => stage.read(replica(at)?, name, value, ReadKind::Leased),
+        ["read", at, name, value, "leased"] => {
+            stage.read(replica(at)?, name, value, ReadKind::Leased)
+        }
         ["read", at, name, value, "after", op] => {
             let op = op.parse().map_err(|_| format!("{op} is not an op-number"))?;
             stage.read(replica(at)?, name, value, ReadKind::After(OpNumber(op)))
@@ -73,12 +79,16 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.deliver(copy)
         }
         ["forge", ref rest @ ..] => {
-            let split =
-                rest.iter().position(|word| *word == "with").ok_or("expected `forge … with view=7`")?;
+            let split = rest
+                .iter()
+                .position(|word| *word == "with")
+                .ok_or("expected `forge … with view=7`")?;
             let (which, changes) = (Selector::parse(&rest[..split])?, &rest[split + 1..]);
-            let found = stage.flights.iter().filter(|flight| flight.is_meant(&which)).nth(which.skip);
+            let found =
+                stage.flights.iter().filter(|flight| flight.is_meant(&which)).nth(which.skip);
             let mut copy = found.ok_or("no such message")?.clone();
-            stage.world.checkers.lies_allowed |= changes.iter().any(|change| change.starts_with("start_op="));
+            stage.world.checkers.lies_allowed |=
+                changes.iter().any(|change| change.starts_with("start_op="));
             changes.iter().try_for_each(|change| forge(stage, &mut copy.message, change))?;
             stage.deliver(copy)
         }
@@ -158,8 +168,9 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         }
         ["damage", ref which @ ..] => damage(stage, which),
         ["timeout", ref all @ ..] => quietly(stage, |stage| {
-            let gave_up =
-                |event: &Event| matches!(event, Event::PrimaryTimedOut { .. } | Event::Abdicated { .. });
+            let gave_up = |event: &Event| {
+                matches!(event, Event::PrimaryTimedOut { .. } | Event::Abdicated { .. })
+            };
             stage.votes = true;
             let result = all.iter().try_for_each(|at| fire_until(stage, replica(at)?, gave_up));
             stage.votes = false;
@@ -185,7 +196,9 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         }
         ["force", at] => stage.found(replica(at)?, Founding::Force),
         ["force", at, "from", other] => stage.found(replica(at)?, Founding::Copy(replica(other)?)),
-        ["restore", at, "from", other] => stage.found(replica(at)?, Founding::Restore(replica(other)?)),
+        ["restore", at, "from", other] => {
+            stage.found(replica(at)?, Founding::Restore(replica(other)?))
+        }
         ["seed", at] => stage.found(replica(at)?, Founding::Seed),
         ["alone", at] => stage.found(replica(at)?, Founding::Alone),
         ["bewitch", at] => {
@@ -213,7 +226,10 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
     }
 }
 
-fn quietly(stage: &mut Stage, act: impl FnOnce(&mut Stage) -> Result<(), String>) -> Result<(), String> {
+fn quietly(
+    stage: &mut Stage,
+    act: impl FnOnce(&mut Stage) -> Result<(), String>,
+) -> Result<(), String> {
     stage.quiet = true;
     let result = act(stage);
     stage.quiet = false;
@@ -224,7 +240,8 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     let count: u32 = count.parse().map_err(|_| "how many?".to_string())?;
     let members: Vec<_> = (0..count).map(ReplicaId).collect();
     let mut configs: Vec<_> = members.iter().map(|id| Config::new(*id, members.clone())).collect();
-    let (limits, modes): (Vec<&str>, Vec<&str>) = options.iter().partition(|option| option.contains('='));
+    let (limits, modes): (Vec<&str>, Vec<&str>) =
+        options.iter().partition(|option| option.contains('='));
     let mut seed = 1;
     let options = || limits.iter().filter_map(|option| option.split_once('='));
     if let Some((_, spares)) = options().find(|(name, _)| *name == "spares") {
@@ -248,7 +265,11 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     stage.raise(
         configs,
         seed,
-        if modes.contains(&"view-durable") { StorageMode::ViewDurable } else { StorageMode::Durable },
+        if modes.contains(&"view-durable") {
+            StorageMode::ViewDurable
+        } else {
+            StorageMode::Durable
+        },
     );
     if let Some(unknown) = modes.iter().find(|mode| !MODES.contains(mode)) {
         return Err(format!("{unknown} is not an option of the form limit=5"));
@@ -318,8 +339,9 @@ fn form(stage: &mut Stage) -> Result<(), String> {
 }
 
 fn set_option(config: &mut Config, option: &str) -> Result<(), String> {
-    let (name, value) =
-        option.split_once('=').ok_or_else(|| format!("{option} is not an option of the form limit=5"))?;
+    let (name, value) = option
+        .split_once('=')
+        .ok_or_else(|| format!("{option} is not an option of the form limit=5"))?;
     config::set(config, name, value)
 }
 
@@ -368,14 +390,22 @@ fn forge(stage: &Stage, message: &mut Message, change: &str) -> Result<(), Strin
         ("view", _) => message.view = ViewNumber(value),
         ("start_op", Body::StartView(body)) => body.start_op = OpNumber(value),
         ("pace", Body::Commit { pace, .. }) => *pace = value as u8,
-        ("hash", Body::PrepareOk { hash, .. } | Body::GetState { hash, .. }) => *hash = Hash(value.into()),
+        ("hash", Body::PrepareOk { hash, .. } | Body::GetState { hash, .. }) => {
+            *hash = Hash(value.into())
+        }
         _ => return Err(format!("{field} cannot be forged")),
     }
     Ok(())
 }
 
 /// The operation of an earlier life under a number of this one.
-fn collide(stage: &mut Stage, at: usize, name: &str, number: u64, operation: &str) -> Result<(), String> {
+fn collide(
+    stage: &mut Stage,
+    at: usize,
+    name: &str,
+    number: u64,
+    operation: &str,
+) -> Result<(), String> {
     let client = stage.client(name);
     let session = stage.session_of(name).ok_or("the client has no session")?;
     let operation = Bytes::from(operation.to_string());
@@ -423,7 +453,8 @@ fn lose(stage: &mut Stage, which: &[&str], all: bool) -> Result<(), String> {
 fn damage(stage: &mut Stage, which: &[&str]) -> Result<(), String> {
     let selector = Selector::parse(which)?;
     let matching = |f: &&mut Flight| selector.matches(f.from, f.to, &f.message);
-    let flight = stage.flights.iter_mut().filter(matching).nth(selector.skip).ok_or("no such message")?;
+    let flight =
+        stage.flights.iter_mut().filter(matching).nth(selector.skip).ok_or("no such message")?;
     if damage_piece(&mut flight.message) {
         Ok(())
     } else {
@@ -433,7 +464,11 @@ fn damage(stage: &mut Stage, which: &[&str]) -> Result<(), String> {
 
 /// Lets timers go off until something happens; a mutant may never get there, which the claims that follow
 /// will notice.
-fn fire_until(stage: &mut Stage, replica: usize, done: impl Fn(&Event) -> bool) -> Result<(), String> {
+fn fire_until(
+    stage: &mut Stage,
+    replica: usize,
+    done: impl Fn(&Event) -> bool,
+) -> Result<(), String> {
     for _ in 0..FIRINGS_MAX {
         if stage.fire(replica)?.iter().any(&done) {
             break;

@@ -52,7 +52,9 @@ pub(super) fn set(config: &mut Config, name: &str, value: &str) -> Result<(), St
         "heartbeat_interval" => config.heartbeat_interval = duration(value)?,
         "heartbeat_timeout" => config.heartbeat_timeout = duration(value)?,
         "idle_heartbeat_interval" => config.idle_heartbeat_interval = Some(duration(value)?),
-        "version" => config.version = value.parse().map_err(|_| format!("{value} is not a number"))?,
+        "version" => {
+            config.version = value.parse().map_err(|_| format!("{value} is not a number"))?
+        }
         "probes_links" => config.probes_links = value == "yes",
         "can_log_results" => config.can_log_results = value == "yes",
         "holds_version" => config.holds_version = value == "yes",

@@ -72,7 +72,8 @@ fn told(story: &str, replica: usize, before: u64) -> Result<bool, Failure> {
     let mut left = Some(before);
     let lines = story.lines().map(|line| (line, true)).chain(END.lines().map(|line| (line, false)));
     for (index, (line, may_crash)) in lines.enumerate() {
-        let failure = |what| Failure { line: index + 1, steps: index + 1, command: line.into(), what };
+        let failure =
+            |what| Failure { line: index + 1, steps: index + 1, command: line.into(), what };
         let set_up = line.starts_with("cluster") || line.starts_with("clients");
         if !set_up {
             // A crash that the story tells of does not change when the other one comes.

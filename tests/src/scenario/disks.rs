@@ -18,7 +18,10 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         }
         [how @ ("rot" | "zero"), at, "frame", ref operation @ ..] => {
             let at = replica(at)?;
-            let index = stage.world.hosts[at].disk().frame_of(&operation.join(" ")).ok_or("no such frame")?;
+            let index = stage.world.hosts[at]
+                .disk()
+                .frame_of(&operation.join(" "))
+                .ok_or("no such frame")?;
             rot(stage, at, Rot::Frame { index, zeroed: how == "zero" })
         }
         ["copy", at] => {
@@ -28,7 +31,11 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         ["roll-back", at] => {
             let at = replica(at)?;
             stage.fall(at);
-            if stage.world.roll_back(at) { Ok(()) } else { Err("no copy of this disk was made".into()) }
+            if stage.world.roll_back(at) {
+                Ok(())
+            } else {
+                Err("no copy of this disk was made".into())
+            }
         }
         ["full", at] => {
             stage.world.fill(replica(at)?, true);
@@ -40,7 +47,8 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         }
         ["flush-error", at] => {
             let at = replica(at)?;
-            let id = stage.world.hosts[at].disk().last_pending().ok_or("nothing waits for a flush")?;
+            let id =
+                stage.world.hosts[at].disk().last_pending().ok_or("nothing waits for a flush")?;
             stage.world.fail_flush(at);
             if stage.world.hosts[at].is_up() {
                 return stage.put(at, Input::Persisted(id));

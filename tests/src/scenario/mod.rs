@@ -191,7 +191,8 @@ fn play_on(stage: &mut Stage, text: &str) -> Result<String, Failure> {
         }
         steps += 1;
         if let Err(what) = guarded(stage, |stage| commands::execute(stage, line)) {
-            let forgiven = stage.lenient && stage.violation.is_none() && !line.starts_with("expect");
+            let forgiven =
+                stage.lenient && stage.violation.is_none() && !line.starts_with("expect");
             if !forgiven {
                 return Err(Failure { line: index + 1, steps, command: line.into(), what });
             }
@@ -205,7 +206,10 @@ fn play_on(stage: &mut Stage, text: &str) -> Result<String, Failure> {
 }
 
 /// Does something; a panic is a broken property.
-fn guarded(stage: &mut Stage, act: impl FnOnce(&mut Stage) -> Result<(), String>) -> Result<(), String> {
+fn guarded(
+    stage: &mut Stage,
+    act: impl FnOnce(&mut Stage) -> Result<(), String>,
+) -> Result<(), String> {
     catch_unwind(AssertUnwindSafe(|| act(stage))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
@@ -223,8 +227,8 @@ fn guarded(stage: &mut Stage, act: impl FnOnce(&mut Stage) -> Result<(), String>
 /// Returns the failure, or the first line at which the transcript differs.
 pub fn check(path: &Path) -> Result<(), String> {
     let text = fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let output =
-        run(&text, Switches::default()).map_err(|failure| format!("{}, {failure}", path.display()))?;
+    let output = run(&text, Switches::default())
+        .map_err(|failure| format!("{}, {failure}", path.display()))?;
     if output == text {
         return Ok(());
     }
@@ -233,7 +237,8 @@ pub fn check(path: &Path) -> Result<(), String> {
     }
     let differs = output.lines().zip(text.lines()).position(|(new, old)| new != old);
     let line = differs.unwrap_or_else(|| output.lines().count().min(text.lines().count()));
-    let (new, old) = (output.lines().nth(line).unwrap_or("(end)"), text.lines().nth(line).unwrap_or("(end)"));
+    let (new, old) =
+        (output.lines().nth(line).unwrap_or("(end)"), text.lines().nth(line).unwrap_or("(end)"));
     Err(format!(
         "{}, line {}: the transcript has changed; UPDATE_EXPECT=1 accepts it\n  was {old}\n  is  {new}",
         path.display(),

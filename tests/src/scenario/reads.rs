@@ -32,7 +32,12 @@ impl Stage {
         self.put(replica, Input::Read { id, kind })
     }
 
-    pub(super) fn read_stale(&mut self, replica: usize, name: &str, value: &str) -> Result<(), String> {
+    pub(super) fn read_stale(
+        &mut self,
+        replica: usize,
+        name: &str,
+        value: &str,
+    ) -> Result<(), String> {
         let reader = self.begin_read(name, value, OpNumber(0));
         let seen = self.world.hosts[replica].read_stale(value, &self.world.checkers);
         let seen = self.hold_to(seen)?;
@@ -41,7 +46,8 @@ impl Stage {
 
     fn begin_read(&mut self, name: &str, value: &str, floor: OpNumber) -> Reader {
         let client = self.client(name);
-        let number = 1 + self.reads.iter().filter(|reading| reading.client == client).count() as u64;
+        let number =
+            1 + self.reads.iter().filter(|reading| reading.client == client).count() as u64;
         self.reads.push(Reading { client, number, floor, outcome: None });
         Reader { client, number, name: value.into() }
     }
@@ -52,8 +58,10 @@ impl Stage {
         outcome: Result<Seen, Refusal>,
     ) -> Result<(), String> {
         let Reader { client, number, name: value } = reader;
-        let reading =
-            self.reads.iter_mut().find(|reading| (reading.client, reading.number) == (*client, *number));
+        let reading = self
+            .reads
+            .iter_mut()
+            .find(|reading| (reading.client, reading.number) == (*client, *number));
         let reading = reading.expect("every read was begun");
         reading.outcome = Some(outcome.clone());
         let floor = reading.floor;

@@ -21,7 +21,10 @@ pub fn replay<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> Repl
 }
 
 /// The same, and the world as they leave it.
-pub(crate) fn replay_world<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> (Replay, World) {
+pub(crate) fn replay_world<L: AsRef<str>>(
+    lines: &[L],
+    switches: impl Into<Switches>,
+) -> (Replay, World) {
     let mut stage = Stage::new(switches.into());
     stage.mute();
     let mut done = Vec::new();

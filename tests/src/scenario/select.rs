@@ -18,13 +18,17 @@ pub(crate) struct Selector {
 impl Selector {
     pub(crate) fn parse(words: &[&str]) -> Result<Self, String> {
         let [link, rest @ ..] = words else { return Err("which messages?".into()) };
-        let (from, to) =
-            link.split_once("->").ok_or_else(|| format!("{link} is not a link of the form R0->R1"))?;
+        let (from, to) = link
+            .split_once("->")
+            .ok_or_else(|| format!("{link} is not a link of the form R0->R1"))?;
         let name = rest.first().filter(|name| **name != "*").map(ToString::to_string);
-        let (numbers, words): (Vec<&str>, _) = rest.iter().skip(1).partition(|word| word.starts_with('#'));
+        let (numbers, words): (Vec<&str>, _) =
+            rest.iter().skip(1).partition(|word| word.starts_with('#'));
         let number = numbers.first().map_or(Ok(1), |number| number[1..].parse::<usize>());
-        let skip =
-            number.ok().and_then(|number| number.checked_sub(1)).ok_or("messages are numbered from #1")?;
+        let skip = number
+            .ok()
+            .and_then(|number| number.checked_sub(1))
+            .ok_or("messages are numbered from #1")?;
         let words = words.into_iter().map(String::from).collect();
         Ok(Self { from: end(from)?, to: end(to)?, name, words, skip })
     }

@@ -21,8 +21,8 @@ use std::{
     time::Duration,
 };
 use vsr_core::{
-    Answer, Asked, ClientId, Config, Event, Input, Message, Now, OpNumber, Origin, Request, RequestNumber,
-    SessionId, Time, WriteId,
+    Answer, Asked, ClientId, Config, Event, Input, Message, Now, OpNumber, Origin, Request,
+    RequestNumber, SessionId, Time, WriteId,
 };
 
 /// Deliveries after which a group is talking to itself.
@@ -52,7 +52,8 @@ pub(super) struct Flight {
 
 impl Flight {
     pub(super) fn is_meant(&self, by: &Selector) -> bool {
-        by.links(self.from, self.to) && by.describes(self.text.get_or_init(|| describe(&self.message)))
+        by.links(self.from, self.to)
+            && by.describes(self.text.get_or_init(|| describe(&self.message)))
     }
 }
 
@@ -180,10 +181,17 @@ impl Stage {
     pub(super) fn now(&self, replica: usize) -> Now {
         // All machines show about the same time of day, unless told otherwise.
         let unix = UNIX_START + self.clocks[replica];
-        Now { monotonic: Time(self.clocks[replica]), unix: unix.saturating_add_signed(self.shifts[replica]) }
+        Now {
+            monotonic: Time(self.clocks[replica]),
+            unix: unix.saturating_add_signed(self.shifts[replica]),
+        }
     }
 
-    pub(super) fn found(&mut self, replica: usize, founding: crate::host::Founding) -> Result<(), String> {
+    pub(super) fn found(
+        &mut self,
+        replica: usize,
+        founding: crate::host::Founding,
+    ) -> Result<(), String> {
         let now = self.now(replica);
         self.world.found(replica, founding, now)
     }
@@ -215,7 +223,8 @@ impl Stage {
             return Err("it is down".into());
         }
         self.fallen[replica] = false;
-        self.lost_writes.extend(self.world.hosts[replica].disk.last_pending().map(|id| (replica, id)));
+        self.lost_writes
+            .extend(self.world.hosts[replica].disk.last_pending().map(|id| (replica, id)));
         self.forget(replica);
         self.world.crash_with(replica, fate);
         Ok(())
@@ -274,7 +283,11 @@ impl Stage {
     }
 
     /// A turn, and those that the replica asks for because work is left. Returns what happened.
-    pub(super) fn act(&mut self, replica: usize, input: Option<Input>) -> Result<Vec<Event>, String> {
+    pub(super) fn act(
+        &mut self,
+        replica: usize,
+        input: Option<Input>,
+    ) -> Result<Vec<Event>, String> {
         let mut events = self.turn(replica, Vec::from_iter(input))?;
         events.extend(self.finish_work(replica)?);
         Ok(events)
@@ -355,7 +368,10 @@ impl Stage {
         }
         if let Some(reason) = self.world.hosts[replica].stopped.clone() {
             let kind = format!("{reason:?}");
-            self.say(format!("R{replica} stops: {}", kind.split([' ', '{']).next().unwrap_or_default()));
+            self.say(format!(
+                "R{replica} stops: {}",
+                kind.split([' ', '{']).next().unwrap_or_default()
+            ));
         }
         Ok(())
     }
@@ -371,7 +387,9 @@ impl Stage {
                 Event::Ignored { from, message, reason } if !self.quiet => {
                     format!("ignores {message:?} of {from}: {reason:?}")
                 }
-                Event::VoteCast { view } if self.votes || !self.quiet => format!("votes to leave {view}"),
+                Event::VoteCast { view } if self.votes || !self.quiet => {
+                    format!("votes to leave {view}")
+                }
                 Event::Abdicated { view } => format!("abdicates {view}"),
                 Event::ViewInstalled { view, op } => format!("installs {view} up to {op}"),
                 Event::DigestsDiffer { from, after, until } => {
@@ -383,7 +401,9 @@ impl Stage {
                 Event::RolledBack { view, op } => {
                     format!("has not what it acknowledged in {view} up to {op}")
                 }
-                Event::RecoveryTargetKnown { view, op } => format!("needs the log of {view} up to {op}"),
+                Event::RecoveryTargetKnown { view, op } => {
+                    format!("needs the log of {view} up to {op}")
+                }
                 Event::Recovered { view, op } => format!("has recovered in {view} up to {op}"),
                 Event::MemoryLossProven { replicas } => {
                     format!("knows that {replicas} replicas are without a log")
@@ -422,7 +442,9 @@ impl Stage {
             (Outcome::Refused(reason), Asked::Request(_, number)) => {
                 format!("{name} {number} is refused: {reason:?}")
             }
-            (Outcome::Refused(reason), Asked::Register(_)) => format!("{name} is refused: {reason:?}"),
+            (Outcome::Refused(reason), Asked::Register(_)) => {
+                format!("{name} is refused: {reason:?}")
+            }
             (Outcome::Evicted, _) => {
                 let line = format!("{name} has no session any more");
                 self.evicted[client] = true;
@@ -453,7 +475,12 @@ impl Stage {
         self.clients.get(name).and_then(|client| self.people[*client].session())
     }
 
-    pub(super) fn call(&mut self, replica: usize, client: usize, request: Request) -> Result<(), String> {
+    pub(super) fn call(
+        &mut self,
+        replica: usize,
+        client: usize,
+        request: Request,
+    ) -> Result<(), String> {
         let (of, checksum) = match request.origin {
             Origin::Register { client } => (Asked::Register(client), 0),
             Origin::Request { session, request, checksum, .. } => {
@@ -479,7 +506,8 @@ impl Stage {
         through: OpNumber,
         room: bool,
     ) -> Result<(), String> {
-        let written: Vec<Input> = self.world.hosts[replica].states.write_out(through, room).collect();
+        let written: Vec<Input> =
+            self.world.hosts[replica].states.write_out(through, room).collect();
         written.into_iter().try_for_each(|input| self.put(replica, input))
     }
 
@@ -491,14 +519,17 @@ impl Stage {
 
     /// The oldest such part arrives there, or finds no room.
     pub(super) fn finish_part(&mut self, replica: usize, room: bool) -> Result<(), String> {
-        let staged = self.world.hosts[replica].states.finish_part(room).ok_or("nothing is being staged")?;
+        let staged =
+            self.world.hosts[replica].states.finish_part(room).ok_or("nothing is being staged")?;
         self.put(replica, staged)
     }
 
     /// Delivers all that is not held, until nothing is left.
     pub(super) fn settle(&mut self) -> Result<(), String> {
         for _ in 0..DELIVERIES_MAX {
-            let Some(next) = self.flights.iter().position(|flight| !flight.held) else { return Ok(()) };
+            let Some(next) = self.flights.iter().position(|flight| !flight.held) else {
+                return Ok(());
+            };
             let flight = self.flights.remove(next);
             self.deliver(flight)?;
         }
@@ -512,14 +543,17 @@ impl Stage {
         }
         let newest = self.untold[replica].drain(..).next_back();
         match newest {
-            Some(id) if self.world.hosts[replica].is_up() => self.put(replica, Input::Persisted(id)),
+            Some(id) if self.world.hosts[replica].is_up() => {
+                self.put(replica, Input::Persisted(id))
+            }
             _ => Ok(()),
         }
     }
 
     /// Makes the oldest write durable; the replica does not know yet.
     pub(super) fn write(&mut self, replica: usize) -> Result<(), String> {
-        let id = self.world.hosts[replica].disk.first_pending().ok_or("there is nothing to write")?;
+        let id =
+            self.world.hosts[replica].disk.first_pending().ok_or("there is nothing to write")?;
         let result = self.world.persist(replica, id);
         self.untold[replica].push_back(id);
         self.hold_to(result)
@@ -537,14 +571,18 @@ impl Stage {
 
     /// Moves a clock to its replica's next timer; the replica hears of it with its next turn.
     pub(super) fn due(&mut self, replica: usize) -> Result<(), String> {
-        let Some(deadline) = self.world.hosts[replica].deadline() else { return Err("it is down".into()) };
+        let Some(deadline) = self.world.hosts[replica].deadline() else {
+            return Err("it is down".into());
+        };
         self.clocks[replica] = self.clocks[replica].max(deadline.0);
         self.put(replica, Input::Timer)
     }
 
     /// Moves a clock to its replica's next timer, and lets it go off.
     pub(super) fn fire(&mut self, replica: usize) -> Result<Vec<Event>, String> {
-        let Some(deadline) = self.world.hosts[replica].deadline() else { return Err("it is down".into()) };
+        let Some(deadline) = self.world.hosts[replica].deadline() else {
+            return Err("it is down".into());
+        };
         self.clocks[replica] = self.clocks[replica].max(deadline.0);
         self.act(replica, Some(Input::Timer))
     }

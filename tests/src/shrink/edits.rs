@@ -70,7 +70,9 @@ pub(super) fn simpler(lines: &[String], position: usize) -> Vec<Vec<String>> {
         _ => {}
     }
     if let ["register", _, name] = words[..] {
-        all.extend(clients(lines).filter(|other| *other < name).map(|other| as_one(lines, name, other)));
+        all.extend(
+            clients(lines).filter(|other| *other < name).map(|other| as_one(lines, name, other)),
+        );
     }
     all
 }
@@ -86,7 +88,8 @@ fn clients(lines: &[String]) -> impl Iterator<Item = &str> {
 /// One client does what two did.
 fn as_one(lines: &[String], name: &str, other: &str) -> Vec<String> {
     let renamed = |line: &String| {
-        let words: Vec<&str> = line.split(' ').map(|word| if word == name { other } else { word }).collect();
+        let words: Vec<&str> =
+            line.split(' ').map(|word| if word == name { other } else { word }).collect();
         words.join(" ")
     };
     lines.iter().map(renamed).collect()

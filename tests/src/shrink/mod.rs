@@ -52,9 +52,15 @@ impl std::fmt::Display for Unshrunk {
                 write!(f, "not shrunk: a lack of progress has no single failing step ({violation})")
             }
             Self::Inexpressible(violation, what) => write!(f, "not shrunk: {what} ({violation})"),
-            Self::Differs(violation, None) => write!(f, "not shrunk: the replay does not fail ({violation})"),
+            Self::Differs(violation, None) => {
+                write!(f, "not shrunk: the replay does not fail ({violation})")
+            }
             Self::Differs(violation, Some(other)) => {
-                write!(f, "not shrunk: the replay violates {} instead ({violation})", other.property)
+                write!(
+                    f,
+                    "not shrunk: the replay violates {} instead ({violation})",
+                    other.property
+                )
             }
         }
     }
@@ -88,7 +94,11 @@ pub fn shrink(seed: u64, options: Options, mutation: Option<&str>) -> Result<Shr
 
 /// Reduces commands that violate `property`, in the same way as [`shrink`].
 #[must_use]
-pub fn reduce(lines: Vec<String>, property: &'static str, switches: impl Into<Switches>) -> Vec<String> {
+pub fn reduce(
+    lines: Vec<String>,
+    property: &'static str,
+    switches: impl Into<Switches>,
+) -> Vec<String> {
     let mut search = Search::new(lines, property, switches.into());
     search.shrink();
     search.lines
@@ -113,8 +123,9 @@ fn render(
     let strict = text.clone() + &commands;
     // Where the rule is kept some messages do not exist.
     let lenient = text.clone() + &commands.replacen('\n', " lenient\n", 1);
-    let passes =
-        [&strict, &lenient].into_iter().find_map(|text| scenario::run(text, Switches::default()).ok());
+    let passes = [&strict, &lenient]
+        .into_iter()
+        .find_map(|text| scenario::run(text, Switches::default()).ok());
     passes.unwrap_or(lenient)
 }
 
@@ -128,7 +139,11 @@ mod tests {
     #[test]
     fn a_recording_does_what_its_seed_did() {
         let positions = |world: &World| -> Vec<_> {
-            world.hosts.iter().map(|host| host.status().map(|it| (it.view, it.op, it.commit))).collect()
+            world
+                .hosts
+                .iter()
+                .map(|host| host.status().map(|it| (it.view, it.op, it.commit)))
+                .collect()
         };
         for (circumstance, seed) in [
             ("two probes with one number are under way", 6),
@@ -141,14 +156,19 @@ mod tests {
             ("a clock that began a moment ago", 229),
             ("a group of one that crashes again and again", 912_269_278),
         ] {
-            let (_, (lines, recorded)) = record(seed, Options::default(), |configs, world, recording| {
-                (script::lines(configs, world, recording).expect("scenarios can say it"), positions(world))
-            });
+            let (_, (lines, recorded)) =
+                record(seed, Options::default(), |configs, world, recording| {
+                    (
+                        script::lines(configs, world, recording).expect("scenarios can say it"),
+                        positions(world),
+                    )
+                });
             let (replay, world) = replay_world(&lines, Switches::default());
-            let skipped = lines.iter().enumerate().filter(|(at, _)| replay.done.binary_search(at).is_err());
+            let skipped =
+                lines.iter().enumerate().filter(|(at, _)| replay.done.binary_search(at).is_err());
             // The seed may have found nothing to rot either.
-            let mut skipped =
-                skipped.filter(|(_, line)| !["rot ", "zero "].iter().any(|it| line.starts_with(it)));
+            let mut skipped = skipped
+                .filter(|(_, line)| !["rot ", "zero "].iter().any(|it| line.starts_with(it)));
             assert_eq!(skipped.next(), None, "{circumstance}");
             assert_eq!(positions(&world), recorded, "{circumstance}");
         }

@@ -109,8 +109,9 @@ impl Search {
         while position < self.lines.len() {
             let alternatives = edits::simpler(&self.lines, position);
             let before = self.lines.clone();
-            let taken =
-                alternatives.into_iter().any(|candidate| candidate != before && self.accept(candidate));
+            let taken = alternatives
+                .into_iter()
+                .any(|candidate| candidate != before && self.accept(candidate));
             if !taken {
                 position += 1;
             }

@@ -18,14 +18,20 @@ use std::{
     collections::{HashMap, VecDeque},
     time::Duration,
 };
-use vsr_core::{ClientId, Config, Input, Message, Now, Origin, ReadKind, Request, SessionId, WriteId};
+use vsr_core::{
+    ClientId, Config, Input, Message, Now, Origin, ReadKind, Request, SessionId, WriteId,
+};
 
 /// The lines that do again what was done to `world`, whose replicas began with `configs`: programs and
 /// members change on the way.
 ///
 /// # Errors
 /// What of it the scenario language cannot express.
-pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) -> Result<Vec<String>, String> {
+pub(super) fn lines(
+    configs: &[Config],
+    world: &World,
+    recording: &Recording,
+) -> Result<Vec<String>, String> {
     let config = &configs[0];
     let (replicas, spares) = (config.members.len(), world.hosts.len() - config.members.len());
     let mut cluster = format!("cluster {replicas} unformed manual-turns");
@@ -59,7 +65,9 @@ pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) ->
     }
     let mut script = Script::new(world, recording);
     script.lines.push(cluster);
-    for (replica, own) in configs.iter().enumerate().filter(|(_, own)| own.version != config.version) {
+    for (replica, own) in
+        configs.iter().enumerate().filter(|(_, own)| own.version != config.version)
+    {
         script.lines.push(format!("program R{replica} {}", own.version));
     }
     for (position, step) in recording.steps.iter().enumerate() {
@@ -118,7 +126,9 @@ impl<'a> Script<'a> {
         let mut used = HashMap::new();
         for (replica, input) in recording.steps.iter().flat_map(inputs) {
             match input {
-                Input::Message(message) => *deliveries.entry(key(replica, message)).or_default() += 1,
+                Input::Message(message) => {
+                    *deliveries.entry(key(replica, message)).or_default() += 1
+                }
                 Input::Request(request) => {
                     if let Origin::Request { session, request: number, .. } = request.origin {
                         operations.insert((session, number.0), request.operation.clone());
@@ -164,7 +174,9 @@ impl<'a> Script<'a> {
                 }
                 (0..*writes).for_each(|_| self.lines.push(format!("write R{replica}")));
             }
-            Deed::Crash { fate } => self.lines.push(format!("crash R{replica}{}", name_fate(*fate))),
+            Deed::Crash { fate } => {
+                self.lines.push(format!("crash R{replica}{}", name_fate(*fate)))
+            }
             Deed::Rot { rot } => self.lines.push(name_rot(replica, *rot)),
             Deed::FailFlush => self.lines.push(format!("flush-error R{replica}")),
             Deed::Fill { full } => {
@@ -253,7 +265,8 @@ impl<'a> Script<'a> {
 
     fn message(&mut self, to: usize, message: &Message) -> Result<(), String> {
         let from = self.world.position(message.from);
-        let same = |flight: &Flight| (flight.from, flight.to) == (from, to) && flight.message == *message;
+        let same =
+            |flight: &Flight| (flight.from, flight.to) == (from, to) && flight.message == *message;
         let position = match self.flights.iter().position(same) {
             Some(position) => position,
             None => self.damaged(from, to, message)?,
@@ -288,14 +301,17 @@ impl<'a> Script<'a> {
     fn selector(&self, position: usize) -> String {
         let wanted = &self.flights[position];
         // The number of a probe or a read would be taken for a count.
-        let words: Vec<&str> = words_of(&wanted.text).filter(|word| !word.starts_with('#')).collect();
+        let words: Vec<&str> =
+            words_of(&wanted.text).filter(|word| !word.starts_with('#')).collect();
         let link = format!("R{}->R{}", wanted.from, wanted.to);
         let before = |words: &[&str]| {
             let all: Vec<&str> = [&[&link[..]], words].concat();
             let selector = Selector::parse(&all).expect("it is built to be parsed");
             let older = self.flights[..position].iter();
             older
-                .filter(|older| selector.links(older.from, older.to) && selector.describes(&older.text))
+                .filter(|older| {
+                    selector.links(older.from, older.to) && selector.describes(&older.text)
+                })
                 .count()
         };
         for count in [1, 2, 3, words.len()] {
@@ -316,15 +332,20 @@ impl<'a> Script<'a> {
                 self.lines.push(line);
                 return Ok(());
             }
-            Origin::Request { session, request, acked_below, .. } => (session, request.0, acked_below.0),
+            Origin::Request { session, request, acked_below, .. } => {
+                (session, request.0, acked_below.0)
+            }
             Origin::Tick | Origin::Change => return Err("clients do not tick".into()),
         };
-        let client = *self.clients.get(&session).ok_or_else(|| format!("no client received {session}"))?;
-        let lost: Vec<_> = (1..number).map(|n| self.operations.get(&(session, n)).cloned()).collect();
+        let client =
+            *self.clients.get(&session).ok_or_else(|| format!("no client received {session}"))?;
+        let lost: Vec<_> =
+            (1..number).map(|n| self.operations.get(&(session, n)).cloned()).collect();
         let person = self.person(client);
         let mut lines = Vec::new();
         while person.invoked + 1 < number {
-            let operation = lost[person.invoked as usize].as_ref().map_or_else(|| "get x".into(), text);
+            let operation =
+                lost[person.invoked as usize].as_ref().map_or_else(|| "get x".into(), text);
             lines.push(format!("invoke {} {operation}", person.name));
             person.invoked += 1;
         }

@@ -104,7 +104,8 @@ impl Course {
             self.workload.people[client].client.reincarnate(id);
         }
         let replicas = self.swarm.hosts();
-        let (now, timeout, draining) = (self.now, self.swarm.client_timeout, self.workload.draining);
+        let (now, timeout, draining) =
+            (self.now, self.swarm.client_timeout, self.workload.draining);
         let floor = self.world.checkers.answered();
         let person = &mut self.workload.people[client];
         let impatient = now >= person.retry_at;
@@ -139,8 +140,9 @@ impl Course {
                     },
                     None => None,
                 };
-                let operation = operation
-                    .unwrap_or_else(|| self.subject.next_operation(&mut self.prng, client, &person.answered));
+                let operation = operation.unwrap_or_else(|| {
+                    self.subject.next_operation(&mut self.prng, client, &person.answered)
+                });
                 requests.extend(person.client.invoke(operation, floor));
             }
         }
@@ -156,13 +158,22 @@ impl Course {
         self.queue.at(self.now + delay, Event::Requests { replica, client, requests });
     }
 
-    pub(super) fn answer(&mut self, client: usize, of: Asked, heard: &Heard) -> Result<(), Violation> {
+    pub(super) fn answer(
+        &mut self,
+        client: usize,
+        of: Asked,
+        heard: &Heard,
+    ) -> Result<(), Violation> {
         let person = &mut self.workload.people[client];
         let now = self.now;
         self.world.trace.fold(now ^ client as u64);
-        self.world.trace.note(|| format!("{now}: client {client} receives the answer to {of:?}: {heard:?}"));
+        self.world
+            .trace
+            .note(|| format!("{now}: client {client} receives the answer to {of:?}: {heard:?}"));
         let asked = match of {
-            Asked::Request(_, number) if self.subject.heeds_replies() => person.client.request(number.0),
+            Asked::Request(_, number) if self.subject.heeds_replies() => {
+                person.client.request(number.0)
+            }
             _ => None,
         };
         let outcome = person.client.hear(of, heard, &mut self.world.checkers)?;

@@ -108,9 +108,9 @@ impl Course {
                 }
             }
         }
-        self.world
-            .trace
-            .note(|| format!("{now}: the clocks of R{replica} are now {:?}", self.sites[replica].clock));
+        self.world.trace.note(|| {
+            format!("{now}: the clocks of R{replica} are now {:?}", self.sites[replica].clock)
+        });
         self.schedule_timer(replica);
     }
 }
@@ -144,7 +144,11 @@ mod tests {
         let mut clock = Clock::new(1000, 0, 0);
         clock.stop(10, 50);
         assert_eq!(clock.now(10), clock.now(60));
-        assert_eq!(clock.when(clock.now(60).monotonic), 0, "what is due is due while the clock stands");
+        assert_eq!(
+            clock.when(clock.now(60).monotonic),
+            0,
+            "what is due is due while the clock stands"
+        );
         clock.resume(20);
         assert_eq!(clock.now(25).monotonic, Time(1015));
         clock.set_unix(25, -7);

@@ -99,7 +99,9 @@ impl Course {
     fn roll_back_across_a_change(&mut self) -> Result<(), Violation> {
         let victim = if self.drills.chance(700) { self.primary() } else { self.draw_voter() };
         let is_alone = self.world.newest_members().is_none_or(|it| it.members.len() == 1);
-        let Some(victim) = victim.filter(|_| !self.swarm.forgets && !is_alone) else { return Ok(()) };
+        let Some(victim) = victim.filter(|_| !self.swarm.forgets && !is_alone) else {
+            return Ok(());
+        };
         if self.world.hosts[victim].is_forgetful() {
             return Ok(());
         }
@@ -135,7 +137,8 @@ impl Course {
         if self.swarm.idle_heartbeat_interval.is_none() {
             return Ok(());
         }
-        let usual = mem::replace(&mut self.subject, Rc::new(Alarm(IDLE_TIMEOUTS * timeout / 1_000_000)));
+        let usual =
+            mem::replace(&mut self.subject, Rc::new(Alarm(IDLE_TIMEOUTS * timeout / 1_000_000)));
         self.work()?;
         self.subject = usual;
         let lead = self.drills.below(timeout * 4);
@@ -154,8 +157,9 @@ impl Course {
         self.switch_off(primary);
         self.run_for(left + TICK_LATE_TIMEOUTS * timeout)?;
         if timeouts(self) == before {
-            let what =
-                format!("a tick is {TICK_LATE_TIMEOUTS} timeouts late, and no backup has missed R{primary}");
+            let what = format!(
+                "a tick is {TICK_LATE_TIMEOUTS} timeouts late, and no backup has missed R{primary}"
+            );
             return Err(Violation::new("B14 late tick", what));
         }
         self.switch_on(primary);
@@ -166,9 +170,12 @@ impl Course {
     fn cut_links_between_backups(&mut self) -> Result<(), Violation> {
         // A report that was delayed during the faults would be believed for one round.
         self.run_for(self.swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS)?;
-        let (Some(primary), Some(now)) = (self.primary(), self.world.newest_members()) else { return Ok(()) };
+        let (Some(primary), Some(now)) = (self.primary(), self.world.newest_members()) else {
+            return Ok(());
+        };
         let voters: Vec<usize> = now.members.iter().map(|it| it.id.0 as usize).collect();
-        let up: Vec<usize> = self.members().map(|host| host.index).filter(|it| voters.contains(it)).collect();
+        let up: Vec<usize> =
+            self.members().map(|host| host.index).filter(|it| voters.contains(it)).collect();
         let mut cut = Vec::new();
         for _ in 0..self.drills.below(4) {
             let (one, other) = (self.drills.pick(&up), self.drills.pick(&up));
@@ -180,20 +187,24 @@ impl Course {
         cut.sort_unstable();
         cut.dedup();
         let view = self.world.hosts[primary].status().map(|it| it.view);
-        let slowest = self.swarm.idle_heartbeat_interval.map_or(1, |it| it / self.swarm.heartbeat_interval);
+        let slowest =
+            self.swarm.idle_heartbeat_interval.map_or(1, |it| it / self.swarm.heartbeat_interval);
         // It takes two rounds of pings to miss a link, and the pace slows down in powers of two.
         self.run_for(self.swarm.heartbeat_timeout * slowest.next_power_of_two() * 4)?;
         // A slow disk may have caused a view change, and then the broken links were not between backups all
         // the time.
-        let is_steady =
-            self.primary() == Some(primary) && self.world.hosts[primary].status().map(|it| it.view) == view;
+        let is_steady = self.primary() == Some(primary)
+            && self.world.hosts[primary].status().map(|it| it.view) == view;
         let truth = failures_survived(&up, voters.len() / 2 + 1, &cut);
         for host in self.members().filter(|_| is_steady) {
-            let Some(told) = host.core.as_ref().and_then(|core| core.fault_tolerance()) else { continue };
+            let Some(told) = host.core.as_ref().and_then(|core| core.fault_tolerance()) else {
+                continue;
+            };
             let mut named: Vec<_> =
                 told.missing_links.iter().map(|(a, b)| (a.0 as usize, b.0 as usize)).collect();
             named.sort_unstable();
-            let is_exact = host.index != primary || named == cut && (cut.len() > 1 || told.failures == truth);
+            let is_exact =
+                host.index != primary || named == cut && (cut.len() > 1 || told.failures == truth);
             if told.failures > truth || !is_exact {
                 let what = format!(
                     "{} reports {told:?}; the links {cut:?} are cut, and {truth} failures are survived",
@@ -218,14 +229,18 @@ impl Course {
     /// it was proposed.
     fn try_any_change(&mut self) -> Result<Option<(Order, Vec<usize>)>, Violation> {
         // Without spare machines the world does not follow memberships.
-        let Some(primary) = self.primary().filter(|_| self.swarm.order_mean > 0) else { return Ok(None) };
+        let Some(primary) = self.primary().filter(|_| self.swarm.order_mean > 0) else {
+            return Ok(None);
+        };
         let Some(core) = &self.world.hosts[primary].core else { return Ok(None) };
         let Some(now) = core.membership().cloned() else { return Ok(None) };
         // A late message may tell of a machine that has stopped since.
         let is_up = |it: &Member| self.world.hosts[it.id.0 as usize].is_up();
-        let outside: Vec<Member> = core.outsiders().iter().map(|it| it.member).filter(is_up).collect();
+        let outside: Vec<Member> =
+            core.outsiders().iter().map(|it| it.member).filter(is_up).collect();
         let drills = &mut self.drills;
-        let mut one_of = |list: &[Member]| (!list.is_empty()).then(|| list[drills.index(list.len())].id);
+        let mut one_of =
+            |list: &[Member]| (!list.is_empty()).then(|| list[drills.index(list.len())].id);
         let is_new = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
         let orders = [
             one_of(&outside).filter(is_new).map(Order::Add),
@@ -293,10 +308,12 @@ fn voters_after(order: Order, now: &Membership) -> Vec<usize> {
 /// Tries every set of failed voters: the group survives if one of the others still reaches a quorum.
 fn failures_survived(up: &[usize], quorum: usize, cut: &[(usize, usize)]) -> usize {
     let stops = |failed: &u32| {
-        let left =
-            || up.iter().enumerate().filter(|(bit, _)| failed >> bit & 1 == 0).map(|(_, voter)| *voter);
-        let reached =
-            |one: usize| left().filter(|other| !cut.contains(&(one.min(*other), one.max(*other)))).count();
+        let left = || {
+            up.iter().enumerate().filter(|(bit, _)| failed >> bit & 1 == 0).map(|(_, voter)| *voter)
+        };
+        let reached = |one: usize| {
+            left().filter(|other| !cut.contains(&(one.min(*other), one.max(*other)))).count()
+        };
         left().all(|one| reached(one) < quorum)
     };
     let fewest = (0..1 << up.len()).filter(stops).map(u32::count_ones).min().unwrap_or(0);

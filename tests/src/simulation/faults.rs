@@ -44,7 +44,8 @@ impl Course {
             9..16 => self.partition(),
             16 => {
                 let victim = self.victim();
-                let members = self.world.hosts[victim].core.as_ref().and_then(vsr_core::Replica::membership);
+                let members =
+                    self.world.hosts[victim].core.as_ref().and_then(vsr_core::Replica::membership);
                 // Who is alone has nobody to hand over to, and ends.
                 let is_alone = members.map_or(self.swarm.replicas, |it| it.members.len()) == 1;
                 if self.world.hosts[victim].is_up() && !is_alone && self.can_spare(victim) {
@@ -73,7 +74,8 @@ impl Course {
 
     /// Often the primary: that is where it hurts.
     fn victim(&mut self) -> usize {
-        let is_primary = |host: &crate::host::Host| host.status().is_some_and(|status| status.is_primary);
+        let is_primary =
+            |host: &crate::host::Host| host.status().is_some_and(|status| status.is_primary);
         match self.world.hosts.iter().position(is_primary) {
             Some(primary) if self.prng.chance(400) => primary,
             _ => self.prng.index(self.swarm.hosts()),

@@ -18,7 +18,10 @@ impl Course {
         let voters: Vec<usize> = now.members.iter().map(|it| it.id.0 as usize).collect();
         let is_whole = |it: &usize| {
             let host = &self.world.hosts[*it];
-            host.is_up() && self.world.is_member(host) && !host.is_forgetful() && host.disk().op().0 > 0
+            host.is_up()
+                && self.world.is_member(host)
+                && !host.is_forgetful()
+                && host.disk().op().0 > 0
         };
         if self.swarm.forgets || voters.len() < 3 || !voters.iter().all(is_whole) {
             return Ok(());
@@ -50,7 +53,9 @@ impl Course {
         rest.iter().for_each(|it| self.switch_on(*it));
         self.settle()?;
         let running: Vec<_> = rest.iter().filter(|it| !self.is_removed(**it)).collect();
-        self.require(running.is_empty(), || format!("{running:?} were not stopped by their successor"))?;
+        self.require(running.is_empty(), || {
+            format!("{running:?} were not stopped by their successor")
+        })?;
         self.require(self.serves(forced), || format!("R{forced} was forced and does not serve"))
     }
 
@@ -66,7 +71,9 @@ impl Course {
         self.switch_on(one);
         self.settle()?;
         for rival in [one, other] {
-            self.require(!self.is_removed(rival), || format!("R{rival} gave up its data for a rival"))?;
+            self.require(!self.is_removed(rival), || {
+                format!("R{rival} gave up its data for a rival")
+            })?;
         }
         self.require(!(self.serves(one) && self.serves(other)), || {
             format!("R{one} and R{other} both serve")
@@ -74,23 +81,32 @@ impl Course {
         let (kept, stopped) = if self.drills.chance(500) { (one, other) } else { (other, one) };
         self.switch_off(stopped);
         self.settle()?;
-        self.require(self.serves(kept), || format!("R{kept} does not serve although its rival is gone"))
+        self.require(self.serves(kept), || {
+            format!("R{kept} does not serve although its rival is gone")
+        })
     }
 
     /// One machine loses its disk and starts a group of its own, perhaps twice. The living group must not
     /// notice more than a failure.
     fn found_beside_the_group(&mut self, founder: usize, rest: &[usize]) -> Result<(), Violation> {
         for _ in 0..self.drills.range(1, 2) {
-            let founding = self.drills.pick(&[Founding::Seed, Founding::Restore(rest[0]), Founding::Alone]);
+            let founding =
+                self.drills.pick(&[Founding::Seed, Founding::Restore(rest[0]), Founding::Alone]);
             self.found(founder, founding)?;
             self.settle()?;
             let ended: Vec<_> = rest.iter().filter(|it| !self.world.hosts[**it].is_up()).collect();
-            self.require(ended.is_empty(), || format!("{founding:?} at R{founder} has stopped {ended:?}"))?;
+            self.require(ended.is_empty(), || {
+                format!("{founding:?} at R{founder} has stopped {ended:?}")
+            })?;
             self.require(rest.iter().any(|it| self.serves(*it)), || {
                 "the living group does not serve".into()
             })?;
-            self.require(!self.serves(founder), || format!("R{founder} serves beside the living group"))?;
-            self.require(!self.is_removed(founder), || format!("R{founder} claims that it was removed"))?;
+            self.require(!self.serves(founder), || {
+                format!("R{founder} serves beside the living group")
+            })?;
+            self.require(!self.is_removed(founder), || {
+                format!("R{founder} claims that it was removed")
+            })?;
         }
         Ok(())
     }
@@ -102,7 +118,9 @@ impl Course {
         self.sites[replica].clock.set_anew(self.now, &mut self.drills);
         let (at, now) = (self.now, self.sites[replica].clock.now(self.now));
         self.world.trace.tell(|| format!("{at}: R{replica} starts a history: {founding:?}"));
-        self.world.found(replica, founding, now).map_err(|what| Violation::new("R10 history", what))?;
+        self.world
+            .found(replica, founding, now)
+            .map_err(|what| Violation::new("R10 history", what))?;
         self.switch_on(replica);
         let pause = self.swarm.heartbeat_timeout * self.drills.range(1, 5);
         self.run_for(pause)

@@ -11,14 +11,18 @@ impl Course {
         let later = core.status().log_view;
         for (other, site) in hosts.iter().zip(&self.sites) {
             let Some(primary) = &other.core else { continue };
-            let holds = primary.leased_until().is_some_and(|until| site.clock.now(now).monotonic < until);
+            let holds =
+                primary.leased_until().is_some_and(|until| site.clock.now(now).monotonic < until);
             // Another replica may have committed the end of the epoch that this view began with. Whoever has
             // a lease there cannot use it: by committing the same it would be in the next epoch.
             let view = primary.status().view;
             let ends = view.epoch() < later.epoch() && !primary.has_committed_the_start();
             if holds && !ends && view < later {
-                let what =
-                    format!("{} is in {later} while {} holds a lease", hosts[replica].id(), other.id());
+                let what = format!(
+                    "{} is in {later} while {} holds a lease",
+                    hosts[replica].id(),
+                    other.id()
+                );
                 return Err(Violation::new("G3 lease", what));
             }
         }

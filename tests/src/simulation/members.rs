@@ -37,7 +37,8 @@ impl Course {
 
     /// The primary of the newest view.
     pub(super) fn primary(&self) -> Option<usize> {
-        let leaders = self.world.hosts.iter().filter(|host| host.status().is_some_and(|it| it.is_primary));
+        let leaders =
+            self.world.hosts.iter().filter(|host| host.status().is_some_and(|it| it.is_primary));
         leaders.max_by_key(|host| host.status().map(|it| it.view)).map(|host| host.index)
     }
 
@@ -62,14 +63,17 @@ impl Course {
     /// A machine that starts may have a newer program. It must have, where the group has changed over
     /// meanwhile (rule R14). Until then, a subject that allows it may also be rolled back.
     pub(super) fn replace_program(&mut self, replica: usize) {
-        let Some((old, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0) else {
+        let Some((old, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0)
+        else {
             return;
         };
         let host = &self.world.hosts[replica];
         // The replicas that know of an activation may all be down.
-        let stored = host.disk.record().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
+        let stored =
+            host.disk.record().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
         let active = self.world.version().max(stored);
-        let (known, is_old) = (host.config.version, host.config.version < new || host.is_rolled_back);
+        let (known, is_old) =
+            (host.config.version, host.config.version < new || host.is_rolled_back);
         let may_roll_back = self.world.checkers.old_builds_allowed && self.faults && active <= old;
         if is_old && (self.programs.chance(400) || active > known) {
             self.world.replace_program(replica, new);
@@ -113,7 +117,8 @@ impl Course {
         let ids = |list: &[Member]| -> Vec<ReplicaId> { list.iter().map(|it| it.id).collect() };
         let (voters, learners) = (ids(&now.members), ids(&now.learners));
         let operator = &mut self.operator;
-        let mut one_of = |list: &[ReplicaId]| (!list.is_empty()).then(|| list[operator.index(list.len())]);
+        let mut one_of =
+            |list: &[ReplicaId]| (!list.is_empty()).then(|| list[operator.index(list.len())]);
         let (voter, learner, outsider) = (one_of(&voters)?, one_of(&learners), one_of(&outside));
         let order = match self.operator.below(10) {
             0..2 => Order::Add(outsider?),
@@ -130,10 +135,14 @@ impl Course {
         };
         let next: Vec<usize> = match order {
             Order::Promote(id) => voters.iter().chain([&id]).map(|id| id.0 as usize).collect(),
-            Order::Remove(id) => voters.iter().filter(|it| **it != id).map(|id| id.0 as usize).collect(),
-            Order::Replace(old, new) => {
-                voters.iter().map(|id| if *id == old { new } else { *id }).map(|id| id.0 as usize).collect()
+            Order::Remove(id) => {
+                voters.iter().filter(|it| **it != id).map(|id| id.0 as usize).collect()
             }
+            Order::Replace(old, new) => voters
+                .iter()
+                .map(|id| if *id == old { new } else { *id })
+                .map(|id| id.0 as usize)
+                .collect(),
             Order::Keep(id) => vec![id.0 as usize],
             Order::Add(_) | Order::Version(_) | Order::Lead(_) => return Some(order),
         };

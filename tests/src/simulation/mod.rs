@@ -218,7 +218,8 @@ impl Course {
         let rolls_back = subject.rolled_back_machine().is_some();
         for host in &mut world.hosts {
             host.pauses = swarm.pauses;
-            host.works.pace = if swarm.results && swarm.late_work { Pace::Late } else { Pace::AtOnce };
+            host.works.pace =
+                if swarm.results && swarm.late_work { Pace::Late } else { Pace::AtOnce };
             host.is_rolled_back = rolls_back && !host.config.joins;
         }
         world.checkers.old_builds_allowed = rolls_back;
@@ -268,7 +269,10 @@ impl Course {
             requests: self.world.checkers.executed(),
             epochs: coverage.of("EpochFormed"),
             view_changes: coverage.of("LeadershipStarted").saturating_sub(1),
-            change_overs: self.swarm.versions.map_or(0, |(old, _)| u64::from(self.world.version() > old)),
+            change_overs: self
+                .swarm
+                .versions
+                .map_or(0, |(old, _)| u64::from(self.world.version() > old)),
             unknown: self.workload.unknown(),
             coverage,
             ..self.totals.clone()
@@ -289,7 +293,8 @@ impl Course {
 
     /// The next thing that happens.
     fn advance(&mut self) -> Result<(), Violation> {
-        let (at, event) = self.queue.pop().expect("replicas always have a timer, clients always wake");
+        let (at, event) =
+            self.queue.pop().expect("replicas always have a timer, clients always wake");
         self.now = self.now.max(at);
         self.events += 1;
         if self.events > self.swarm.operations.saturating_mul(EVENTS_PER_OPERATION_MAX) {
@@ -311,7 +316,11 @@ impl Course {
                 if self.world.hosts[replica].is_up() {
                     let now = self.now;
                     self.world.trace.note(|| {
-                        format!("{now}: R{replica} receives from {} {}", message.from, describe(&message))
+                        format!(
+                            "{now}: R{replica} receives from {} {}",
+                            message.from,
+                            describe(&message)
+                        )
                     });
                     self.sites[replica].inbox.push(Input::Message(message));
                     self.schedule_turn(replica);
@@ -425,7 +434,9 @@ impl Course {
         }
         self.world.trace.fold(self.now ^ (replica as u64) << 56 ^ inputs.len() as u64);
         let at = self.now;
-        self.world.trace.note(|| format!("{at}: R{replica} takes a turn of {} inputs", inputs.len()));
+        self.world
+            .trace
+            .note(|| format!("{at}: R{replica} takes a turn of {} inputs", inputs.len()));
         let mut out = mem::take(&mut self.out);
         let result = self.world.turn(replica, now, &mut inputs, &mut out);
         inputs.clear();
@@ -476,14 +487,16 @@ impl Course {
             } else {
                 0
             };
-            let delay = self.prng.delay(self.swarm.storage_mean) * slower + self.prng.below(stall + 1);
+            let delay =
+                self.prng.delay(self.swarm.storage_mean) * slower + self.prng.below(stall + 1);
             site.write_done_at = site.write_done_at.max(self.now + delay);
             self.queue.at(site.write_done_at, Event::Persisted { replica, id });
         }
         let boot = self.world.hosts[replica].boots;
         // Where all is healed nothing is that slow; a log that is full at each snapshot would outlast all
         // patience.
-        let longest = self.swarm.heartbeat_interval * if self.faults { SNAPSHOT_INTERVALS_MAX } else { 1 };
+        let longest =
+            self.swarm.heartbeat_interval * if self.faults { SNAPSHOT_INTERVALS_MAX } else { 1 };
         let mean = (self.swarm.snapshot_mean * slower).min(longest);
         for op in out.snapshots.drain(..) {
             let at = self.now + self.prng.delay(mean);

@@ -53,7 +53,8 @@ impl Course {
             others.swap_remove(self.prng.index(others.len()));
         }
         for (from, to) in (0..replicas).flat_map(|from| (0..replicas).map(move |to| (from, to))) {
-            let both_ways = from == centre && others.contains(&to) || to == centre && others.contains(&from);
+            let both_ways =
+                from == centre && others.contains(&to) || to == centre && others.contains(&from);
             if from != to && !both_ways && !self.prng.chance(works) {
                 self.network.cut(from, to);
             }
@@ -89,7 +90,8 @@ impl Course {
             if self.prng.chance(swarm.straggler) {
                 delay += self.prng.below(swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS);
             }
-            self.queue.at(self.now + delay, Event::Deliver { replica: to, message: message.clone() });
+            self.queue
+                .at(self.now + delay, Event::Deliver { replica: to, message: message.clone() });
         }
     }
 }

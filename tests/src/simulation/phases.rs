@@ -74,7 +74,11 @@ pub fn picture(seed: u64, options: Options) -> (Report, String) {
 }
 
 /// The same with machines and work of somebody's own.
-pub(crate) fn draw_subject(seed: u64, options: Options, subject: Rc<dyn Subject>) -> (Report, String) {
+pub(crate) fn draw_subject(
+    seed: u64,
+    options: Options,
+    subject: Rc<dyn Subject>,
+) -> (Report, String) {
     let mut course = Course::new(seed, options, subject);
     course.world.draw();
     let report = finish(seed, &mut course);
@@ -141,7 +145,8 @@ impl Course {
         self.heal_most();
         let goal: Vec<_> = self.workload.answered().map(|answered| answered + 3).collect();
         self.within_patience("every client gets answers", |this| {
-            let served = this.workload.answered().zip(&goal).all(|(answered, goal)| answered >= *goal);
+            let served =
+                this.workload.answered().zip(&goal).all(|(answered, goal)| answered >= *goal);
             Ok(served)
         })?;
         self.heal_all();
@@ -203,7 +208,9 @@ impl Course {
         };
         for lame in (first..first + count).map(|lame| lame % replicas) {
             let now = self.now;
-            self.world.trace.tell(|| format!("{now}: R{lame} stays {}", if deaf { "deaf" } else { "dead" }));
+            self.world
+                .trace
+                .tell(|| format!("{now}: R{lame} stays {}", if deaf { "deaf" } else { "dead" }));
             if deaf {
                 (0..self.swarm.hosts()).for_each(|from| self.network.cut(from, lame));
             } else {
@@ -270,7 +277,9 @@ impl Course {
     pub(super) fn is_in_one_view(&self) -> bool {
         let here = || self.members().map(Host::status);
         let view = here().flatten().map(|status| status.view).max();
-        here().all(|status| status.is_some_and(|it| it.status == StatusName::Normal && Some(it.view) == view))
+        here().all(|status| {
+            status.is_some_and(|it| it.status == StatusName::Normal && Some(it.view) == view)
+        })
     }
 
     pub(super) fn within_patience(
@@ -278,11 +287,15 @@ impl Course {
         what: &str,
         mut done: impl FnMut(&Self) -> Result<bool, Violation>,
     ) -> Result<(), Violation> {
-        let end = self.now + PATIENCE_TIMEOUTS * self.swarm.heartbeat_timeout.max(self.swarm.client_timeout);
+        let end = self.now
+            + PATIENCE_TIMEOUTS * self.swarm.heartbeat_timeout.max(self.swarm.client_timeout);
         while !done(self)? {
             if self.now > end {
                 let states: Vec<_> = self.world.hosts.iter().map(Host::status).collect();
-                let what = format!("timed out waiting until {what}; cut links:{}; {states:#?}", self.network);
+                let what = format!(
+                    "timed out waiting until {what}; cut links:{}; {states:#?}",
+                    self.network
+                );
                 return Err(Violation::new("J14 progress", what));
             }
             self.advance()?;
@@ -300,7 +313,8 @@ impl Course {
         let equal = |host: &Host| {
             host.status().is_some_and(|status| {
                 status.status == StatusName::Normal
-                    && (status.view, status.op, status.commit) == (first.view, first.op, first.commit)
+                    && (status.view, status.op, status.commit)
+                        == (first.view, first.op, first.commit)
                     && status.applied == status.op
                     && host.machine().digest().ok() == digest
             })
@@ -311,9 +325,12 @@ impl Course {
         let may_stay = |host: &Host| {
             let knows = host.core.as_ref().and_then(|core| core.membership());
             refused(host)
-                || knows.is_none_or(|group| here().all(|host| life(host).is_none_or(|it| !group.lists(it))))
+                || knows.is_none_or(|group| {
+                    here().all(|host| life(host).is_none_or(|it| !group.lists(it)))
+                })
         };
-        let others = || self.world.hosts.iter().filter(|host| !host.is_out() && !self.world.is_member(host));
+        let others =
+            || self.world.hosts.iter().filter(|host| !host.is_out() && !self.world.is_member(host));
         here().all(equal)
             && others().all(may_stay)
             && self.world.hosts.iter().filter(|host| host.is_out()).all(refused)

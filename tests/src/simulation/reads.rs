@@ -21,7 +21,8 @@ impl Course {
         let (draining, all_read) = (self.workload.draining, self.workload.all_read);
         let answered = self.world.checkers.answered();
         let person = &mut self.workload.people[client];
-        if person.reading.is_none() && !draining && (all_read || self.prng.chance(self.swarm.read)) {
+        if person.reading.is_none() && !draining && (all_read || self.prng.chance(self.swarm.read))
+        {
             let (kind, floor) = match self.prng.below(4) {
                 0 => (None, OpNumber(0)),
                 1 => (Some(ReadKind::After(person.client.seen)), person.client.seen),
@@ -60,8 +61,11 @@ impl Course {
         client: usize,
         number: u64,
     ) -> Result<(), Violation> {
-        let reading = self.workload.people[client].reading.filter(|reading| reading.number == number);
-        let Some(reading) = reading.filter(|_| self.world.hosts[replica].is_up()) else { return Ok(()) };
+        let reading =
+            self.workload.people[client].reading.filter(|reading| reading.number == number);
+        let Some(reading) = reading.filter(|_| self.world.hosts[replica].is_up()) else {
+            return Ok(());
+        };
         let host = &mut self.world.hosts[replica];
         if let Some(kind) = reading.kind {
             let id = host.ask(Reader { client, number, name: String::new() });
@@ -82,9 +86,12 @@ impl Course {
         outcome: Result<OpNumber, Refusal>,
     ) -> Result<(), Violation> {
         let now = self.now;
-        self.world.trace.note(|| format!("{now}: read {number} of client {client} ends: {outcome:?}"));
+        self.world
+            .trace
+            .note(|| format!("{now}: read {number} of client {client} ends: {outcome:?}"));
         let person = &mut self.workload.people[client];
-        let Some(reading) = person.reading.as_mut().filter(|reading| reading.number == number) else {
+        let Some(reading) = person.reading.as_mut().filter(|reading| reading.number == number)
+        else {
             return Ok(());
         };
         match outcome {

@@ -81,7 +81,11 @@ impl Course {
             4..6 if self.swarm.disk.rot && self.world.may_lose_memory(victim) => {
                 let index = self.prng.index(self.world.hosts[victim].disk().frames());
                 let zeroed = self.prng.chance(300);
-                let rot = if self.prng.chance(300) { Rot::Snapshot } else { Rot::Frame { index, zeroed } };
+                let rot = if self.prng.chance(300) {
+                    Rot::Snapshot
+                } else {
+                    Rot::Frame { index, zeroed }
+                };
                 self.world.rot(victim, rot);
             }
             6.. if self.swarm.disk.fatal && self.world.can_bear_an_end(victim) => {
@@ -97,14 +101,19 @@ impl Course {
         let hosts = &self.world.hosts;
         let held = |host: &Host| (host.disk().view(), host.disk().log_view(), host.disk().op());
         let covers = |host: &Host| {
-            let ((view, log_view, op), (of_view, of_log, of_op)) = (held(host), held(&hosts[victim]));
-            host.is_up() && !host.is_forgetful() && view >= of_view && (log_view, op) >= (of_log, of_op)
+            let ((view, log_view, op), (of_view, of_log, of_op)) =
+                (held(host), held(&hosts[victim]));
+            host.is_up()
+                && !host.is_forgetful()
+                && view >= of_view
+                && (log_view, op) >= (of_log, of_op)
         };
         // Machines outside the group hold nothing that it depends on.
         let matters = |host: &&Host| {
             let is_outside =
                 host.disk().record().is_some_and(|it| it.is_removed() || it.membership.is_none());
-            host.index != victim && !(self.swarm.drills && is_outside && !self.world.is_member(host))
+            host.index != victim
+                && !(self.swarm.drills && is_outside && !self.world.is_member(host))
         };
         // What its disk does not hold any more it may have acknowledged all the same.
         let covered = !hosts[victim].is_forgetful() && hosts.iter().filter(matters).all(covers);
@@ -134,9 +143,13 @@ impl Course {
     /// Storages wait for room: none of their writes is done before that time.
     fn stand_still(&mut self, until: u64, which: impl Fn(usize) -> bool) {
         let now = self.now;
-        for (replica, site) in self.sites.iter_mut().enumerate().filter(|(replica, _)| which(*replica)) {
+        for (replica, site) in
+            self.sites.iter_mut().enumerate().filter(|(replica, _)| which(*replica))
+        {
             site.write_done_at = site.write_done_at.max(until);
-            self.world.trace.tell(|| format!("{now}: R{replica}: the storage is full until {until}"));
+            self.world
+                .trace
+                .tell(|| format!("{now}: R{replica}: the storage is full until {until}"));
         }
     }
 
@@ -145,10 +158,12 @@ impl Course {
     pub(super) fn reads_go_on_without_room(&mut self) -> Result<(), Violation> {
         let waits = self.swarm.faults.disk && self.swarm.storage == Storage::Delayed;
         // One that is about to end, and was not told to yet, neither follows nor leads.
-        let leaves = |host: &Host| host.status().is_some_and(|it| it.unready == Some(Unready::Leaving));
+        let leaves =
+            |host: &Host| host.status().is_some_and(|it| it.unready == Some(Unready::Leaving));
         // A learner may lack what is committed: nobody waits for it.
         let has_learners = self.world.newest_members().is_some_and(|it| !it.learners.is_empty());
-        if !waits || has_learners || self.world.hosts.iter().any(leaves) || !self.states.chance(300) {
+        if !waits || has_learners || self.world.hosts.iter().any(leaves) || !self.states.chance(300)
+        {
             return Ok(());
         }
         let timeout = self.swarm.heartbeat_timeout.max(self.swarm.client_timeout);
@@ -170,8 +185,9 @@ impl Course {
         }
         // Votes were on their way when the storages stood still, or the end of an epoch: what comes next
         // waits for room, and its reads with it.
-        let enters =
-            |host: &Host| host.status().is_some_and(|it| it.view.epoch() > host.disk().view().epoch());
+        let enters = |host: &Host| {
+            host.status().is_some_and(|it| it.view.epoch() > host.disk().view().epoch())
+        };
         if !self.is_in_one_view() || self.world.hosts.iter().any(enters) {
             return Ok(());
         }
@@ -207,7 +223,8 @@ impl Course {
 
     /// Whether the flush of a write fails; then the process ends.
     pub(super) fn flush_fails(&mut self, replica: usize, id: WriteId) -> bool {
-        let waits = self.world.hosts[replica].is_up() && self.world.hosts[replica].disk().is_pending(id);
+        let waits =
+            self.world.hosts[replica].is_up() && self.world.hosts[replica].disk().is_pending(id);
         if !waits
             || !self.faults
             || !self.swarm.faults.crashes

@@ -106,7 +106,8 @@ impl Swarm {
         let piece_bytes_min = options.operation_bytes_max / 64;
         limits.transfer_bytes_max = prng.pick(&[64, 200, 1000, 1 << 20]).max(piece_bytes_min);
         // A full log stands still until a snapshot is done: some seeds get there.
-        limits.log_ops_max = limits.log_keep_ops + limits.snapshot_interval_ops * prng.pick(&[1, 3, 1000]);
+        limits.log_ops_max =
+            limits.log_keep_ops + limits.snapshot_interval_ops * prng.pick(&[1, 3, 1000]);
         // Drawn aside, so that the other settings of a seed stay as they are.
         limits.absent_keep_bytes = prng.clone().pick(&[0, 0, 3000, 30_000, 1 << 20]);
         limits.retransmit_bytes_max = prng.pick(&[1, 500, 1 << 20]);
@@ -162,7 +163,8 @@ impl Swarm {
         }
         // A user's simulation, which always chooses the snapshot interval, has operations and invariants that
         // the drills know nothing of.
-        let drills = options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500);
+        let drills =
+            options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500);
         let pauses = may_differ && programs.chance(600);
         let draws_results = may_differ && programs.chance(700);
         // Version 1 cannot log results, so that an upgrade from it is a switch.
@@ -196,7 +198,8 @@ impl Swarm {
             duplicate: share(prng, faults.duplicates, &[0, 50, 250, 1000]),
             straggler: share(prng, faults.delays, &[0, 250, 1000]),
             lose_answer: share(prng, faults.drops, &[0, 100, 500]),
-            fault_mean: heartbeat_timeout * if calm { 20 * every } else { prng.range(every, 4 * every) },
+            fault_mean: heartbeat_timeout
+                * if calm { 20 * every } else { prng.range(every, 4 * every) },
             outage_mean: heartbeat_timeout * prng.range(1, 5) / 2,
             clients,
             window: prng.range(1, u64::from(replicated.window)) as usize,
@@ -233,7 +236,8 @@ impl Swarm {
             config.mutations = mutations;
             config.joins = !members.contains(id);
             // Whoever installs a machine takes the latest program.
-            config.version = self.versions.map_or(0, |(old, new)| if config.joins { new } else { old });
+            config.version =
+                self.versions.map_or(0, |(old, new)| if config.joins { new } else { old });
             config
         };
         (0..self.hosts() as u32).map(|id| config(&ReplicaId(id))).collect()

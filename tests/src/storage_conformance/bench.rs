@@ -40,7 +40,8 @@ impl<'a> Bench<'a> {
             model,
         };
         let restored = bench.open().await?;
-        if restored.record.is_some() || restored.snapshot.is_some() || !restored.entries.is_empty() {
+        if restored.record.is_some() || restored.snapshot.is_some() || !restored.entries.is_empty()
+        {
             return Err(format!("a new storage is not empty: {restored:?}"));
         }
         Ok(bench)
@@ -52,7 +53,8 @@ impl<'a> Bench<'a> {
         self.persisted = Persisted::default();
         let opening = timeout(PATIENCE, storage.open(self.persisted.clone())).await;
         let restored = opening.map_err(|_| "open did not return".to_owned())?;
-        let restored = restored.map_err(|error| format!("the storage cannot be opened: {error}"))?;
+        let restored =
+            restored.map_err(|error| format!("the storage cannot be opened: {error}"))?;
         self.storage = Some(storage);
         self.boot += 1;
         self.handed = 0;
@@ -72,9 +74,11 @@ impl<'a> Bench<'a> {
         self.handed += 1;
         write.id = WriteId { boot: self.boot, sequence: self.handed };
         let appended = self.storage().append(write.clone());
-        let appended = appended.map_err(|error| format!("write {} was refused: {error}", self.handed))?;
+        let appended =
+            appended.map_err(|error| format!("write {} was refused: {error}", self.handed))?;
         self.model.append(write.clone()).map_err(|error| error.to_string())?;
-        let held = self.model.open(Persisted::default()).await.map_err(|error| error.to_string())?;
+        let held =
+            self.model.open(Persisted::default()).await.map_err(|error| error.to_string())?;
         self.models.push(held);
         if appended == Appended::Done {
             self.persisted.advance(write.id);
@@ -85,7 +89,9 @@ impl<'a> Bench<'a> {
     fn check_reported(&self) -> Result<(), Wrong> {
         let (told, handed) = (self.persisted.sequence(), self.handed);
         if told > handed {
-            return Err(format!("write {told} was reported as durable, but only {handed} were submitted"));
+            return Err(format!(
+                "write {told} was reported as durable, but only {handed} were submitted"
+            ));
         }
         match self.persisted.error() {
             Some(error) => Err(format!("a write failed: {error}")),
@@ -114,7 +120,10 @@ impl<'a> Bench<'a> {
     }
 
     /// Submits writes and waits until they are durable.
-    pub(super) async fn write(&mut self, writes: impl IntoIterator<Item = Write>) -> Result<(), Wrong> {
+    pub(super) async fn write(
+        &mut self,
+        writes: impl IntoIterator<Item = Write>,
+    ) -> Result<(), Wrong> {
         for write in writes {
             self.hand(write).await?;
         }
@@ -138,11 +147,13 @@ impl<'a> Bench<'a> {
             return Ok(restored);
         }
         // Writes that were in flight may or may not have survived.
-        let found = (reported..models.len()).rev().find(|index| holds(&restored, &models[*index]).is_ok());
+        let found =
+            (reported..models.len()).rev().find(|index| holds(&restored, &models[*index]).is_ok());
         let Some(found) = found else {
             let wrong = holds(&restored, &models[reported]).err().unwrap_or_default();
             let beyond = models.len() - 1;
-            let earlier = (0..reported).rev().find(|index| holds(&restored, &models[*index]).is_ok());
+            let earlier =
+                (0..reported).rev().find(|index| holds(&restored, &models[*index]).is_ok());
             return Err(match earlier {
                 Some(earlier) => {
                     format!("write {reported} was reported as durable, but only {earlier} survived")
@@ -164,7 +175,8 @@ impl<'a> Bench<'a> {
         if lost {
             self.model.lose_log();
         }
-        self.models = vec![self.model.open(Persisted::default()).await.map_err(|error| error.to_string())?];
+        self.models =
+            vec![self.model.open(Persisted::default()).await.map_err(|error| error.to_string())?];
         self.persisted = Persisted::default();
         Ok(lost)
     }
@@ -180,7 +192,8 @@ fn model_of(restored: Restored) -> Result<MemoryStorage, Wrong> {
     let mut model = MemoryStorage::default();
     let Restored { record, snapshot, entries, commit, log } = restored;
     let (record, entries) = (record.map(Box::new), entries.into());
-    let write = Write { record, snapshot, entries, commit, ..vsr_actor::vsr_core::alone::nothing() };
+    let write =
+        Write { record, snapshot, entries, commit, ..vsr_actor::vsr_core::alone::nothing() };
     model.append(write).map_err(|error| error.to_string())?;
     if log == LogState::Lost {
         model.lose_log();
@@ -192,7 +205,11 @@ fn model_of(restored: Restored) -> Result<MemoryStorage, Wrong> {
 /// trimming is optional.
 fn holds(found: &Restored, model: &Restored) -> Result<(), Wrong> {
     let same = |what: &str, found: String, model: String| {
-        if found == model { Ok(()) } else { Err(format!("the {what} is {found}, expected {model}")) }
+        if found == model {
+            Ok(())
+        } else {
+            Err(format!("the {what} is {found}, expected {model}"))
+        }
     };
     same("record", format!("{:?}", found.record), format!("{:?}", model.record))?;
     same("log", format!("{:?}", found.log), format!("{:?}", model.log))?;
@@ -211,10 +228,15 @@ fn holds(found: &Restored, model: &Restored) -> Result<(), Wrong> {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        return Err(format!("the entries are {}, expected {}", shown(&found.entries), shown(&model.entries)));
+        return Err(format!(
+            "the entries are {}, expected {}",
+            shown(&found.entries),
+            shown(&model.entries)
+        ));
     }
-    let follow =
-        |pair: &[Entry]| pair[1].first() == pair[0].last().next() && pair[1].parent() == pair[0].hash();
+    let follow = |pair: &[Entry]| {
+        pair[1].first() == pair[0].last().next() && pair[1].parent() == pair[0].hash()
+    };
     if found.entries.windows(2).all(follow) {
         Ok(())
     } else {

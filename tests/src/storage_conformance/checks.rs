@@ -70,12 +70,17 @@ pub(super) async fn dropped_at_any_point(make: Make<'_>) -> Result<(), Wrong> {
             bench.settle().await?;
         }
         bench.hand(nothing()).await?;
-        bench.crash_and_open().await.map_err(|wrong| format!("dropped in round {round}: {wrong}"))?;
+        bench
+            .crash_and_open()
+            .await
+            .map_err(|wrong| format!("dropped in round {round}: {wrong}"))?;
     }
     Ok(())
 }
 
-pub(super) async fn a_reset_takes_the_place_of_all(place: Box<dyn AnyPlace + '_>) -> Result<(), Wrong> {
+pub(super) async fn a_reset_takes_the_place_of_all(
+    place: Box<dyn AnyPlace + '_>,
+) -> Result<(), Wrong> {
     let mut bench = Bench::new(place).await?;
     bench.write(beginning(7)).await?;
     let mut other = Alone::new();
@@ -119,7 +124,9 @@ fn state_at(op: OpNumber) -> Vec<u8> {
     (0..3 << 20).map(|at: u64| ((at >> 8) ^ (at * op.0)) as u8).collect()
 }
 
-pub(super) async fn snapshots_are_staged_and_kept(place: Box<dyn AnyPlace + '_>) -> Result<(), Wrong> {
+pub(super) async fn snapshots_are_staged_and_kept(
+    place: Box<dyn AnyPlace + '_>,
+) -> Result<(), Wrong> {
     let mut bench = Bench::new(place).await?;
     // The states are staged in advance, because `Alone` asks for them synchronously.
     let staged: Arc<Mutex<BTreeMap<OpNumber, State>>> = Arc::default();
@@ -150,7 +157,8 @@ pub(super) async fn snapshots_are_staged_and_kept(place: Box<dyn AnyPlace + '_>)
         staged.lock().expect("the lock is not poisoned").insert(snapshot.op(), state);
     }
     let of = staged.clone();
-    let mut alone = Alone::with_states(move |op| of.lock().expect("the lock is not poisoned")[&op].clone());
+    let mut alone =
+        Alone::with_states(move |op| of.lock().expect("the lock is not poisoned")[&op].clone());
     (0..12).for_each(|number| alone.ask(vec![number; 10]));
     for write in alone.writes() {
         let newest = write.snapshot.clone();
@@ -170,8 +178,10 @@ async fn read_all(snapshot: &Arc<Snapshot>) -> Result<(), Wrong> {
     let reading = tokio::task::spawn_blocking(move || {
         let mut found = Vec::new();
         while (found.len() as u64) < snapshot.state().len() {
-            let piece: Bytes =
-                snapshot.state().read(found.len() as u64, 700_001).map_err(|error| error.to_string())?;
+            let piece: Bytes = snapshot
+                .state()
+                .read(found.len() as u64, 700_001)
+                .map_err(|error| error.to_string())?;
             found.extend_from_slice(&piece);
         }
         if found == state_at(snapshot.op()) {

@@ -45,15 +45,24 @@ fn another_tail(record: &mut Record, operations: u8) -> Write {
     (0..operations - 1).for_each(|number| other.ask(vec![number; 10 * usize::from(number)]));
     other.ask(vec![77; 300]);
     (record.view, record.log_view) = (ViewNumber(5), ViewNumber(5));
-    let entry = other.writes().iter().flat_map(|write| write.entries.clone()).last().expect("it was asked");
+    let entry =
+        other.writes().iter().flat_map(|write| write.entries.clone()).last().expect("it was asked");
     let truncate_above = Some(OpNumber(entry.first().0 - 1));
-    Write { record: Some(Box::new(record.clone())), truncate_above, entries: [entry].into(), ..nothing() }
+    Write {
+        record: Some(Box::new(record.clone())),
+        truncate_above,
+        entries: [entry].into(),
+        ..nothing()
+    }
 }
 
 /// Returns a reset to the newest snapshot in `writes` and the entries after it, and the last op-number.
 pub(super) fn replacement(writes: &[Write], record: Option<Box<Record>>) -> (Write, OpNumber) {
-    let snapshot: Arc<Snapshot> =
-        writes.iter().rev().find_map(|write| write.snapshot.clone()).expect("some operations were asked");
+    let snapshot: Arc<Snapshot> = writes
+        .iter()
+        .rev()
+        .find_map(|write| write.snapshot.clone())
+        .expect("some operations were asked");
     let entries = writes.iter().flat_map(|write| write.entries.clone());
     let entries: Entries = entries.filter(|entry| entry.first() > snapshot.op()).collect();
     let (commit, last) = (snapshot.op(), entries.last().map_or(snapshot.op(), Entry::last));

@@ -18,7 +18,9 @@ pub(super) trait AnyNetwork: Send {
 
 impl<N: Network> AnyNetwork for N {
     fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> Doing<'_, Box<dyn Transport>> {
-        Box::pin(async move { Box::new(Network::connect(self, id, inbox).await) as Box<dyn Transport> })
+        Box::pin(
+            async move { Box::new(Network::connect(self, id, inbox).await) as Box<dyn Transport> },
+        )
     }
 
     fn intrude(&mut self, id: ReplicaId, inbox: Inbox) -> Doing<'_, Option<Box<dyn Transport>>> {

@@ -18,8 +18,8 @@ use std::{
     time::Duration,
 };
 use vsr_actor::{
-    Client, Commit, Config, Handle, MemoryStorage, Message, Outcome, ReplicaBuilder, ReplicaId, RequestError,
-    StateMachine, StatusName, Transport, observe::Record,
+    Client, Commit, Config, Handle, MemoryStorage, Message, Outcome, ReplicaBuilder, ReplicaId,
+    RequestError, StateMachine, StatusName, Transport, observe::Record,
 };
 
 /// A register in which each operation stores a number and returns the previous one. The replies therefore
@@ -78,8 +78,10 @@ impl Member {
 
     fn set(&self, replica: Option<Handle<Register>>) {
         // Dropping the previous handle may stop its replica, which must not happen under the lock.
-        let before =
-            std::mem::replace(&mut *self.replica.lock().unwrap_or_else(PoisonError::into_inner), replica);
+        let before = std::mem::replace(
+            &mut *self.replica.lock().unwrap_or_else(PoisonError::into_inner),
+            replica,
+        );
         drop(before);
     }
 }
@@ -87,7 +89,8 @@ impl Member {
 impl<'a> Group<'a> {
     async fn new(make: Make<'a>, seed: Option<u64>) -> Result<Self, Wrong> {
         let ids = ids(3);
-        let member = |_: &ReplicaId| Member { storage: MemoryStorage::default(), replica: Arc::default() };
+        let member =
+            |_: &ReplicaId| Member { storage: MemoryStorage::default(), replica: Arc::default() };
         let mut group = Self {
             network: make(&ids),
             members: ids.iter().map(member).collect(),
@@ -133,7 +136,8 @@ impl<'a> Group<'a> {
             .config(config)
             .transport(transport)
             .storage(storage);
-        let replica = builder.start().await.map_err(|error| format!("{id} cannot start: {error}"))?;
+        let replica =
+            builder.start().await.map_err(|error| format!("{id} cannot start: {error}"))?;
         self.member(id).set(Some(replica));
         Ok(())
     }
@@ -157,7 +161,8 @@ impl<'a> Group<'a> {
 
     /// Returns the primary of the latest view that any replica has started.
     fn primary(&self) -> ReplicaId {
-        let statuses = self.members.iter().filter_map(|member| Some(member.replica()?.status().protocol));
+        let statuses =
+            self.members.iter().filter_map(|member| Some(member.replica()?.status().protocol));
         let normal = statuses.filter(|status| status.status == StatusName::Normal);
         normal.max_by_key(|status| status.view).map_or(ReplicaId(0), |status| status.primary)
     }
@@ -223,15 +228,20 @@ pub(super) async fn a_bad_network_loses_nothing(make: Make<'_>) -> Result<(), Wr
     for seed in 1..4 {
         let mut group = Group::new(make, Some(seed)).await?;
         let (recorder, made_up) = (Recorder::new(), group.made_up.clone());
-        let clients: Vec<_> = ids(3).into_iter().map(|id| group.client(id)).collect::<Result<_, _>>()?;
-        let asking = clients.iter().enumerate().map(|(index, client)| ask(client, index as u64, &recorder));
+        let clients: Vec<_> =
+            ids(3).into_iter().map(|id| group.client(id)).collect::<Result<_, _>>()?;
+        let asking =
+            clients.iter().enumerate().map(|(index, client)| ask(client, index as u64, &recorder));
         let mut asking: Vec<_> = asking.map(Box::pin).collect();
         // Meanwhile two replicas crash, one of them as primary, and come back.
         let crashing = async {
             for round in 0..2 {
                 tokio::time::sleep(Duration::from_millis(150)).await;
-                let victim =
-                    if round == 0 { group.primary() } else { ReplicaId((group.primary().0 + 1) % 3) };
+                let victim = if round == 0 {
+                    group.primary()
+                } else {
+                    ReplicaId((group.primary().0 + 1) % 3)
+                };
                 group.crash(victim).await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
                 group.start(victim).await?;
@@ -258,10 +268,15 @@ pub(super) async fn a_bad_network_loses_nothing(make: Make<'_>) -> Result<(), Wr
         .await?;
         drop(asking);
         if made_up.load(Ordering::Relaxed) {
-            return Err(format!("seed {seed}: a primary got an acknowledgement that no replica had sent"));
+            return Err(format!(
+                "seed {seed}: a primary got an acknowledgement that no replica had sent"
+            ));
         }
         if asked < ASKED {
-            return Err(format!("seed {seed}: only {asked} of {} requests were answered", 3 * ASKED));
+            return Err(format!(
+                "seed {seed}: only {asked} of {} requests were answered",
+                3 * ASKED
+            ));
         }
         let calls = recorder.into_calls_without(&not_executed);
         check::<Spec>(&calls)
@@ -275,7 +290,11 @@ const IN_VAIN: u32 = 3;
 
 /// Runs one client until it is done or its replica stops. Returns the number of replies, and the calls that
 /// were certainly not executed.
-async fn ask(client: &Client<Register>, index: u64, recorder: &Recorder<u64, u64>) -> (u64, Vec<CallId>) {
+async fn ask(
+    client: &Client<Register>,
+    index: u64,
+    recorder: &Recorder<u64, u64>,
+) -> (u64, Vec<CallId>) {
     let (mut answered, mut not_executed, mut in_vain) = (0, Vec::new(), 0);
     for item in 1..=ASKED {
         let number = index * 1000 + item;

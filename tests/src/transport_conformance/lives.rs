@@ -33,7 +33,9 @@ pub(super) async fn a_restarted_peer_is_reached_again(make: Make<'_>) -> Result<
         let reached = everybody_reaches_everybody(&mut stage, life).await;
         reached.map_err(|wrong| format!("after {mortal} was restarted: {wrong}"))?;
         if former.try_recv().is_ok() {
-            return Err(format!("after {mortal} was restarted, messages were delivered to its old inbox"));
+            return Err(format!(
+                "after {mortal} was restarted, messages were delivered to its old inbox"
+            ));
         }
     }
     Ok(())

@@ -166,6 +166,9 @@ mod tests {
         let held = sent(1, Odds { held: 100, ..none });
         assert!(held.len() >= 990 && !held.is_sorted(), "{}", held.len());
         let late = |pair: &[u64]| pair[0].saturating_sub(pair[1]);
-        assert!(held.windows(2).all(|pair| late(pair) <= 9), "no message is overtaken by more than nine");
+        assert!(
+            held.windows(2).all(|pair| late(pair) <= 9),
+            "no message is overtaken by more than nine"
+        );
     }
 }

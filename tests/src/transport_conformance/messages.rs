@@ -4,9 +4,10 @@ use crate::simulation::{self, Options};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use vsr_actor::vsr_core::{
-    Body, Bootstrap, ClientId, ClusterId, Config, DoViewChange, Effect, Entry, EpochNumber, GroupId, Hash,
-    Incarnation, Input, Limits, Member, Membership, Message, Now, OpNumber, Origin, Place, Replica,
-    ReplicaId, Request, RequestNumber, Restored, SessionId, Suffix, ViewNumber, checksum,
+    Body, Bootstrap, ClientId, ClusterId, Config, DoViewChange, Effect, Entry, EpochNumber,
+    GroupId, Hash, Incarnation, Input, Limits, Member, Membership, Message, Now, OpNumber, Origin,
+    Place, Replica, ReplicaId, Request, RequestNumber, Restored, SessionId, Suffix, ViewNumber,
+    checksum,
 };
 
 /// Returns sample messages of every kind. The result is the same on every call.
@@ -17,7 +18,8 @@ use vsr_actor::vsr_core::{
 pub fn every_kind() -> Vec<Message> {
     let mut kinds: BTreeMap<_, Vec<Message>> = BTreeMap::new();
     for seed in 1..6 {
-        let options = Options { view_durable: seed == 3, changes: Some(false), ..Options::default() };
+        let options =
+            Options { view_durable: seed == 3, changes: Some(false), ..Options::default() };
         for message in simulation::messages(seed, options, 3000) {
             kinds.entry(message.body.name()).or_default().push(message);
         }
@@ -46,7 +48,8 @@ pub fn every_kind() -> Vec<Message> {
 
 /// Returns a membership update from after a reconfiguration, which has more fields than the initial one.
 fn later_members() -> Message {
-    let member = |id| Member { id: ReplicaId(id), incarnation: Incarnation(u64::MAX - u64::from(id)) };
+    let member =
+        |id| Member { id: ReplicaId(id), incarnation: Incarnation(u64::MAX - u64::from(id)) };
     let membership = Membership {
         epoch: EpochNumber(3),
         members: vec![member(4), member(0)],
@@ -115,8 +118,9 @@ pub(super) fn sized(bytes: usize) -> Message {
 fn entries(turns: impl Iterator<Item = Vec<usize>>) -> Vec<Entry> {
     let (now, only) = (Now::default(), ReplicaId(0));
     let mut effects = Vec::new();
-    let mut replica = Replica::start(now, Config::new(only, vec![only]), Restored::default(), &mut effects)
-        .expect("the default configuration is valid");
+    let mut replica =
+        Replica::start(now, Config::new(only, vec![only]), Restored::default(), &mut effects)
+            .expect("the default configuration is valid");
     let mut log = Vec::new();
     settle(&mut replica, &mut effects, &mut log);
     let register = Request::new(Origin::Register { client: ClientId(7) }, Bytes::new());
@@ -178,9 +182,12 @@ mod tests {
     #[test]
     fn every_kind_is_there_and_valid() {
         let all = every_kind();
-        let names: std::collections::BTreeSet<_> = all.iter().map(|message| message.body.name()).collect();
+        let names: std::collections::BTreeSet<_> =
+            all.iter().map(|message| message.body.name()).collect();
         assert_eq!(names.len(), 18, "{names:?}");
-        assert!(all.iter().all(|message| Message::decode(message.encode()).as_ref() == Ok(message)));
+        assert!(
+            all.iter().all(|message| Message::decode(message.encode()).as_ref() == Ok(message))
+        );
     }
 
     #[test]

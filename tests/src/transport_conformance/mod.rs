@@ -67,7 +67,11 @@ pub trait Network: Send {
     ///
     /// This method is called each time the replica starts. Before a restart, [`disconnect`](Self::disconnect)
     /// is called.
-    fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> impl Future<Output = Self::Transport> + Send;
+    fn connect(
+        &mut self,
+        id: ReplicaId,
+        inbox: Inbox,
+    ) -> impl Future<Output = Self::Transport> + Send;
 
     /// Stops the endpoint of replica `id`, as if its process had exited. The transport has already been
     /// dropped. The endpoint's tasks and sockets must be gone when the future completes.
@@ -251,7 +255,10 @@ pub struct Failure {
 ///
 /// # Errors
 /// Returns a [`Failure`] if the transport does not meet the requirement.
-pub async fn run<N: Network>(check: Check, make: impl Fn(&[ReplicaId]) -> N) -> Result<(), Failure> {
+pub async fn run<N: Network>(
+    check: Check,
+    make: impl Fn(&[ReplicaId]) -> N,
+) -> Result<(), Failure> {
     let make = |ids: &[ReplicaId]| -> Box<dyn any::AnyNetwork + '_> { Box::new(make(ids)) };
     every_network(check, &make).await
 }

@@ -58,8 +58,8 @@ use std::{
 };
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{
-    Commit, Config, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError,
-    StateMachine, StatusName,
+    Commit, Config, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId, Replies, ReplyTo,
+    RequestError, StateMachine, StatusName,
 };
 
 /// The reply path under test, which carries results from a replica to its callers.
@@ -70,7 +70,11 @@ pub trait Callers: Send {
 
     /// Starts the reply path of replica `id`. Its receiving end must pass each result to `answers`, with the
     /// name from the request's [`ReplyTo::Custom`].
-    fn connect(&mut self, id: ReplicaId, answers: Answers) -> impl Future<Output = Self::Replies> + Send;
+    fn connect(
+        &mut self,
+        id: ReplicaId,
+        answers: Answers,
+    ) -> impl Future<Output = Self::Replies> + Send;
 
     /// Stops the reply path of replica `id`, as if its process had exited. Its [`Replies`](Self::Replies) has
     /// already been dropped.
@@ -208,9 +212,12 @@ impl<C: Callers> Group<C> {
             config.client.deadline = deadline;
             let (transport, mut arrived) = group.network.connect(id, 1024);
             let replies = group.callers.connect(id, group.answers.clone()).await;
-            let builder =
-                ReplicaBuilder::new(id, ids(3), Oracle).config(config).transport(transport).replies(replies);
-            let replica = builder.start().await.map_err(|error| format!("{id} cannot start: {error}"))?;
+            let builder = ReplicaBuilder::new(id, ids(3), Oracle)
+                .config(config)
+                .transport(transport)
+                .replies(replies);
+            let replica =
+                builder.start().await.map_err(|error| format!("{id} cannot start: {error}"))?;
             let mailbox = replica.clone();
             group.replicas.insert(id, replica);
             group.pumps.spawn(async move {
@@ -226,7 +233,9 @@ impl<C: Callers> Group<C> {
     async fn submit(&mut self, id: ReplicaId, name: String, number: u64) -> Result<(), Wrong> {
         self.asked.insert(name.clone(), (id, mix(number)));
         loop {
-            match self.replicas[&id].try_submit_to(number, ReplyTo::Custom(Bytes::from(name.clone()))) {
+            match self.replicas[&id]
+                .try_submit_to(number, ReplyTo::Custom(Bytes::from(name.clone())))
+            {
                 Ok(()) => return Ok(()),
                 // The request was not accepted, so no result will be sent for it.
                 Err(RequestError::Overloaded { .. }) => sleep(Duration::from_millis(1)).await,
@@ -271,7 +280,10 @@ impl<C: Callers> Group<C> {
                     ));
                 }
                 Some(several) => {
-                    return Err(format!("{name}, submitted at {id}, was answered {} times", several.len()));
+                    return Err(format!(
+                        "{name}, submitted at {id}, was answered {} times",
+                        several.len()
+                    ));
                 }
             }
         }
@@ -283,7 +295,8 @@ impl<C: Callers> Group<C> {
         let normal = |status: &vsr_actor::vsr_core::Status| status.status == StatusName::Normal;
         let mut waited = Duration::ZERO;
         while waited < DEADLINE {
-            let statuses = self.replicas.values().map(|replica| replica.status().protocol).filter(normal);
+            let statuses =
+                self.replicas.values().map(|replica| replica.status().protocol).filter(normal);
             if let Some(status) = statuses.max_by_key(|status| status.view) {
                 return Ok(status.primary);
             }
@@ -312,7 +325,9 @@ async fn each_is_answered_once<C: Callers>(callers: C) -> Result<(), Wrong> {
     let mut group = Group::new(callers, 3, DEADLINE).await?;
     for number in 0..200 {
         for id in ids(3) {
-            group.submit(id, format!("request {number} at {id}"), number * 10 + u64::from(id.0)).await?;
+            group
+                .submit(id, format!("request {number} at {id}"), number * 10 + u64::from(id.0))
+                .await?;
         }
     }
     group.judge(replied).await
@@ -333,7 +348,9 @@ async fn a_failover_loses_no_answer<C: Callers>(callers: C) -> Result<(), Wrong>
     for number in 0..200 {
         for id in ids(3) {
             if group.replicas.contains_key(&id) {
-                group.submit(id, format!("request {number} at {id}"), number * 10 + u64::from(id.0)).await?;
+                group
+                    .submit(id, format!("request {number} at {id}"), number * 10 + u64::from(id.0))
+                    .await?;
             }
         }
         // The requests in between are in flight when the primary crashes.

@@ -107,7 +107,11 @@ impl<'a> Stage<'a> {
 
     /// Sends messages from a separate thread while this thread blocks. On a current-thread runtime no task
     /// runs meanwhile, so no peer reads.
-    pub(super) fn send(&mut self, from: ReplicaId, letters: &[(ReplicaId, Message)]) -> Result<(), Wrong> {
+    pub(super) fn send(
+        &mut self,
+        from: ReplicaId,
+        letters: &[(ReplicaId, Message)],
+    ) -> Result<(), Wrong> {
         let letters = letters.to_vec();
         let count = letters.len();
         let mut transport = self.end(from).transport.take().expect("it is connected");
@@ -133,7 +137,9 @@ impl<'a> Stage<'a> {
                     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
                     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
                     let text = text.unwrap_or_else(|| "without a message".into());
-                    return Err(format!("send_vsr panicked at message {number} of {count}: {text}"));
+                    return Err(format!(
+                        "send_vsr panicked at message {number} of {count}: {text}"
+                    ));
                 }
                 Err(_) => {
                     return Err(format!(
@@ -157,10 +163,14 @@ impl<'a> Stage<'a> {
         while waited < PATIENCE {
             let wait = RESEND * (1 << rounds);
             (rounds, waited) = (rounds + 1, waited + wait);
-            let mut senders: Vec<ReplicaId> = missing.iter().map(|index| self.sent[*index].from).collect();
+            let mut senders: Vec<ReplicaId> =
+                missing.iter().map(|index| self.sent[*index].from).collect();
             senders.dedup();
             for from in senders {
-                let own = missing.iter().map(|index| &self.sent[*index]).filter(|letter| letter.from == from);
+                let own = missing
+                    .iter()
+                    .map(|index| &self.sent[*index])
+                    .filter(|letter| letter.from == from);
                 let own: Vec<_> = own.map(|letter| (letter.to, letter.message.clone())).collect();
                 self.send(from, &own)?;
             }
@@ -220,10 +230,14 @@ fn recognise(sent: &[Letter], at: ReplicaId, message: &Message) -> Result<usize,
         return Err(format!("{} from {from} to {to} arrived at {at}", describe(message)));
     }
     let (kind, from) = (message.body.name(), message.from);
-    let alike = sent.iter().rev().find(|letter| letter.message.body.name() == kind && letter.to == at);
+    let alike =
+        sent.iter().rev().find(|letter| letter.message.body.name() == kind && letter.to == at);
     let alike = alike.map_or_else(
         || "no message of this kind was sent to it".to_owned(),
         |letter| format!("one that was sent to it is {}", describe(&letter.message)),
     );
-    Err(format!("{at} received a message that was never sent: {} from {from}; {alike}", describe(message)))
+    Err(format!(
+        "{at} received a message that was never sent: {} from {from}; {alike}",
+        describe(message)
+    ))
 }

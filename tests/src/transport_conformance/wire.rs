@@ -13,7 +13,8 @@ const BATCH: usize = 8;
 pub(super) async fn every_kind_arrives_intact(make: Make<'_>) -> Result<(), Wrong> {
     let mut stage = Stage::new(2, make).await;
     let (from, to) = (ReplicaId(0), ReplicaId(1));
-    let letters: Vec<_> = every_kind().into_iter().map(|message| signed(from, to, message)).collect();
+    let letters: Vec<_> =
+        every_kind().into_iter().map(|message| signed(from, to, message)).collect();
     for batch in letters.chunks(BATCH) {
         stage.exchange(batch.to_vec()).await?;
     }
@@ -29,7 +30,9 @@ pub(super) async fn only_the_addressee_gets_it(make: Make<'_>) -> Result<(), Wro
     let n = 4;
     let mut stage = Stage::new(n, make).await;
     for round in 0..10 {
-        let pairs = (0..n).flat_map(|from| (0..n).map(move |to| (from, to))).filter(|(from, to)| from != to);
+        let pairs = (0..n)
+            .flat_map(|from| (0..n).map(move |to| (from, to)))
+            .filter(|(from, to)| from != to);
         let letter = |(from, to): (u32, u32)| {
             let number = u64::from(round * 100 + from * 10 + to);
             signed(ReplicaId(from), ReplicaId(to), numbered(number))

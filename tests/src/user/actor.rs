@@ -56,7 +56,8 @@ impl<M: StateMachine> Actor<M> {
 
     fn check_invariants(&self, when: impl Fn() -> String) -> Result<(), Violation> {
         for invariant in &self.parts.invariants {
-            let held = called(|| invariant(&self.machine), || format!("the invariant, {}", when()))?;
+            let held =
+                called(|| invariant(&self.machine), || format!("the invariant, {}", when()))?;
             held.map_err(|what| Violation::new("invariant", format!("{}: {what}", when())))?;
         }
         Ok(())
@@ -71,7 +72,8 @@ impl<M: StateMachine> Actor<M> {
     pub(super) fn restore_at(&mut self, mut state: &[u8], when: &str) -> Result<(), Violation> {
         self.restored = true;
         let machine = &mut self.machine;
-        let restored = called(|| encoding::restore(machine, &mut state), || format!("restore, {when}"))?;
+        let restored =
+            called(|| encoding::restore(machine, &mut state), || format!("restore, {when}"))?;
         restored.map_err(|error| {
             Violation::new("snapshot", format!("the snapshot cannot be restored ({when}): {error}"))
         })?;
@@ -92,17 +94,21 @@ impl<M: StateMachine> Hosted for Actor<M> {
             let applied = called(apply, what)?
                 .map_err(|why| Violation::new("results", format!("{}: {why}", what())))?;
             self.has_ignored_result |= matches!(applied, Applied::Ignored(_));
-            if let (Applied::Result(replied) | Applied::Ignored(replied), Some(_)) = (applied, commit.request)
+            if let (Applied::Result(replied) | Applied::Ignored(replied), Some(_)) =
+                (applied, commit.request)
             {
                 encoding::write_reply::<M>(&replied, version, &mut reply);
             }
         } else if commit.request.is_some() {
             if let Some(error) = &*parts.unreadable.borrow() {
-                let what =
-                    format!("a client cannot send its operation of type {}: {}", error.wanted, error.why);
+                let what = format!(
+                    "a client cannot send its operation of type {}: {}",
+                    error.wanted, error.why
+                );
                 return Err(Violation::new("round trip", what));
             }
-            let read = || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));
+            let read =
+                || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));
             let operation = decoded(read, "operation", &what)?;
             let replied = called(
                 || machine.handle_commit(&commit, operation),
@@ -122,13 +128,18 @@ impl<M: StateMachine> Hosted for Actor<M> {
     fn execute(&mut self, work: &mut Work, count: usize) -> Result<(), Violation> {
         let hooks = M::RESULT_HOOKS.expect("only a state machine with hooks logs results");
         let executor = self.executor.take().filter(|_| !work.starts_over());
-        let executor = self.executor.insert(executor.unwrap_or_else(|| (hooks.fork)(&self.machine)));
+        let executor =
+            self.executor.insert(executor.unwrap_or_else(|| (hooks.fork)(&self.machine)));
         let execute = || {
             for _ in 0..count {
                 if work.next_request().is_none() {
                     return;
                 }
-                let read = executor.execute(work, (hooks.lend)(&self.machine), &ExecutionBudget::default());
+                let read = executor.execute(
+                    work,
+                    (hooks.lend)(&self.machine),
+                    &ExecutionBudget::default(),
+                );
                 read.expect("the simulated disk recovers within the attempts of a read");
             }
         };
@@ -199,11 +210,15 @@ pub(super) fn decoded<P>(
     what: &impl Fn() -> String,
 ) -> Result<P, Violation> {
     let decoded = called(read, || format!("Payload::decode of the {which}, {}", what()))?;
-    decoded.map_err(|error| Violation::new("round trip", format!("{}, its {which}: {error}", what())))
+    decoded
+        .map_err(|error| Violation::new("round trip", format!("{}, its {which}: {error}", what())))
 }
 
 /// Calls user code, and converts a panic into a violation that names the call.
-pub(super) fn called<T>(code: impl FnOnce() -> T, place: impl FnOnce() -> String) -> Result<T, Violation> {
+pub(super) fn called<T>(
+    code: impl FnOnce() -> T,
+    place: impl FnOnce() -> String,
+) -> Result<T, Violation> {
     catch_unwind(AssertUnwindSafe(code))
         .map_err(|panic| Violation::new("panic", format!("in {}: {}", place(), message(&*panic))))
 }
@@ -211,5 +226,7 @@ pub(super) fn called<T>(code: impl FnOnce() -> T, place: impl FnOnce() -> String
 /// Returns the message of a panic.
 pub(crate) fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message").into()
+    text.or_else(|| panic.downcast_ref::<&str>().copied())
+        .unwrap_or("a panic without a message")
+        .into()
 }

@@ -203,8 +203,12 @@ impl<M: StateMachine> Simulation<M> {
     ///
     /// The function receives a random number generator and the index of the client. To keep runs
     /// reproducible, it must use no other source of randomness.
-    pub fn workload(mut self, operation: impl Fn(&mut Prng, usize) -> M::Operation + 'static) -> Self {
-        let next = move |prng: &mut Prng, answered: &Answered<'_, M>| operation(prng, answered.client());
+    pub fn workload(
+        mut self,
+        operation: impl Fn(&mut Prng, usize) -> M::Operation + 'static,
+    ) -> Self {
+        let next =
+            move |prng: &mut Prng, answered: &Answered<'_, M>| operation(prng, answered.client());
         self.parts.workload = Some(Workload { next: Box::new(next), heeds_replies: false });
         self
     }
@@ -253,7 +257,10 @@ impl<M: StateMachine> Simulation<M> {
     /// let report = Simulation::new(1, Tickets::default).dialogue(next).run().unwrap();
     /// assert!(report.operations >= 200);
     /// ```
-    pub fn dialogue(mut self, next: impl Fn(&mut Prng, &Answered<'_, M>) -> M::Operation + 'static) -> Self {
+    pub fn dialogue(
+        mut self,
+        next: impl Fn(&mut Prng, &Answered<'_, M>) -> M::Operation + 'static,
+    ) -> Self {
         self.parts.workload = Some(Workload { next: Box::new(next), heeds_replies: true });
         self
     }
@@ -327,7 +334,9 @@ impl<M: StateMachine> Simulation<M> {
         let step = Rc::new(step);
         self.parts.specification = Some(Box::new(move || {
             let (mut state, step) = (initial(), Rc::clone(&step));
-            Box::new(move |commit, operation, reply| differs(&step(&mut state, commit, operation), reply))
+            Box::new(move |commit, operation, reply| {
+                differs(&step(&mut state, commit, operation), reply)
+            })
         }));
         self
     }
@@ -338,7 +347,8 @@ impl<M: StateMachine> Simulation<M> {
         M::Operation: fmt::Debug,
         M::Reply: fmt::Debug,
     {
-        let operation = |bytes: Bytes| debug(|| encoding::read_operation::<M>(&bytes, 0..bytes.len()));
+        let operation =
+            |bytes: Bytes| debug(|| encoding::read_operation::<M>(&bytes, 0..bytes.len()));
         let reply = |bytes| debug(|| encoding::read_reply::<M>(bytes));
         self.parts.text = Some((Box::new(operation), Box::new(reply)));
         self
@@ -384,8 +394,9 @@ impl<M: StateMachine> Simulation<M> {
                         |()| format!("picture: {name}"),
                     )
                 });
-                let picture = picture
-                    .unwrap_or_else(|| format!("for a diagram, rerun with {PICTURE_VARIABLE}=failure.html"));
+                let picture = picture.unwrap_or_else(|| {
+                    format!("for a diagram, rerun with {PICTURE_VARIABLE}=failure.html")
+                });
                 return Err(Failure::new(seed, violation, told, same_run, &picture));
             }
             report.add(&run);
@@ -417,5 +428,9 @@ fn differs<R: Payload + PartialEq>(wanted: &R, reply: &R) -> Result<(), Bytes> {
 /// Returns the seed in `VSR_SEED`, if the variable is set.
 fn chosen_seed() -> Option<u64> {
     let text = env::var(SEED_VARIABLE).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be an unsigned integer, not {text:?}")))
+    Some(
+        text.parse().unwrap_or_else(|_| {
+            panic!("{SEED_VARIABLE} must be an unsigned integer, not {text:?}")
+        }),
+    )
 }

@@ -10,7 +10,8 @@ pub(super) const SEED_VARIABLE: &str = "VSR_SEED";
 pub(super) const PICTURE_VARIABLE: &str = "VSR_PICTURE";
 
 /// The checks that test the user's code rather than the protocol.
-const USERS: [&str; 7] = ["determinism", "snapshot", "round trip", "panic", "tick", "invariant", "model"];
+const USERS: [&str; 7] =
+    ["determinism", "snapshot", "round trip", "panic", "tick", "invariant", "model"];
 
 /// The number of trace lines that a failure shows.
 const STORY_LINES: usize = 25;
@@ -198,9 +199,11 @@ impl Error for Failure {}
 /// Returns the command that reruns `seed`, inferred from the path of the running binary.
 fn replay(seed: u64) -> String {
     let program = env::current_exe().unwrap_or_default();
-    let name = program.file_stem().and_then(|name| name.to_str()).unwrap_or("the program").to_owned();
+    let name =
+        program.file_stem().and_then(|name| name.to_str()).unwrap_or("the program").to_owned();
     let directory = program.parent().and_then(Path::file_name).and_then(|name| name.to_str());
-    let package = env::var("CARGO_PKG_NAME").map_or(String::new(), |package| format!(" -p {package}"));
+    let package =
+        env::var("CARGO_PKG_NAME").map_or(String::new(), |package| format!(" -p {package}"));
     let command = match directory {
         // The test harness names each thread after its test.
         Some("deps") => {
@@ -216,9 +219,12 @@ fn replay(seed: u64) -> String {
 }
 
 fn setting() -> String {
-    let git = Command::new("git").args(["--no-optional-locks", "describe", "--always", "--dirty"]).output();
+    let git = Command::new("git")
+        .args(["--no-optional-locks", "describe", "--always", "--dirty"])
+        .output();
     let tree = git.ok().filter(|output| output.status.success());
-    let tree =
-        tree.map_or("unknown".into(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+    let tree = tree.map_or("unknown".into(), |output| {
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    });
     format!("vsr-test {}, tested code at revision {tree}", env!("CARGO_PKG_VERSION"))
 }

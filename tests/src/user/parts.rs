@@ -21,8 +21,11 @@ use vsr_actor::{Commit, PayloadError, StateMachine, encoding};
 use vsr_core::{Entry, Origin};
 
 /// Compares a reply with that of the sequential model; the error is what the model replies.
-pub(super) type Specification<M> =
-    dyn FnMut(&Commit, &<M as StateMachine>::Operation, &<M as StateMachine>::Reply) -> Result<(), Bytes>;
+pub(super) type Specification<M> = dyn FnMut(
+    &Commit,
+    &<M as StateMachine>::Operation,
+    &<M as StateMachine>::Reply,
+) -> Result<(), Bytes>;
 pub(super) type Invariant<M> = dyn Fn(&M) -> Result<(), String>;
 type Next<M> = dyn Fn(&mut Prng, &Answered<'_, M>) -> <M as StateMachine>::Operation;
 type Observer<M> = dyn Fn(&M) -> Result<(), Violation>;
@@ -85,8 +88,13 @@ impl<M: StateMachine> Parts<M> {
     }
 
     /// Generates an operation that the active version supports.
-    fn draw(&self, prng: &mut Prng, answered: &Answered<'_, M>) -> Result<M::Operation, PayloadError> {
-        let workload = self.workload.as_ref().expect("a simulation does not run without a workload");
+    fn draw(
+        &self,
+        prng: &mut Prng,
+        answered: &Answered<'_, M>,
+    ) -> Result<M::Operation, PayloadError> {
+        let workload =
+            self.workload.as_ref().expect("a simulation does not run without a workload");
         let version = self.version.get();
         let mut draws = (0..DRAWS_MAX).map(|_| (workload.next)(prng, answered));
         draws.find(|operation| M::introduced_in(operation) <= version).ok_or_else(|| PayloadError {
@@ -122,7 +130,9 @@ impl<M: StateMachine> Parts<M> {
 }
 
 /// Decodes a value and formats it with `Debug`.
-pub(super) fn debug<P: fmt::Debug>(read: impl FnOnce() -> Result<P, PayloadError>) -> Option<String> {
+pub(super) fn debug<P: fmt::Debug>(
+    read: impl FnOnce() -> Result<P, PayloadError>,
+) -> Option<String> {
     called(|| read().ok().map(|value| format!("{value:?}")), String::new).ok().flatten()
 }
 

@@ -58,7 +58,12 @@ impl<M: StateMachine> Shadow<M> {
     }
 
     /// Checks that the operation and the reply survive encoding and decoding, and that the model agrees.
-    fn check_payloads(&mut self, entry: &Entry, index: usize, reply: &Bytes) -> Result<(), Violation> {
+    fn check_payloads(
+        &mut self,
+        entry: &Entry,
+        index: usize,
+        reply: &Bytes,
+    ) -> Result<(), Violation> {
         let parts = Rc::clone(&self.parts);
         let what = || format!("{} {}", Commit::of(entry, index).op, parts.describe(entry, index));
         let bytes = entry.operation(index);
@@ -78,20 +83,26 @@ impl<M: StateMachine> Shadow<M> {
         }
         // A map among the arguments may come out in another order, but never longer or shorter.
         if again.len() != bytes.len() {
-            let change = format!("{bytes:?} was decoded and re-encoded as {:?}", Bytes::from(again));
-            return Err(Violation::new("round trip", format!("{}, its operation: {change}", what())));
+            let change =
+                format!("{bytes:?} was decoded and re-encoded as {:?}", Bytes::from(again));
+            return Err(Violation::new(
+                "round trip",
+                format!("{}, its operation: {change}", what()),
+            ));
         }
         let value = decoded(|| encoding::read_reply::<M>(reply.clone()), "reply", &what)?;
         let mut again = Vec::new();
         encoding::write_reply::<M>(&value, self.version, &mut again);
         if again != *reply {
-            let change = format!("{reply:?} was decoded and re-encoded as {:?}", Bytes::from(again));
+            let change =
+                format!("{reply:?} was decoded and re-encoded as {:?}", Bytes::from(again));
             return Err(Violation::new("round trip", format!("{}, its reply: {change}", what())));
         }
         let Some(specification) = &mut self.specification else { return Ok(()) };
         let commit = Commit::of(entry, index).in_version(self.version);
         specification(&commit, &operation, &value).map_err(|wanted| {
-            let (wanted, reply) = (self.parts.describe_reply(&wanted), self.parts.describe_reply(reply));
+            let (wanted, reply) =
+                (self.parts.describe_reply(&wanted), self.parts.describe_reply(reply));
             Violation::new(
                 "model",
                 format!("{}: the reply is {reply}, but the model expects {wanted}", what()),
@@ -111,7 +122,8 @@ impl<M: StateMachine> Shadow<M> {
         let what = self.what(&entry, index);
         if let Some(other) = self.dissent(position)? {
             let difference = self.difference(&shown, &other);
-            let what = format!("{what}, on two machines that executed the same operations: {difference}");
+            let what =
+                format!("{what}, on two machines that executed the same operations: {difference}");
             return Err(Violation::new("determinism", what));
         }
         let difference = match other {

@@ -38,7 +38,8 @@ impl Browser {
         let pipes = ["orders", "answers"].map(|pipe| directory.join(pipe));
         assert!(Command::new("mkfifo").args(&pipes).status().expect("mkfifo").success());
         let program = std::env::var("CHROMIUM").unwrap_or_else(|_| "chromium".to_owned());
-        let mut flags = vec!["--headless", "--remote-debugging-pipe", "--no-first-run", "--disable-gpu"];
+        let mut flags =
+            vec!["--headless", "--remote-debugging-pipe", "--no-first-run", "--disable-gpu"];
         flags.extend([
             "--disable-background-networking",
             "--disable-component-update",
@@ -46,11 +47,15 @@ impl Browser {
             "--disable-quic",
         ]);
         // Its sandbox does not start as root.
-        let is_root =
-            fs::metadata("/proc/self").is_ok_and(|it| std::os::unix::fs::MetadataExt::uid(&it) == 0);
+        let is_root = fs::metadata("/proc/self")
+            .is_ok_and(|it| std::os::unix::fs::MetadataExt::uid(&it) == 0);
         flags.extend(is_root.then_some("--no-sandbox"));
         let process = Command::new("sh")
-            .args(["-c", r#"orders=$1 answers=$2; shift 2; exec "$@" 3<"$orders" 4>"$answers""#, "sh"])
+            .args([
+                "-c",
+                r#"orders=$1 answers=$2; shift 2; exec "$@" 3<"$orders" 4>"$answers""#,
+                "sh",
+            ])
             .args(&pipes)
             .arg(program)
             .args(flags)
@@ -66,8 +71,10 @@ impl Browser {
 
     pub fn open(&mut self, url: &str) -> Page<'_> {
         let mut page = Page { browser: self, session: String::new(), errors: Vec::new() };
-        let target = page.ask("Target.createTarget", json!({ "url": "about:blank" }))["targetId"].clone();
-        let attached = page.ask("Target.attachToTarget", json!({ "targetId": target, "flatten": true }));
+        let target =
+            page.ask("Target.createTarget", json!({ "url": "about:blank" }))["targetId"].clone();
+        let attached =
+            page.ask("Target.attachToTarget", json!({ "targetId": target, "flatten": true }));
         attached["sessionId"].as_str().expect("a session").clone_into(&mut page.session);
         for domain in ["Runtime.enable", "Log.enable", "Page.enable"] {
             page.ask(domain, json!({}));
@@ -120,7 +127,8 @@ impl Page<'_> {
 
     /// The value of an expression, or of what it promises.
     pub fn value(&mut self, expression: &str) -> Value {
-        let parameters = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
+        let parameters =
+            json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
         let mut answer = self.ask("Runtime.evaluate", parameters);
         assert!(answer.get("exceptionDetails").is_none(), "{expression}: {answer}");
         answer["result"]["value"].take()
@@ -152,11 +160,14 @@ impl Page<'_> {
                 const {{ x, y, width, height }} = it.getBoundingClientRect(); return [x + width / 2, y + height / 2]; }})({element})"
         ));
         for kind in ["mousePressed", "mouseReleased"] {
-            let event =
-                json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
+            let event = json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
             self.ask("Input.dispatchMouseEvent", event);
         }
-        assert_eq!(self.value("wasHit"), true, "the click missed {selector}: it has moved, or is covered");
+        assert_eq!(
+            self.value("wasHit"),
+            true,
+            "the click missed {selector}: it has moved, or is covered"
+        );
     }
 
     /// Types text where the focus is.
@@ -169,8 +180,7 @@ impl Page<'_> {
         let code = if key == "Enter" { 13 } else { 9 };
         let text = if key == "Enter" { "\r" } else { "" };
         for kind in ["keyDown", "keyUp"] {
-            let event =
-                json!({ "type": kind, "key": key, "code": key, "windowsVirtualKeyCode": code, "text": text });
+            let event = json!({ "type": kind, "key": key, "code": key, "windowsVirtualKeyCode": code, "text": text });
             self.ask("Input.dispatchKeyEvent", event);
         }
     }
@@ -179,8 +189,7 @@ impl Page<'_> {
     pub fn set_viewport(&mut self, width: u32, height: u32, dark: bool) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600 });
         self.ask("Emulation.setDeviceMetricsOverride", size);
-        let scheme =
-            json!([{ "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } }]);
+        let scheme = json!([{ "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } }]);
         self.ask("Emulation.setEmulatedMedia", json!({ "features": scheme }));
     }
 
@@ -190,8 +199,9 @@ impl Page<'_> {
         self.until(enough);
         let answer = self.ask("Page.captureScreenshot", json!({ "format": "png" }));
         let bytes = BASE64_STANDARD.decode(answer["data"].as_str().expect("text")).expect("Base64");
-        let root =
-            Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|it| it.join("Cargo.lock").exists());
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .ancestors()
+            .find(|it| it.join("Cargo.lock").exists());
         let path = root.expect("a workspace").join(directory).join(name);
         fs::write(path, bytes).expect("a directory");
     }

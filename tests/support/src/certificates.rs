@@ -10,11 +10,13 @@ pub fn self_signed() -> (String, String) {
 
 /// Returns the certificate of a new CA, and for each host a certificate followed by its key.
 pub fn with_authority<const N: usize>(hosts: [&str; N]) -> (String, [String; N]) {
-    let (key, mut params) = (|| KeyPair::generate().expect("entropy"), CertificateParams::default());
+    let (key, mut params) =
+        (|| KeyPair::generate().expect("entropy"), CertificateParams::default());
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, key()).expect("valid");
     let issue = |host: &str| {
-        let (params, key) = (CertificateParams::new([host.to_owned()]).expect("a valid name"), key());
+        let (params, key) =
+            (CertificateParams::new([host.to_owned()]).expect("a valid name"), key());
         params.signed_by(&key, &authority).expect("valid").pem() + &key.serialize_pem()
     };
     (authority.pem(), hosts.map(issue))

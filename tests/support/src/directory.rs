@@ -40,6 +40,8 @@ impl Drop for Directory {
             return self.0.disable_cleanup(true);
         }
         // The thread of a log that was dropped may still prepare a file in it.
-        while std::fs::remove_dir_all(&**self).is_err_and(|it| it.kind() == ErrorKind::DirectoryNotEmpty) {}
+        while std::fs::remove_dir_all(&**self)
+            .is_err_and(|it| it.kind() == ErrorKind::DirectoryNotEmpty)
+        {}
     }
 }

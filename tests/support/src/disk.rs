@@ -66,7 +66,11 @@ impl Disk {
     }
 
     pub async fn wait_until_stuck(&self) {
-        self.0.subscribe().wait_for(|content| !content.waiting.is_empty()).await.expect("the disk exists");
+        self.0
+            .subscribe()
+            .wait_for(|content| !content.waiting.is_empty())
+            .await
+            .expect("the disk exists");
     }
 
     /// Returns how many replicas have begun to open it.
@@ -93,11 +97,15 @@ impl LogStorage for Disk {
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
         let mut appended = Ok(Appended::Pending);
         self.0.send_modify(|content| match content.fault {
-            None | Some(Fault::HangsAtOpen | Fault::HangsAtClose) => appended = content.kept.append(write),
+            None | Some(Fault::HangsAtOpen | Fault::HangsAtClose) => {
+                appended = content.kept.append(write)
+            }
             Some(fault) => {
                 content.waiting.push(write);
                 match fault {
-                    Fault::Full => content.persisted.stalled(StorageError::new("the log cannot grow")),
+                    Fault::Full => {
+                        content.persisted.stalled(StorageError::new("the log cannot grow"))
+                    }
                     Fault::Asynchronous => content.flush(),
                     _ => {}
                 }

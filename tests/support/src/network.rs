@@ -23,10 +23,15 @@ pub fn free_ports(count: u16) -> u16 {
     let bind = |port| TcpListener::bind(("127.0.0.1", port)).ok();
     let mut blocks = BLOCKS.lock().expect("no earlier call has failed");
     loop {
-        let Some((left, _)) = blocks.last_mut().filter(|(left, _)| left.len() >= count.into()) else {
+        let Some((left, _)) = blocks.last_mut().filter(|(left, _)| left.len() >= count.into())
+        else {
             let reserve = |start| Some((start + 1..start + BLOCK_SIZE, bind(start)?));
-            blocks
-                .push(PORTS.step_by(BLOCK_SIZE.into()).find_map(reserve).expect("a block of ports is free"));
+            blocks.push(
+                PORTS
+                    .step_by(BLOCK_SIZE.into())
+                    .find_map(reserve)
+                    .expect("a block of ports is free"),
+            );
             continue;
         };
         left.start += count;
@@ -48,7 +53,11 @@ pub fn probe_port(port: u16) -> io::Result<TcpSocket> {
 }
 
 /// Sends raw HTTP, and reads until the answer ends or contains `enough`.
-pub fn http(address: impl ToSocketAddrs, request: &str, enough: Option<&str>) -> io::Result<String> {
+pub fn http(
+    address: impl ToSocketAddrs,
+    request: &str,
+    enough: Option<&str>,
+) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.write_all(request.as_bytes())?;
@@ -66,5 +75,9 @@ pub fn http(address: impl ToSocketAddrs, request: &str, enough: Option<&str>) ->
 
 /// Returns the whole answer to a GET request, with its head.
 pub fn get(address: impl ToSocketAddrs, path: &str) -> io::Result<String> {
-    http(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"), None)
+    http(
+        address,
+        &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"),
+        None,
+    )
 }

@@ -35,7 +35,10 @@ impl Process {
 
     /// Starts a process that appends its standard error to `log`.
     pub fn logging_to(command: &mut Command, log: &Path) -> Self {
-        Self { child: command.stderr(append_to(log)).spawn().expect("the binary starts"), log: log.into() }
+        Self {
+            child: command.stderr(append_to(log)).spawn().expect("the binary starts"),
+            log: log.into(),
+        }
     }
 
     pub fn output(&self) -> String {
@@ -46,7 +49,11 @@ impl Process {
     fn ending(&self) -> String {
         let output = self.output();
         let lines: Vec<_> = output.lines().collect();
-        format!("{} ends with:\n{}", self.log.display(), lines[lines.len().saturating_sub(20)..].join("\n"))
+        format!(
+            "{} ends with:\n{}",
+            self.log.display(),
+            lines[lines.len().saturating_sub(20)..].join("\n")
+        )
     }
 
     pub fn assert_running(&mut self) {
@@ -65,8 +72,15 @@ impl Process {
 
     /// Sends signals by their names, one right after the other.
     pub fn signal(&self, names: &[&str]) {
-        let kills: Vec<_> = names.iter().map(|name| format!("kill -{name} {}", self.child.id())).collect();
-        assert!(Command::new("sh").args(["-c", &kills.join(" && ")]).status().expect("sh runs").success());
+        let kills: Vec<_> =
+            names.iter().map(|name| format!("kill -{name} {}", self.child.id())).collect();
+        assert!(
+            Command::new("sh")
+                .args(["-c", &kills.join(" && ")])
+                .status()
+                .expect("sh runs")
+                .success()
+        );
     }
 
     /// Sends SIGTERM, and checks that the process shuts down gracefully.
@@ -81,7 +95,12 @@ impl Process {
         self.child.kill().expect("it is our child");
         let exit = self.child.wait().expect("it is our child");
         #[cfg(unix)]
-        assert_eq!(std::os::unix::process::ExitStatusExt::signal(&exit), Some(9), "{}", self.ending());
+        assert_eq!(
+            std::os::unix::process::ExitStatusExt::signal(&exit),
+            Some(9),
+            "{}",
+            self.ending()
+        );
     }
 }
 

@@ -51,7 +51,9 @@ impl EngineError {
     /// Tells wrong bytes in a checkpoint or a stream from a failed read.
     pub(crate) fn of_source(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Self::Unreadable(error.to_string()),
+            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+                Self::Unreadable(error.to_string())
+            }
             _ => Self::Source(error),
         }
     }

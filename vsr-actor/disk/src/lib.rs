@@ -16,8 +16,8 @@ pub use error::EngineError;
 pub use lsm::{DirectoryEngineSet, LsmEngine};
 pub use memory::{MemoryEngine, MemoryEngineSet};
 pub use records::{
-    CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals, Records,
-    RecordsConfig, Retention, Stream, Sum, merge, time_of,
+    CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals,
+    Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,
 };
 
 use std::{

@@ -31,7 +31,8 @@ impl Engine for MemoryEngine {
 
         // The scan owns the map, so it cannot also keep an iterator that borrows it.
         Box::new(iter::from_fn(move || {
-            let (key, value) = records.range::<Bytes, _>((start.as_ref(), Bound::Unbounded)).next()?;
+            let (key, value) =
+                records.range::<Bytes, _>((start.as_ref(), Bound::Unbounded)).next()?;
             start = Bound::Excluded(key.clone());
 
             let is_in_range = end.as_ref().is_none_or(|end| key < end);

@@ -5,7 +5,8 @@ use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::future::BoxFuture;
 use std::{fmt, sync::Arc};
 
-pub(crate) type Authorize = Arc<dyn Fn(Access) -> BoxFuture<'static, Result<String, Problem>> + Send + Sync>;
+pub(crate) type Authorize =
+    Arc<dyn Fn(Access) -> BoxFuture<'static, Result<String, Problem>> + Send + Sync>;
 
 /// What a request asks for.
 #[derive(Clone)]
@@ -33,14 +34,19 @@ impl Access {
             return Ok(token.trim());
         }
 
-        Err(Problem::unauthenticated("there is no token: add the header `Authorization: Bearer TOKEN`"))
+        Err(Problem::unauthenticated(
+            "there is no token: add the header `Authorization: Bearer TOKEN`",
+        ))
     }
 }
 
 /// Leaves out the headers, which hold secrets.
 impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Access").field("route", &self.route).field("key", &self.key).finish_non_exhaustive()
+        f.debug_struct("Access")
+            .field("route", &self.route)
+            .field("key", &self.key)
+            .finish_non_exhaustive()
     }
 }
 

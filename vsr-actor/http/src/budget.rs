@@ -35,7 +35,9 @@ impl Budget {
         let acquire = self.free.clone().acquire_many_owned(amount.min(self.total) as u32);
         match timeout(WAIT_MAX, acquire).await {
             Ok(Ok(share)) => Ok(share),
-            _ => Err(Problem::unavailable("the gateway has too many large or slow requests: retry later")),
+            _ => Err(Problem::unavailable(
+                "the gateway has too many large or slow requests: retry later",
+            )),
         }
     }
 }

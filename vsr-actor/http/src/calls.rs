@@ -35,7 +35,9 @@ impl Gateway {
         name: &str,
         message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
-        self.with(route::<A, B>(name, message, |reply| ok(&reply)).returns::<A::Reply>(200, "The reply."))
+        self.with(
+            route::<A, B>(name, message, |reply| ok(&reply)).returns::<A::Reply>(200, "The reply."),
+        )
     }
 
     /// Like [`call`](Self::call), for a reply that is a `Result`. Its `Err` is the body of status 409.
@@ -63,7 +65,10 @@ impl Gateway {
         self.with(
             route::<A, B>(name, message, answer)
                 .returns::<<A::Reply as Fallible>::Value>(200, "The reply.")
-                .returns::<<A::Reply as Fallible>::Error>(409, "The actor has replied with an error."),
+                .returns::<<A::Reply as Fallible>::Error>(
+                    409,
+                    "The actor has replied with an error.",
+                ),
         )
     }
 }
@@ -150,6 +155,7 @@ pub(crate) async fn once_sent<R>(
         }
     };
 
-    let panicked = |_| Err(Problem::handled("its type has panicked, and the server's log has the details"));
+    let panicked =
+        |_| Err(Problem::handled("its type has panicked, and the server's log has the details"));
     AssertUnwindSafe(rest).catch_unwind().await.unwrap_or_else(panicked)
 }

@@ -81,7 +81,10 @@ pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
     ]
 }
 
-async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A::Event) -> E) -> Answer {
+async fn open<A: Publish, E: Serialize + 'static>(
+    call: Call,
+    show: fn(&Call, A::Event) -> E,
+) -> Answer {
     let given = call.parsed(LAST_ID)?.or(call.parsed(AFTER)?);
     let position = match start_of(&call, given).await {
         // A browser gives up after an error status, but reconnects after the end of a stream.
@@ -92,7 +95,8 @@ async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(&Call, A:
     };
 
     // Some clients skip an id that comes without data, and would start "now" again.
-    let first = if given.is_some() { at(position) } else { at(position).event("start").data("null") };
+    let first =
+        if given.is_some() { at(position) } else { at(position).event("start").data("null") };
 
     let stopping = shutdown::begun(call.shutdown.clone());
     let follower = Follower::<A, E> {

@@ -177,7 +177,8 @@ impl Gateway {
             answers: Budget::new(self.in_flight_bytes_max),
         });
 
-        let document = ([(CONTENT_TYPE, "application/json")], Bytes::from(self.openapi().to_string()));
+        let document =
+            ([(CONTENT_TYPE, "application/json")], Bytes::from(self.openapi().to_string()));
         let mut router = Router::new().route("/openapi.json", get(document));
         for route in self.routes.iter().cloned() {
             let path = format!("/{}", route.name);

@@ -27,7 +27,12 @@ const ERRORS: [(u16, &str); 8] = [
     (503, "Retry later. With the code `outcome-unknown`, a message may have been handled."),
 ];
 
-pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], is_strict: bool) -> Value {
+pub(crate) fn document(
+    title: &str,
+    routes: &[Arc<Route>],
+    reasons: &[Reason],
+    is_strict: bool,
+) -> Value {
     let mut inputs = settings_for(INPUTS).for_deserialize().into_generator();
     let mut outputs = settings_for(SCHEMAS).for_serialize().into_generator();
 
@@ -51,7 +56,8 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], i
         "components": { "schemas": schemas, "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } } },
     });
     if is_strict {
-        document["info"]["description"] = "A body with a field that is not listed here is refused.".into();
+        document["info"]["description"] =
+            "A body with a field that is not listed here is refused.".into();
     }
 
     finish(&mut document, &suffixes);
@@ -59,7 +65,8 @@ pub(crate) fn document(title: &str, routes: &[Arc<Route>], reasons: &[Reason], i
 }
 
 fn settings_for(definitions_path: &'static str) -> SchemaSettings {
-    SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = definitions_path.into())
+    SchemaSettings::draft2020_12()
+        .with(|settings| settings.definitions_path = definitions_path.into())
 }
 
 fn output_schemas(mut outputs: SchemaGenerator, reasons: &[Reason]) -> Map<String, Value> {
@@ -104,7 +111,8 @@ fn schema_of_reasons(reasons: &[Reason], outputs: &mut SchemaGenerator) -> Optio
             schemas.push(schema);
         }
     }
-    (!schemas.is_empty()).then(|| json!({ "description": "Why a workflow has failed.", "anyOf": schemas }))
+    (!schemas.is_empty())
+        .then(|| json!({ "description": "Why a workflow has failed.", "anyOf": schemas }))
 }
 
 fn operation(
@@ -126,28 +134,33 @@ fn operation(
         "responses": responses,
     });
     if let Some(schema) = route.body {
-        operation["requestBody"] =
-            json!({ "required": true, "content": { "application/json": { "schema": schema(inputs) } } });
+        operation["requestBody"] = json!({ "required": true, "content": { "application/json": { "schema": schema(inputs) } } });
     }
     operation
 }
 
 fn responses(route: &Route, outputs: &mut SchemaGenerator) -> Map<String, Value> {
-    let errors = ERRORS.map(|(status, description)| DocumentedResponse::of::<Problem>(status, description));
+    let errors =
+        ERRORS.map(|(status, description)| DocumentedResponse::of::<Problem>(status, description));
 
     let mut responses = Map::new();
-    for DocumentedResponse { status, description, schema } in route.responses.iter().chain(&errors) {
+    for DocumentedResponse { status, description, schema } in route.responses.iter().chain(&errors)
+    {
         let content = if route.is_stream && *status == 200 {
             json!({ "text/event-stream": { "schema": { "type": "string" }, "x-data": schema(outputs) } })
         } else {
             json!({ "application/json": { "schema": schema(outputs) } })
         };
-        responses.insert(status.to_string(), json!({ "description": description, "content": content }));
+        responses
+            .insert(status.to_string(), json!({ "description": description, "content": content }));
     }
     responses
 }
 
-fn parameter(&Parameter { name, kind, description }: &Parameter, needs_idempotency_key: bool) -> Value {
+fn parameter(
+    &Parameter { name, kind, description }: &Parameter,
+    needs_idempotency_key: bool,
+) -> Value {
     let schema = match kind {
         Kind::Key => json!({ "type": "string", "minLength": 1, "maxLength": KEY_BYTES_MAX }),
         Kind::Text | Kind::Header => json!({ "type": "string" }),
@@ -175,7 +188,8 @@ fn finish(value: &mut Value, suffixes: &BTreeMap<String, String>) {
             if let Some(Value::String(target)) = fields.get_mut("$ref")
                 && let Some(name) = target.strip_prefix(&format!("#{INPUTS}/"))
             {
-                *target = format!("#{SCHEMAS}/{name}{}", suffixes.get(name).map_or("", String::as_str));
+                *target =
+                    format!("#{SCHEMAS}/{name}{}", suffixes.get(name).map_or("", String::as_str));
             }
             if fields.get("format").is_some_and(|format| format == "uint32") {
                 fields.entry("maximum").or_insert(u32::MAX.into());

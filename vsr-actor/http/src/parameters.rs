@@ -23,8 +23,11 @@ pub(crate) enum Kind {
     Header,
 }
 
-pub(crate) const KEY: Parameter =
-    Parameter { name: "key", kind: Kind::Key, description: "The key of the actor or the workflow." };
+pub(crate) const KEY: Parameter = Parameter {
+    name: "key",
+    kind: Kind::Key,
+    description: "The key of the actor or the workflow.",
+};
 
 pub(crate) const IDEMPOTENCY_KEY: Parameter = Parameter {
     name: "Idempotency-Key",
@@ -53,7 +56,9 @@ impl Values {
 
             let parameter = query_parameter(&name, known)?;
             if parameter.kind != Kind::Texts && values.get(*parameter).is_some() {
-                return Err(Problem::bad_request(format!("the parameter {name} is repeated: give it once")));
+                return Err(Problem::bad_request(format!(
+                    "the parameter {name} is repeated: give it once"
+                )));
             }
             values.0.push((parameter.name, decoded(value)?));
         }
@@ -62,7 +67,10 @@ impl Values {
     }
 
     pub(crate) fn all(&self, parameter: Parameter) -> impl Iterator<Item = &str> {
-        self.0.iter().filter(move |(name, _)| *name == parameter.name).map(|(_, value)| value.as_str())
+        self.0
+            .iter()
+            .filter(move |(name, _)| *name == parameter.name)
+            .map(|(_, value)| value.as_str())
     }
 
     pub(crate) fn get(&self, parameter: Parameter) -> Option<&str> {
@@ -81,7 +89,8 @@ impl Values {
         };
 
         let number = self.get(parameter).map_or(Some(default), |text| text.parse().ok());
-        let invalid = || Problem::bad_request(format!("{name} must be a whole number from {min} to {max}"));
+        let invalid =
+            || Problem::bad_request(format!("{name} must be a whole number from {min} to {max}"));
         number.filter(|number| (min..=max).contains(number)).ok_or_else(invalid)
     }
 }
@@ -99,5 +108,7 @@ fn query_parameter<'a>(name: &str, known: &'a [Parameter]) -> Result<&'a Paramet
 /// Refuses invalid UTF-8, because a lossy decoder would send different keys to one actor.
 fn decoded(text: &str) -> Result<String, Problem> {
     let text = percent_decode_str(&text.replace('+', " ")).decode_utf8().map(String::from);
-    text.map_err(|_| Problem::bad_request("the query string is not UTF-8: encode its values as that"))
+    text.map_err(|_| {
+        Problem::bad_request("the query string is not UTF-8: encode its values as that")
+    })
 }

@@ -49,7 +49,10 @@ pub(crate) struct ShownReason {
 
 impl ShownReason {
     pub(crate) fn of(reason: &impl Serialize) -> serde_json::Result<Box<Self>> {
-        Ok(Box::new(Self { value: serde_json::to_value(reason)?, has_null_numbers: !is_finite(reason) }))
+        Ok(Box::new(Self {
+            value: serde_json::to_value(reason)?,
+            has_null_numbers: !is_finite(reason),
+        }))
     }
 }
 
@@ -83,14 +86,16 @@ impl Problem {
     }
 
     pub(crate) fn panicked() -> Self {
-        let message = "the route has panicked, and sent no message: the server's log has the details";
+        let message =
+            "the route has panicked, and sent no message: the server's log has the details";
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
     }
 
     /// Clients repeat a request after a status from 500 on, so a message that has committed must get another.
     pub(crate) fn handled(reason: impl fmt::Display) -> Self {
-        let message =
-            format!("the message was handled, so do not send it again, but there is no reply: {reason}");
+        let message = format!(
+            "the message was handled, so do not send it again, but there is no reply: {reason}"
+        );
         Self::new(StatusCode::NOT_ACCEPTABLE, "handled-without-reply", message).logged()
     }
 
@@ -104,10 +109,15 @@ impl Problem {
         static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
 
         let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_own_fault = self.status.is_server_error() || self.status == StatusCode::NOT_ACCEPTABLE;
+        let is_own_fault =
+            self.status.is_server_error() || self.status == StatusCode::NOT_ACCEPTABLE;
         if is_own_fault && logged.is_none_or(|time| time.elapsed() >= Duration::from_secs(1)) {
             *logged = Some(Instant::now());
-            tracing::warn!(error = self.message, "requests fail with status {}", self.status.as_u16());
+            tracing::warn!(
+                error = self.message,
+                "requests fail with status {}",
+                self.status.as_u16()
+            );
         }
         self
     }
@@ -118,12 +128,15 @@ impl From<ActorError> for Problem {
     fn from(error: ActorError) -> Self {
         use Failure::*;
         let (status, code) = match &error {
-            ActorError::Failed(InvalidRead { .. } | EmptyKey) => (StatusCode::BAD_REQUEST, "bad-request"),
+            ActorError::Failed(InvalidRead { .. } | EmptyKey) => {
+                (StatusCode::BAD_REQUEST, "bad-request")
+            }
             ActorError::Failed(NoWorkflow) => (StatusCode::NOT_FOUND, "no-workflow"),
             ActorError::Failed(WorkflowEnded) => (StatusCode::CONFLICT, "workflow-ended"),
             ActorError::Failed(NotUpdatable { .. }) => (StatusCode::CONFLICT, "not-updatable"),
             ActorError::Failed(TooManySignals) => (StatusCode::CONFLICT, "too-many-signals"),
-            ActorError::Failed(TooLarge { .. }) | ActorError::Request(RequestError::TooLarge { .. }) => {
+            ActorError::Failed(TooLarge { .. })
+            | ActorError::Request(RequestError::TooLarge { .. }) => {
                 (StatusCode::PAYLOAD_TOO_LARGE, "too-large")
             }
             ActorError::Failed(KeyReused | WorkflowKeyReused) => {
@@ -133,7 +146,9 @@ impl From<ActorError> for Problem {
                 let message = "a read has panicked: the server's log has the details";
                 return Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message).logged();
             }
-            ActorError::Request(RequestError::ReplyGone) => return Self::handled(ErrorChain(&error)),
+            ActorError::Request(RequestError::ReplyGone) => {
+                return Self::handled(ErrorChain(&error));
+            }
             ActorError::Request(_) if error.outcome() != Outcome::NotExecuted => {
                 return Self::outcome_unknown(ErrorChain(&error));
             }

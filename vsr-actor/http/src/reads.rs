@@ -19,10 +19,12 @@ const EQUALS: Parameter = Parameter {
     kind: Kind::Texts,
     description: "The values of the first parts of the index's key. The other filters apply to the next part.",
 };
-const FROM: Parameter = Parameter { name: "from", kind: Kind::Text, description: "The lowest value." };
+const FROM: Parameter =
+    Parameter { name: "from", kind: Kind::Text, description: "The lowest value." };
 const BELOW: Parameter =
     Parameter { name: "below", kind: Kind::Text, description: "All values are lower than this." };
-const PREFIX: Parameter = Parameter { name: "prefix", kind: Kind::Text, description: "The start of a text." };
+const PREFIX: Parameter =
+    Parameter { name: "prefix", kind: Kind::Text, description: "The start of a text." };
 const AFTER: Parameter =
     Parameter { name: "after", kind: Kind::Text, description: "The `next` of the previous page." };
 const LIMIT: Parameter = Parameter {
@@ -117,13 +119,18 @@ impl Gateway {
         assert_declared(reads.has_index::<I>(), type_name, I::NAME);
         assert_declared(reads.has_query::<Q>(), type_name, <I::Actor>::QUERY);
 
-        let parts = Vec::from_iter(KeyPart::all_of::<I::Key>().iter().map(KeyPart::to_string)).join(", ");
+        let parts =
+            Vec::from_iter(KeyPart::all_of::<I::Key>().iter().map(KeyPart::to_string)).join(", ");
         let summary = format!("Lists actors by an index, whose key is: {parts}.");
         let parameters = &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT, PARTIAL];
 
         let read = |call| read_page::<I::Actor, Q>(call, I::NAME);
         let route = Route::new([type_name, I::NAME], &summary, parameters, read).read();
-        self.with(route.takes::<Q>().returns::<Page<<I::Actor as ActorQuery<Q>>::Answer>>(200, "One page."))
+        self.with(
+            route
+                .takes::<Q>()
+                .returns::<Page<<I::Actor as ActorQuery<Q>>::Answer>>(200, "One page."),
+        )
     }
 }
 
@@ -133,7 +140,8 @@ where
     Q: Serialize + DeserializeOwned + Send + 'static,
 {
     let range = range_of(&call.values);
-    let mut listing = call.system.find_by_name(A::NAME, index, range).limit(call.values.number(LIMIT)?);
+    let mut listing =
+        call.system.find_by_name(A::NAME, index, range).limit(call.values.number(LIMIT)?);
     if call.parsed(PARTIAL)? == Some(true) {
         listing = listing.partial();
     }

@@ -39,7 +39,8 @@ impl Call {
     }
 
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        let (value, ignored) = body::parse(&self.body, self.body_schema.as_deref(), self.shared.is_strict)?;
+        let (value, ignored) =
+            body::parse(&self.body, self.body_schema.as_deref(), self.shared.is_strict)?;
         _ = self.ignored.set(ignored);
         Ok(value)
     }
@@ -59,9 +60,11 @@ impl Call {
         parameter: Parameter,
     ) -> Result<Option<T>, Problem> {
         let text = match parameter.kind {
-            Kind::Header => {
-                self.access.headers.get(parameter.name).map(|value| String::from_utf8_lossy(value.as_bytes()))
-            }
+            Kind::Header => self
+                .access
+                .headers
+                .get(parameter.name)
+                .map(|value| String::from_utf8_lossy(value.as_bytes())),
             _ => self.values.get(parameter).map(Into::into),
         };
 
@@ -76,7 +79,11 @@ impl Call {
             let message = "a repeat of this request would count twice: add the header `Idempotency-Key`, with a \
                            new value for each intent, such as a UUID";
             let missing = Problem::new(StatusCode::BAD_REQUEST, "no-idempotency-key", message);
-            return if self.shared.is_strict && self.counts_repeats { Err(missing) } else { Ok(None) };
+            return if self.shared.is_strict && self.counts_repeats {
+                Err(missing)
+            } else {
+                Ok(None)
+            };
         };
 
         match header.to_str() {

@@ -123,7 +123,8 @@ impl Route {
             return self;
         }
 
-        let body_schema = Some(Arc::new(SchemaGenerator::default().into_root_schema_for::<B>().to_value()));
+        let body_schema =
+            Some(Arc::new(SchemaGenerator::default().into_root_schema_for::<B>().to_value()));
         Self { body: Some(SchemaGenerator::subschema_for::<B>), body_schema, ..self.post() }
     }
 
@@ -185,7 +186,8 @@ impl Route {
         let caller = (shared.authorize)(access.clone()).await?;
         let body = self.read_body(&access.headers, body, shared).await?;
 
-        let trace = access.headers.get("traceparent").and_then(|value| value.to_str().ok()?.parse().ok());
+        let trace =
+            access.headers.get("traceparent").and_then(|value| value.to_str().ok()?.parse().ok());
         let system = match trace {
             Some(trace) => shared.system.with_trace(trace),
             None => shared.system.clone(),
@@ -264,5 +266,8 @@ impl Route {
 }
 
 pub(crate) fn describe_metrics() {
-    metrics::describe_counter!(REQUESTS, "Requests to the routes of the HTTP gateway, by route and status.");
+    metrics::describe_counter!(
+        REQUESTS,
+        "Requests to the routes of the HTTP gateway, by route and status."
+    );
 }

@@ -126,11 +126,18 @@ impl Gateway {
         };
 
         self.with(
-            sending([W::NAME, name], "Sends a signal to a workflow, and starts it first if necessary.", send)
-                .takes::<B>()
-                .returns::<Accepted>(200, "The signal is queued.")
-                .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
-                .returns::<Problem>(422, "The key or the Idempotency-Key was used for another request."),
+            sending(
+                [W::NAME, name],
+                "Sends a signal to a workflow, and starts it first if necessary.",
+                send,
+            )
+            .takes::<B>()
+            .returns::<Accepted>(200, "The signal is queued.")
+            .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
+            .returns::<Problem>(
+                422,
+                "The key or the Idempotency-Key was used for another request.",
+            ),
         )
     }
 
@@ -148,6 +155,7 @@ impl Gateway {
 /// Returns the refusal as `Ok`, because [`once_sent`] takes an `Err` for a reply that cannot be sent.
 fn refused(reason: &impl Serialize) -> Answer {
     let reason = Some(ShownReason::of(reason).map_err(Problem::no_json)?);
-    let problem = Problem::new(StatusCode::CONFLICT, "refused", "the workflow has refused the update");
+    let problem =
+        Problem::new(StatusCode::CONFLICT, "refused", "the workflow has refused the update");
     Ok(Problem { reason, ..problem }.into_response())
 }

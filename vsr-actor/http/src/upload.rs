@@ -17,7 +17,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A browser sends other types to a foreign site without asking it first.
 pub(crate) fn check_media_type(headers: &HeaderMap) -> Result<(), Problem> {
-    let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    let media_type =
+        headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
         return Ok(());
     }
@@ -75,7 +76,8 @@ pub(crate) async fn read_body(body: &mut Body, shared: &Shared) -> Result<Bytes,
 
 async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, Problem> {
     let Ok(frame) = timeout_at(deadline, body.frame()).await else {
-        let message = format!("the body did not arrive within {BODY_TIMEOUT:?}: send the request again");
+        let message =
+            format!("the body did not arrive within {BODY_TIMEOUT:?}: send the request again");
         return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", message));
     };
 

@@ -67,21 +67,37 @@ impl Gateway {
     ///
     /// A start can be repeated without an `Idempotency-Key` for as long as the workflow or its key is kept. The result is a
     /// long poll that ends with status 202 while the workflow runs.
-    pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(self) -> Self {
+    pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(
+        self,
+    ) -> Self {
         let routes = [
-            sending([W::NAME, "cancel"], "Asks a workflow to stop and to undo its work.", cancel::<W>)
-                .counts_repeats(false)
-                .returns::<Accepted>(200, "It may still complete, so read its result.")
-                .returns::<Problem>(404, MISSING),
-            Route::new([W::NAME, "status"], "Reads how far a workflow has got.", &[KEY], status::<W>)
-                .returns::<WorkflowStatus>(200, "Its status.")
-                .returns::<Problem>(404, MISSING),
-            Route::new([W::NAME, "result"], "Waits for the end of a workflow.", &[KEY, WAIT], result::<W>)
-                .long_poll()
-                .returns::<W::Output>(200, "Its output.")
-                .returns::<WorkflowStatus>(202, "It has not ended yet, so ask again.")
-                .returns::<Problem>(404, MISSING)
-                .returns::<Problem>(409, "It has ended with an error."),
+            sending(
+                [W::NAME, "cancel"],
+                "Asks a workflow to stop and to undo its work.",
+                cancel::<W>,
+            )
+            .counts_repeats(false)
+            .returns::<Accepted>(200, "It may still complete, so read its result.")
+            .returns::<Problem>(404, MISSING),
+            Route::new(
+                [W::NAME, "status"],
+                "Reads how far a workflow has got.",
+                &[KEY],
+                status::<W>,
+            )
+            .returns::<WorkflowStatus>(200, "Its status.")
+            .returns::<Problem>(404, MISSING),
+            Route::new(
+                [W::NAME, "result"],
+                "Waits for the end of a workflow.",
+                &[KEY, WAIT],
+                result::<W>,
+            )
+            .long_poll()
+            .returns::<W::Output>(200, "Its output.")
+            .returns::<WorkflowStatus>(202, "It has not ended yet, so ask again.")
+            .returns::<Problem>(404, MISSING)
+            .returns::<Problem>(409, "It has ended with an error."),
         ];
 
         self.start_as::<W, W>("start", |_, input| input)
@@ -191,8 +207,8 @@ pub(crate) fn accepted(changed: bool) -> Answer {
 
 async fn cancel<W: Workflow>(call: Call) -> Answer {
     let Repeatable { workflow, before } = for_repeatable::<W>(&call, "cancel:").await?;
-    let is_late =
-        before.is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
+    let is_late = before
+        .is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
 
     once_sent(workflow.cancel(), |changed| accepted(changed && !is_late)).await
 }
@@ -222,7 +238,9 @@ async fn result<W: Workflow>(call: Call) -> Answer {
         WorkflowInfo { output: Some(output), .. } => {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
         }
-        WorkflowInfo { error: Some(error), cause, .. } => Err(failed::<W>(&call, &error, cause.as_ref())),
+        WorkflowInfo { error: Some(error), cause, .. } => {
+            Err(failed::<W>(&call, &error, cause.as_ref()))
+        }
         running => {
             // After a status 202 without the wait, the caller would ask again at once.
             if !wanted.is_zero() {
@@ -248,7 +266,11 @@ fn status_of(info: &WorkflowInfo) -> WorkflowStatus {
     }
 }
 
-fn failed<W: Workflow>(call: &Call, error: &WorkflowError, cause: Option<&WorkflowError>) -> Problem {
+fn failed<W: Workflow>(
+    call: &Call,
+    error: &WorkflowError,
+    cause: Option<&WorkflowError>,
+) -> Problem {
     let code = match error {
         WorkflowError::Cancelled => "cancelled",
         WorkflowError::UndoFailed(_) => "undo-failed",

@@ -52,7 +52,9 @@ pub enum AdminError {
     #[error(transparent)]
     Options(#[from] OptionsError),
     /// The request was not sent.
-    #[error("no replica answers at {address} ({error}): give its admin port with --admin HOST:PORT")]
+    #[error(
+        "no replica answers at {address} ({error}): give its admin port with --admin HOST:PORT"
+    )]
     #[non_exhaustive]
     Unreachable {
         /// The address of the admin port.
@@ -90,13 +92,26 @@ impl AdminClient {
     ///
     /// # Errors
     /// See [`AdminError`]. An error of the route itself is [`Refused`](AdminError::Refused).
-    pub async fn call(&self, program: &Program, path: &str, body: String) -> Result<String, AdminError> {
-        self.text(self.address(program)?, program.admin_secret().as_deref(), Method::POST, path, body).await
+    pub async fn call(
+        &self,
+        program: &Program,
+        path: &str,
+        body: String,
+    ) -> Result<String, AdminError> {
+        self.text(
+            self.address(program)?,
+            program.admin_secret().as_deref(),
+            Method::POST,
+            path,
+            body,
+        )
+        .await
     }
 
     /// Returns the address from the flag, or else that at which `serve` listens in this environment.
     pub(crate) fn address(&self, program: &Program) -> Result<String, OptionsError> {
-        let variable = || Some(reachable(&env::var_os(program.variable("admin"))?.to_string_lossy()));
+        let variable =
+            || Some(reachable(&env::var_os(program.variable("admin"))?.to_string_lossy()));
         let given = self.admin.clone().or_else(variable);
         refuse_empty_variable(program, "admin", given.as_deref())?;
         Ok(given.unwrap_or_else(|| "127.0.0.1:8400".to_owned()))
@@ -127,11 +142,15 @@ impl AdminClient {
             Ok(Err(Failure::Refused(reason))) => {
                 Err(AdminError::Refused { address, reason, is_final: false })
             }
-            Ok(Err(Failure::Final(reason))) => Err(AdminError::Refused { address, reason, is_final: true }),
+            Ok(Err(Failure::Final(reason))) => {
+                Err(AdminError::Refused { address, reason, is_final: true })
+            }
             Ok(Err(Failure::Broken(error))) => {
                 Err(AdminError::NoAnswer { address, reason: error.to_string() })
             }
-            Err(_) => Err(AdminError::NoAnswer { address, reason: format!("waited {ANSWER_TIMEOUT:?}") }),
+            Err(_) => {
+                Err(AdminError::NoAnswer { address, reason: format!("waited {ANSWER_TIMEOUT:?}") })
+            }
         }
     }
 }
@@ -188,7 +207,8 @@ async fn send(
     path: &str,
     body: String,
 ) -> Result<AdminResponse, Failure> {
-    send_guarded(|ip| ip.to_canonical().is_loopback(), address, tls, secret, method, path, body).await
+    send_guarded(|ip| ip.to_canonical().is_loopback(), address, tls, secret, method, path, body)
+        .await
 }
 
 /// Keeps the secret off unencrypted connections to other machines, unless the port asks for it.
@@ -204,11 +224,13 @@ async fn send_guarded(
     path: &str,
     body: String,
 ) -> Result<AdminResponse, Failure> {
-    let connector = tls.connector().map_err(|error| Failure::Refused(TlsError::from(error).to_string()))?;
+    let connector =
+        tls.connector().map_err(|error| Failure::Refused(TlsError::from(error).to_string()))?;
     let stream = TcpStream::connect(address).await.map_err(Failure::Unreachable)?;
     // A firewall may drop a connection silently while the replica prepares a long answer.
     sockets::keep_alive(&stream).map_err(Failure::Unreachable)?;
-    let is_private = connector.is_some() || stream.peer_addr().is_ok_and(|peer| is_local(peer.ip()));
+    let is_private =
+        connector.is_some() || stream.peer_addr().is_ok_and(|peer| is_local(peer.ip()));
     let stream: Box<dyn Socket> = match connector {
         None => Box::new(stream),
         Some(connector) => Box::new(
@@ -218,7 +240,8 @@ async fn send_guarded(
                 .map_err(|error| unless_tls(error, Failure::Unreachable))?,
         ),
     };
-    let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Failure::Broken)?;
+    let (mut sender, connection) =
+        handshake(TokioIo::new(stream)).await.map_err(Failure::Broken)?;
     let mut connections = JoinSet::new();
     connections.spawn(connection);
     let mut request = Request::new(Full::new(Bytes::from(body.clone())));
@@ -249,7 +272,8 @@ async fn send_guarded(
         );
         return Box::pin(send_guarded(|_| true, address, tls, secret, method, path, body)).await;
     }
-    let failure = if answer.headers().contains_key(FINAL) { Failure::Final } else { Failure::Refused };
+    let failure =
+        if answer.headers().contains_key(FINAL) { Failure::Final } else { Failure::Refused };
     let body = answer.into_body();
     if status != StatusCode::OK {
         let reason = body.collect().await.map_err(Failure::Broken)?.to_bytes();
@@ -284,7 +308,8 @@ mod tests {
         tokio::spawn(http::serve(listener, None, site, std::future::pending()));
         let tls = ClientTls::default();
         let sent =
-            send_guarded(is_local, &address, &tls, Some("token"), Method::GET, "/", String::new()).await;
+            send_guarded(is_local, &address, &tls, Some("token"), Method::GET, "/", String::new())
+                .await;
         (sent.is_ok(), seen.lock().expect("no panic").clone())
     }
 
@@ -296,7 +321,10 @@ mod tests {
             assert_eq!(tokens_seen(|_| false, refusal).await, (false, vec![false]));
         }
         assert_eq!(tokens_seen(|_| false, StatusCode::OK).await, (true, vec![false]));
-        assert_eq!(tokens_seen(|_| false, StatusCode::UNAUTHORIZED).await, (true, vec![false, true]));
+        assert_eq!(
+            tokens_seen(|_| false, StatusCode::UNAUTHORIZED).await,
+            (true, vec![false, true])
+        );
     }
 
     #[test]

@@ -20,8 +20,9 @@ impl Demo {
     where
         F: Future<Output = Result<String, Box<dyn Error>>> + 'static,
     {
-        let start =
-            move |matches: &ArgMatches, cluster| Box::pin(start(parsed(matches), cluster)) as Starting;
+        let start = move |matches: &ArgMatches, cluster| {
+            Box::pin(start(parsed(matches), cluster)) as Starting
+        };
         Self { flags: A::augment_args, start: Arc::new(start) }
     }
 
@@ -29,9 +30,9 @@ impl Demo {
     pub(crate) fn flags(&self, dev: clap::Command) -> clap::Command {
         (self.flags)(dev).mut_args(|flag| match flag.get_id().as_str() {
             "port" => flag.default_value("0"),
-            "data" => {
-                flag.hide_default_value(true).help("The data directory. Without it, the data is in memory")
-            }
+            "data" => flag
+                .hide_default_value(true)
+                .help("The data directory. Without it, the data is in memory"),
             "memory" => flag.hide(true),
             _ => flag,
         })

@@ -24,7 +24,8 @@ use std::{
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::sleep};
 use tracing::error;
 use vsr_actor::{
-    ClientSecurity, Cluster, ClusterError, FileLog, ReplicaId, StateMachine, observe::prometheus::Metrics,
+    ClientSecurity, Cluster, ClusterError, FileLog, ReplicaId, StateMachine,
+    observe::prometheus::Metrics,
 };
 
 /// The default port of the live page.
@@ -102,7 +103,10 @@ impl<M: StateMachine> Dev<M> {
     ///
     /// # Errors
     /// Fails if a listener is unusable.
-    pub fn serve_clients(&mut self, listeners: Vec<(TcpListener, SocketAddr)>) -> Result<(), DevError> {
+    pub fn serve_clients(
+        &mut self,
+        listeners: Vec<(TcpListener, SocketAddr)>,
+    ) -> Result<(), DevError> {
         self.group.serve_clients(listeners)
     }
 
@@ -166,18 +170,27 @@ pub(crate) struct DevGroup {
 }
 
 impl DevGroup {
-    pub(crate) fn start(app: Arc<App>, data: Option<PathBuf>) -> BoxFuture<'static, Result<Self, DevError>> {
+    pub(crate) fn start(
+        app: Arc<App>,
+        data: Option<PathBuf>,
+    ) -> BoxFuture<'static, Result<Self, DevError>> {
         Box::pin(async move {
             if let Some(data) = &data {
                 paths::check_data(data, &FileLog::new(data.join("replica-0")))?;
             }
             let (config, journal) = (app.config.clone(), Journal::default());
-            let cluster =
-                app.machine.start_cluster(REPLICAS, config, data.as_deref(), journal.clone()).await?;
+            let cluster = app
+                .machine
+                .start_cluster(REPLICAS, config, data.as_deref(), journal.clone())
+                .await?;
             let (tasks, stop) = (JoinSet::new(), watch::channel(false).0);
             let mut group = Self { app, cluster, data, journal, page: None, tasks, stop };
             if !group.app.tasks.is_empty() || group.app.effects.is_some() {
-                group.tasks.spawn(accompany(group.app.clone(), group.cluster.clone(), group.stopped()));
+                group.tasks.spawn(accompany(
+                    group.app.clone(),
+                    group.cluster.clone(),
+                    group.stopped(),
+                ));
             }
             Ok(group)
         })
@@ -194,8 +207,10 @@ impl DevGroup {
         listeners: Vec<(TcpListener, SocketAddr)>,
     ) -> Result<(), DevError> {
         let ids = self.cluster.ids();
-        let addresses =
-            ids.iter().zip(&listeners).map(|(id, (_, at))| Peer { id: *id, address: at.to_string() });
+        let addresses = ids
+            .iter()
+            .zip(&listeners)
+            .map(|(id, (_, at))| Peer { id: *id, address: at.to_string() });
         let addresses: Vec<_> = addresses.collect();
         for (id, (listener, address)) in ids.into_iter().zip(listeners) {
             let cluster = Arc::downgrade(&self.cluster);
@@ -229,10 +244,11 @@ impl DevGroup {
                 (Err(DevError::PortInUse { .. }), None) => listen(0).await?,
                 (opened, _) => opened?,
             };
-            let live = Live::new(self.app.program.clone(), self.journal.clone(), metrics.clone(), None);
+            let live =
+                Live::new(self.app.program.clone(), self.journal.clone(), metrics.clone(), None);
             live.show(Group::Dev(self.cluster.clone()));
-            let served =
-                Admin::of_dev(self.app.clone(), live.clone(), metrics).serve_until(listener, self.stopped());
+            let served = Admin::of_dev(self.app.clone(), live.clone(), metrics)
+                .serve_until(listener, self.stopped());
             self.tasks.spawn(async move {
                 tokio::select! {
                     () = served => {}
@@ -281,7 +297,8 @@ impl DevGroup {
 
 /// Runs the application's tasks beside each replica, and again after each restart, until `stop` completes.
 async fn accompany(app: Arc<App>, cluster: AnyCluster, stop: impl Future<Output = ()>) {
-    let (mut accompanied, mut lives, mut stop) = (BTreeSet::new(), JoinSet::new(), std::pin::pin!(stop));
+    let (mut accompanied, mut lives, mut stop) =
+        (BTreeSet::new(), JoinSet::new(), std::pin::pin!(stop));
     let stop_effects = watch::Sender::new(false);
     loop {
         let running = cluster.statuses().into_iter().filter(|status| status.health.is_running());
@@ -290,7 +307,10 @@ async fn accompany(app: Arc<App>, cluster: AnyCluster, stop: impl Future<Output 
                 let (app, stop) = (app.clone(), stop_effects.subscribe());
                 lives.spawn(async move {
                     if let Err(reason) = beside::run_tasks(&app, &replica, stop).await {
-                        error!("the tasks of {} have stopped until it restarts: {reason}", replica.id());
+                        error!(
+                            "the tasks of {} have stopped until it restarts: {reason}",
+                            replica.id()
+                        );
                         let _ = replica.join().await;
                     }
                     replica.id()

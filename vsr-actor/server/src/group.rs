@@ -26,7 +26,9 @@ impl Group {
     pub(crate) fn replicas(&self) -> Vec<AnyReplica> {
         match self {
             Self::Member(roster) => vec![roster.replica.clone()],
-            Self::Dev(cluster) => cluster.ids().into_iter().filter_map(|id| cluster.replica(id)).collect(),
+            Self::Dev(cluster) => {
+                cluster.ids().into_iter().filter_map(|id| cluster.replica(id)).collect()
+            }
         }
     }
 
@@ -48,7 +50,9 @@ impl Group {
 
 /// Returns the replica in the latest view, preferably its primary.
 fn best_informed(cluster: &AnyCluster) -> Option<AnyReplica> {
-    let running = cluster.statuses().into_iter().filter(|it| it.health.is_running()).map(|it| it.protocol);
+    let running =
+        cluster.statuses().into_iter().filter(|it| it.health.is_running()).map(|it| it.protocol);
     let is_awake = |id| cluster.fault(id) != Some("paused");
-    cluster.replica(running.max_by_key(|it| (is_awake(it.replica), it.view, it.is_primary))?.replica)
+    cluster
+        .replica(running.max_by_key(|it| (is_awake(it.replica), it.view, it.is_primary))?.replica)
 }

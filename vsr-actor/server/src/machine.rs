@@ -13,16 +13,17 @@ use async_trait::async_trait;
 use std::{any::Any, fmt, io, net::SocketAddr, path::Path, sync::Arc};
 use tokio::{net::TcpListener, sync::watch};
 use vsr_actor::{
-    Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError, Config,
-    FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, StorageError, Tcp,
-    VsrServer,
+    Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError,
+    Config, FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine,
+    StorageError, Tcp, VsrServer,
     actors::ActorSystem,
     vsr_core::{ClusterId, Record},
 };
 
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
-pub(crate) type Route =
-    Arc<dyn Fn(&App, &AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+pub(crate) type Route = Arc<
+    dyn Fn(&App, &AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync,
+>;
 
 /// A [`Server`](crate::Server) without the type of its state machine.
 #[derive(Clone)]
@@ -45,12 +46,13 @@ impl fmt::Debug for App {
     }
 }
 
-type OpenGateway =
-    dyn Fn(&Program, GatewaySettings) -> BoxFuture<'static, Result<GatewayPort, ServeError>> + Send + Sync;
+type OpenGateway = dyn Fn(&Program, GatewaySettings) -> BoxFuture<'static, Result<GatewayPort, ServeError>>
+    + Send
+    + Sync;
 
 /// Takes the replica's id, the number of connections, and the signal to stop.
-type ServeGateway =
-    dyn FnOnce(ActorSystem, ReplicaId, usize, watch::Receiver<bool>) -> BoxFuture<'static, ()> + Send;
+type ServeGateway = dyn FnOnce(ActorSystem, ReplicaId, usize, watch::Receiver<bool>) -> BoxFuture<'static, ()>
+    + Send;
 
 /// The application's HTTP gateway, without the types that only the feature `gateway` has.
 #[derive(Clone)]
@@ -197,8 +199,12 @@ impl<M: StateMachine> Machine for Typed<M> {
         if let Some(name) = self.name {
             port = port.name(name);
         }
-        let address_of = move |id| addresses.iter().find(|it| it.id == id).map(|it| it.address.clone());
-        port.queries(self.queries.clone()).config(config).addresses(address_of).listen_on(listener, security)
+        let address_of =
+            move |id| addresses.iter().find(|it| it.id == id).map(|it| it.address.clone());
+        port.queries(self.queries.clone())
+            .config(config)
+            .addresses(address_of)
+            .listen_on(listener, security)
     }
 
     async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError> {
@@ -214,7 +220,8 @@ impl<M: StateMachine> Machine for Typed<M> {
         data: Option<&Path>,
         journal: Journal,
     ) -> Result<AnyCluster, ClusterError> {
-        let mut builder = (self.cluster)(replicas, self.factory.clone()).config(config).observer(journal);
+        let mut builder =
+            (self.cluster)(replicas, self.factory.clone()).config(config).observer(journal);
         if let Some(data) = data {
             builder = builder.data_dir(data);
         }

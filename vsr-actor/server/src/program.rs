@@ -100,8 +100,9 @@ impl Program {
 
     /// Puts the name of the binary before each command that `text` names in backticks.
     pub(crate) fn message(&self, text: &str) -> String {
-        let is_known =
-            |name| COMMANDS.contains(&name) || self.actors.is_some() && ACTOR_COMMANDS.contains(&name);
+        let is_known = |name| {
+            COMMANDS.contains(&name) || self.actors.is_some() && ACTOR_COMMANDS.contains(&name)
+        };
         let parts = text.split('`').enumerate().map(|(index, part)| {
             let is_command = index % 2 == 1 && part.split(' ').next().is_some_and(is_known);
             if is_command {
@@ -168,9 +169,9 @@ fn in_flags(text: &str) -> String {
             continue;
         };
         output += flag;
-        let number = after
-            .strip_prefix(' ')
-            .map_or(0, |after| after.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(after.len()));
+        let number = after.strip_prefix(' ').map_or(0, |after| {
+            after.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(after.len())
+        });
         if number > 0 && !unit.is_empty() {
             let (value, after) = after.split_at(1 + number);
             output += value;
@@ -193,7 +194,8 @@ mod tests {
     #[test]
     fn commands_get_the_name_of_the_binary_and_nothing_else_does() {
         let mut program = Program::new("bank");
-        let text = "restore failed: run `restore` or `members add 3`, not `restored` or `--peer 0=a:1`";
+        let text =
+            "restore failed: run `restore` or `members add 3`, not `restored` or `--peer 0=a:1`";
         assert_eq!(
             program.message(text),
             "restore failed: run `bank restore` or `bank members add 3`, not `restored` or `--peer 0=a:1`"
@@ -210,7 +212,10 @@ mod tests {
                 "R1 was configured with lease_ms 80, this replica with lease_ms 0",
                 "R1 was configured with --lease 80ms, this replica with --lease 0ms",
             ),
-            ("idle_heartbeat_interval, heartbeat_interval", "idle_heartbeat_interval, --heartbeat-interval"),
+            (
+                "idle_heartbeat_interval, heartbeat_interval",
+                "idle_heartbeat_interval, --heartbeat-interval",
+            ),
             ("cannot open /data/lease_ms/log: é", "cannot open /data/lease_ms/log: é"),
             ("", ""),
         ] {

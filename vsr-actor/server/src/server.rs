@@ -76,7 +76,10 @@ impl<M: StateMachine> Server<M> {
 
     /// Like [`new`](Self::new), but each replica also runs the callbacks of its [`VsrServer`]. `init` must
     /// leave the storage and the members to the server.
-    pub fn with_callbacks(name: &'static str, factory: impl Fn() -> M + Send + Sync + 'static) -> Self
+    pub fn with_callbacks(
+        name: &'static str,
+        factory: impl Fn() -> M + Send + Sync + 'static,
+    ) -> Self
     where
         M: VsrServer,
     {
@@ -180,10 +183,16 @@ impl<M: StateMachine> Server<M> {
     where
         F: Future<Output = Result<String, String>> + Send + 'static,
     {
-        let is_free = !admin::is_built_in(path) && self.routes.iter().all(|(taken, _)| *taken != path);
-        assert!(path.starts_with('/') && is_free, "the route {path} must be a new path that starts with /");
-        self.routes
-            .push((path, Arc::new(move |_, replica, body| Box::pin(answer(handle(replica).clone(), body)))));
+        let is_free =
+            !admin::is_built_in(path) && self.routes.iter().all(|(taken, _)| *taken != path);
+        assert!(
+            path.starts_with('/') && is_free,
+            "the route {path} must be a new path that starts with /"
+        );
+        self.routes.push((
+            path,
+            Arc::new(move |_, replica, body| Box::pin(answer(handle(replica).clone(), body))),
+        ));
         self
     }
 
@@ -236,7 +245,10 @@ impl<M: StateMachine> Server<M> {
         F: Future<Output = Result<String, Box<dyn Error>>> + 'static,
     {
         self.demo = Some(Demo::new(move |flags, cluster: Arc<dyn Any + Send + Sync>| {
-            start(flags, cluster.downcast().expect("a server starts only clusters of its own state machine"))
+            start(
+                flags,
+                cluster.downcast().expect("a server starts only clusters of its own state machine"),
+            )
         }));
         self
     }
@@ -302,7 +314,11 @@ impl<M: StateMachine> Server<M> {
     ///
     /// # Errors
     /// See [`ServeError`]. Nothing is left running after an error.
-    pub async fn start(&self, options: Options, metrics: Option<Metrics>) -> Result<Running<M>, ServeError> {
+    pub async fn start(
+        &self,
+        options: Options,
+        metrics: Option<Metrics>,
+    ) -> Result<Running<M>, ServeError> {
         serve::start(self.app(), options, metrics).await.map(Running::new)
     }
 

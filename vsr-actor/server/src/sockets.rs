@@ -38,7 +38,8 @@ pub fn check_address(address: &str) -> Result<(), &'static str> {
 /// # Errors
 /// Fails if the name does not resolve, or if none of its addresses can be bound.
 pub async fn listen(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
-    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "the host name resolves to no address");
+    let mut last =
+        io::Error::new(io::ErrorKind::InvalidInput, "the host name resolves to no address");
     for address in lookup_host(address).await? {
         match listen_at(address) {
             Ok(listener) => return Ok(listener),
@@ -65,7 +66,8 @@ fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
 pub fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     let keepalive = socket2::TcpKeepalive::new().with_time(KEEPALIVE);
     #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple", windows))]
-    let keepalive = keepalive.with_interval(KEEPALIVE / KEEPALIVE_RETRIES).with_retries(KEEPALIVE_RETRIES);
+    let keepalive =
+        keepalive.with_interval(KEEPALIVE / KEEPALIVE_RETRIES).with_retries(KEEPALIVE_RETRIES);
     socket2::SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
@@ -96,7 +98,8 @@ pub fn shared_places<const N: usize>(wanted: [usize; N]) -> [usize; N] {
     if left >= total {
         return wanted;
     }
-    let places = wanted.map(|it| ((it as u128 * u128::from(left) / u128::from(total)) as usize).max(1));
+    let places =
+        wanted.map(|it| ((it as u128 * u128::from(left) / u128::from(total)) as usize).max(1));
     let [got, asked] = [places, wanted].map(|all| all.map(|it| it.to_string()).join(" and "));
     warn!(
         "this process may open {limit} files, so it accepts {got} clients instead of {asked}: raise the \

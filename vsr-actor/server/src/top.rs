@@ -22,7 +22,9 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 /// Why `top` cannot show the group.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TopError {
-    #[error("no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT")]
+    #[error(
+        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
+    )]
     Unreachable { address: String, r#source: io::Error },
     #[error("cannot get the status from {address}: {reason}")]
     Refused { address: String, reason: String },
@@ -33,13 +35,15 @@ pub(crate) enum TopError {
 /// Shows the group until dropped, or a single time if `once` is set.
 pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<(), TopError> {
     // Accept a URL that was copied from a browser.
-    let address = address.trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
+    let address =
+        address.trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
     let terminal = Term::stdout();
     let mut picture = Picture::default();
     let mut is_first = true;
     loop {
         let asked = timeout(SILENCE_MAX, admin_client::get(address, tls, None, "/live")).await;
-        let ended = match asked.unwrap_or_else(|_| Err(Failure::Unreachable(io::ErrorKind::TimedOut.into())))
+        let ended = match asked
+            .unwrap_or_else(|_| Err(Failure::Unreachable(io::ErrorKind::TimedOut.into())))
         {
             Ok(mut answer) => {
                 let mut text = Vec::new();
@@ -84,7 +88,8 @@ fn next(text: &mut Vec<u8>) -> Option<Update> {
     loop {
         let end = text.windows(2).position(|two| two == b"\n\n")?;
         let event: Vec<u8> = text.drain(..end + 2).collect();
-        if let Some(update) = event.strip_prefix(b"data: ").and_then(|json| serde_json::from_slice(json).ok())
+        if let Some(update) =
+            event.strip_prefix(b"data: ").and_then(|json| serde_json::from_slice(json).ok())
         {
             return Some(update);
         }
@@ -143,9 +148,21 @@ impl Picture {
             let style = if it.failures == 0 { Style::new().yellow() } else { Style::new() };
             old(style).apply_to(plain(&it.summary)).to_string()
         }));
-        lines.extend(self.now.versions.iter().map(|it| old(Style::new()).apply_to(plain(it)).to_string()));
-        let titles =
-            ["", "role", "state", "view", "op", "committed", "applied", "behind", "peers", "address"];
+        lines.extend(
+            self.now.versions.iter().map(|it| old(Style::new()).apply_to(plain(it)).to_string()),
+        );
+        let titles = [
+            "",
+            "role",
+            "state",
+            "view",
+            "op",
+            "committed",
+            "applied",
+            "behind",
+            "peers",
+            "address",
+        ];
         let rows: Vec<_> = self.now.replicas.iter().map(cells).collect();
         let wide = |column: usize| {
             let cells = rows.iter().map(|row| measure_text_width(&row[column]));
@@ -156,8 +173,11 @@ impl Picture {
             for (column, cell) in cells.iter().enumerate() {
                 let room = " ".repeat(wide(column) - measure_text_width(cell));
                 // Numbers are right-aligned.
-                let (left, right) =
-                    if (3..8).contains(&column) { (room.as_str(), "") } else { ("", room.as_str()) };
+                let (left, right) = if (3..8).contains(&column) {
+                    (room.as_str(), "")
+                } else {
+                    ("", room.as_str())
+                };
                 // Writing to a String cannot fail.
                 let _ = write!(line, "  {left}{cell}{right}");
             }
@@ -173,7 +193,10 @@ impl Picture {
             };
             lines.push(old(style).apply_to(line).to_string());
             lines.extend(
-                replica.unready.iter().map(|why| bad.apply_to(format!("      {}", plain(why))).to_string()),
+                replica
+                    .unready
+                    .iter()
+                    .map(|why| bad.apply_to(format!("      {}", plain(why))).to_string()),
             );
         }
         if let Some(now) = self.seconds.last() {
@@ -181,7 +204,8 @@ impl Picture {
             let highest = shown.iter().map(|second| second.writes).max().unwrap_or_default();
             let most = highest.max(1);
             let bar = |second: &Second| BARS[(second.writes * 7).div_ceil(most) as usize];
-            let time = |time: Option<f64>| time.map_or("-".to_owned(), |time| format!("{time:.1} ms"));
+            let time =
+                |time: Option<f64>| time.map_or("-".to_owned(), |time| format!("{time:.1} ms"));
             lines.push(String::new());
             lines.push(format!(
                 "  {} writes/s (peak {highest}); latency at this replica: p50 {}, p99 {}",
@@ -199,11 +223,13 @@ impl Picture {
             } else {
                 Style::new().yellow()
             };
-            let time =
-                humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + Duration::from_millis(event.at));
+            let time = humantime::format_rfc3339_seconds(
+                std::time::UNIX_EPOCH + Duration::from_millis(event.at),
+            );
             let time = time.to_string();
             let time = time.get(11..19).unwrap_or_default();
-            let fields = if event.fields.is_empty() { String::new() } else { format!(": {}", event.fields) };
+            let fields =
+                if event.fields.is_empty() { String::new() } else { format!(": {}", event.fields) };
             style
                 .apply_to(plain(&format!("  {time}Z R{} {}{fields}", event.replica, event.meaning)))
                 .to_string()
@@ -230,10 +256,12 @@ fn cells(replica: &ReplicaInfo) -> [String; 10] {
         "voter" => "backup",
         other => other,
     };
-    let hears =
-        replica.hears.as_ref().map(|others| others.iter().map(|id| format!("R{id}")).collect::<Vec<_>>());
-    let hears =
-        hears.map_or("-".to_owned(), |it| if it.is_empty() { "none".to_owned() } else { it.join(" ") });
+    let hears = replica
+        .hears
+        .as_ref()
+        .map(|others| others.iter().map(|id| format!("R{id}")).collect::<Vec<_>>());
+    let hears = hears
+        .map_or("-".to_owned(), |it| if it.is_empty() { "none".to_owned() } else { it.join(" ") });
     [
         format!("R{}", replica.id),
         plain(role),
@@ -321,7 +349,8 @@ R1 is primary, epoch 4
     #[test]
     fn events_are_taken_whole_out_of_what_has_arrived() {
         let mut text =
-            b": nothing new\n\ndata: {\"first\":true,\"dev\":false,\"epoch\":7,\"settled\":true,".to_vec();
+            b": nothing new\n\ndata: {\"first\":true,\"dev\":false,\"epoch\":7,\"settled\":true,"
+                .to_vec();
         assert_eq!(next(&mut text), None);
         text.extend(b"\"replicas\":[],\"seconds\":[],\"events\":[]}\n\ndata: ");
         assert_eq!(next(&mut text).map(|update| update.epoch), Some(7));

@@ -213,9 +213,12 @@ impl<A: Publish> EventFeed<A> {
         let position = self.page.as_ref().map_or(through, |page| page.position.min(through));
         let order = |key: &str| keys::of_actor(A::NAME, key);
         let last = copied.as_ref().map(|cursor| order(&String::from_utf8_lossy(&cursor.0)));
-        let is_copied = |event: &Event| last.as_ref().is_none_or(|last| order(event.actor.key()) <= *last);
+        let is_copied =
+            |event: &Event| last.as_ref().is_none_or(|last| order(event.actor.key()) <= *last);
         let mut items = Vec::new();
-        for (position, event) in events.iter().filter(|(at, event)| *at <= position && is_copied(event)) {
+        for (position, event) in
+            events.iter().filter(|(at, event)| *at <= position && is_copied(event))
+        {
             let (key, time) = (event.actor.key().into(), event.system_time());
             items.push(if event.is_deletion() {
                 FeedItem::Deleted { key, position: *position, time }
@@ -226,7 +229,9 @@ impl<A: Publish> EventFeed<A> {
         if let Some(page) = self.page.take_if(|page| page.position == position) {
             return Ok(Some(with_page(items, page)));
         }
-        if !items.is_empty() || position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL {
+        if !items.is_empty()
+            || position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL
+        {
             return Ok(Some((items, FeedCursor { position, copied })));
         }
         self.scanned = position;
@@ -290,7 +295,8 @@ impl FromStr for FeedCursor {
     type Err = InvalidCursor;
 
     fn from_str(text: &str) -> Result<Self, InvalidCursor> {
-        let (position, copied) = text.split_once('.').map_or((text, None), |(at, rest)| (at, Some(rest)));
+        let (position, copied) =
+            text.split_once('.').map_or((text, None), |(at, rest)| (at, Some(rest)));
         let cursor = Self {
             position: position.parse().unwrap_or_default(),
             copied: copied.map(str::parse).transpose()?,

@@ -107,8 +107,8 @@ pub use handler::type_list::VisitActor;
 pub use handler::types::ActorType;
 pub use machine::Actors;
 pub use model::{
-    Actor, ActorError, ActorId, ActorLimits, DiskLimits, Effect, Encoded, Failure, GaveUp, InvalidPosition,
-    KEY_BYTES_MAX, Position, Publish, limits::PAGE_MAX,
+    Actor, ActorError, ActorId, ActorLimits, DiskLimits, Effect, Encoded, Failure, GaveUp,
+    InvalidPosition, KEY_BYTES_MAX, Position, Publish, limits::PAGE_MAX,
 };
 pub use state::{
     DeadLetter,
@@ -116,14 +116,16 @@ pub use state::{
 };
 pub use test_actor::TestActor;
 pub use wire::operation::{ActorOperation, ActorReply};
-pub use wire::overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer};
+pub use wire::overview::{
+    ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer,
+};
 pub use wire::stats::{EffectStats, MigrationStats, Stats};
 
 /// The items that most programs with actors need.
 pub mod prelude {
     pub use super::{
-        Actor, ActorContext, ActorError, ActorSystem, Actors, Attempt, Effect, EffectError, Effects, GaveUp,
-        Position, Publish, Watched,
+        Actor, ActorContext, ActorError, ActorSystem, Actors, Attempt, Effect, EffectError,
+        Effects, GaveUp, Position, Publish, Watched,
     };
     pub use crate::Cluster;
     pub use serde::{Deserialize, Serialize};

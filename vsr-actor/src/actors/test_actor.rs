@@ -120,7 +120,8 @@ impl<A: Actor> TestActor<A> {
     pub fn set_state(&mut self, state: &impl Serialize) {
         let (old, mut bytes) = (self.record.clone(), Vec::new());
         expect(encode(state, &mut bytes));
-        let mut record = ActorRecord { version: self.version, state: &bytes, ..ActorRecord::of(&old) };
+        let mut record =
+            ActorRecord { version: self.version, state: &bytes, ..ActorRecord::of(&old) };
         record.set_writer(self.version);
         self.store(&record);
     }
@@ -170,7 +171,8 @@ impl<A: Actor> TestActor<A> {
     /// If the time goes back after the first message, which it never does in a group, or is before 1970.
     #[track_caller]
     pub fn set_time(&mut self, time: SystemTime) {
-        let time = nanoseconds(time.duration_since(UNIX_EPOCH).expect("the time must not be before 1970"));
+        let time =
+            nanoseconds(time.duration_since(UNIX_EPOCH).expect("the time must not be before 1970"));
         assert!(
             self.op == 0 || time >= self.now,
             "time cannot go back: set the date before the first message"
@@ -221,7 +223,12 @@ impl<A: Actor> TestActor<A> {
         message: A::Message,
     ) -> Result<R, Failure> {
         let mut reply = Vec::new();
-        self.run(&self.encode_message(&message)?, Source::Caller(Caller::Current, &mut reply), None, None)?;
+        self.run(
+            &self.encode_message(&message)?,
+            Source::Caller(Caller::Current, &mut reply),
+            None,
+            None,
+        )?;
         decode(&reply).map_err(|error| Failure::unencodable::<R>(error.why))
     }
 
@@ -230,7 +237,11 @@ impl<A: Actor> TestActor<A> {
     ///
     /// # Errors
     /// As for [`request`](Self::request).
-    pub fn receive<B: Actor>(&mut self, sender: impl AsRef<str>, message: A::Message) -> Result<(), Failure> {
+    pub fn receive<B: Actor>(
+        &mut self,
+        sender: impl AsRef<str>,
+        message: A::Message,
+    ) -> Result<(), Failure> {
         check_active(A::introduced_in(&message).max(A::SINCE), self.version)?;
         let sender = ActorId::of::<B>(sender.as_ref());
         self.deliver(Some(&sender), &self.encode_message(&message)?)
@@ -260,7 +271,11 @@ impl<A: Actor> TestActor<A> {
         )
     }
 
-    pub(super) fn deliver(&mut self, sender: Option<&ActorId>, message: &[u8]) -> Result<(), Failure> {
+    pub(super) fn deliver(
+        &mut self,
+        sender: Option<&ActorId>,
+        message: &[u8],
+    ) -> Result<(), Failure> {
         self.run(message, Source::Stored(self.deployed), sender, None)
     }
 
@@ -284,7 +299,9 @@ impl<A: Actor> TestActor<A> {
     #[must_use]
     pub fn timers(&self) -> Vec<(String, SystemTime)> {
         let timers = ActorRecord::of(&self.record).timers.into_iter();
-        timers.map(|timer| (timer.name.into(), UNIX_EPOCH + Duration::from_nanos(timer.due))).collect()
+        timers
+            .map(|timer| (timer.name.into(), UNIX_EPOCH + Duration::from_nanos(timer.due)))
+            .collect()
     }
 
     /// Removes and returns the messages that were sent to actors of type `B`, in order, with the receivers' keys.
@@ -369,7 +386,9 @@ impl<A: Actor> TestActor<A> {
         let Requested { name, effect, is_cancelled } = self.waiting(id);
         assert!(*name == E::NAME, "the effect {id} is a {name:?}, not a {:?}", E::NAME);
         let (effect, ends_silently) = (decoded::<E>(effect), result.is_ok() || *is_cancelled);
-        let Some(message) = caught(|| effect.into_message(result)).map_err(|_| Failure::Panicked)? else {
+        let Some(message) =
+            caught(|| effect.into_message(result)).map_err(|_| Failure::Panicked)?
+        else {
             if ends_silently {
                 self.effects.remove(&id);
             }
@@ -379,7 +398,11 @@ impl<A: Actor> TestActor<A> {
         let mut bytes = Vec::new();
         encode_checked(&message, &mut bytes)?;
         // A group allows as much, because the message often contains the effect.
-        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max.saturating_mul(2))?;
+        at_most(
+            "message_bytes_max",
+            bytes.len() as u64,
+            self.limits.message_bytes_max.saturating_mul(2),
+        )?;
         self.effects.remove(&id);
         self.deliver(None, &bytes)
     }
@@ -395,7 +418,8 @@ impl<A: Actor> TestActor<A> {
     fn encode_message(&self, message: &A::Message) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::new();
         encode_checked(message, &mut bytes)?;
-        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max).map(|()| bytes)
+        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)
+            .map(|()| bytes)
     }
 
     fn run(
@@ -451,7 +475,9 @@ impl<A: Actor> TestActor<A> {
                 }
                 Output::Event(event) => self.events.push(event),
                 Output::Effect(name, effect) => {
-                    _ = self.effects.insert(position, Requested { name, effect, is_cancelled: false })
+                    _ = self
+                        .effects
+                        .insert(position, Requested { name, effect, is_cancelled: false })
                 }
                 Output::CancelEffect(id) => {
                     _ = self.effects.entry(id).and_modify(|it| it.is_cancelled = true)
@@ -475,9 +501,9 @@ fn expect(result: Result<(), Failure>) {
 }
 
 fn decoded<T: DeserializeOwned>(value: &Encoded) -> T {
-    value
-        .decode()
-        .unwrap_or_else(|error| panic!("another type than {} has the same `NAME`: {error}", type_name::<T>()))
+    value.decode().unwrap_or_else(|error| {
+        panic!("another type than {} has the same `NAME`: {error}", type_name::<T>())
+    })
 }
 
 impl<A> fmt::Debug for TestActor<A> {

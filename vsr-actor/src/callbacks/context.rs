@@ -163,7 +163,8 @@ impl<S: StateMachine> Context<S> {
         let next = self.submit(operation, move |reply| drop(tell.send(reply)));
         // The sender is dropped only if the session disappears with its replica. `map` runs in the server's
         // spawned work, because a panic in the session would also affect its other callers.
-        self.spawned.spawn(async move { outcome.await.ok().map(|reply| info_turn::<_, S>(map(reply))) });
+        self.spawned
+            .spawn(async move { outcome.await.ok().map(|reply| info_turn::<_, S>(map(reply))) });
         next
     }
 
@@ -213,7 +214,8 @@ impl<S: StateMachine> Context<S> {
     {
         let period = period.max(PERIOD_MIN);
         let at = self.clock.monotonic().after(period);
-        self.timers.start(at, Tick::Every(period, Box::new(move || info_turn::<_, S>(info.clone()))))
+        self.timers
+            .start(at, Tick::Every(period, Box::new(move || info_turn::<_, S>(info.clone()))))
     }
 
     /// Cancels a timer. Returns `true` if the timer was still pending.

@@ -21,7 +21,9 @@ use std::time::Duration;
 #[non_exhaustive]
 pub enum CallError {
     /// The mailbox is full. The message was not handled.
-    #[error("the mailbox is full: retry later, or use `call`, `cast` or `info`, which wait for capacity")]
+    #[error(
+        "the mailbox is full: retry later, or use `call`, `cast` or `info`, which wait for capacity"
+    )]
     Full,
     /// The mailbox stayed full until the timeout. The message was not handled.
     #[error("the mailbox stayed full for {waited:?}: retry later, or raise `mailboxes.calls`")]
@@ -65,7 +67,9 @@ impl CallError {
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {
-            Self::Full | Self::NoRoom { .. } | Self::Stopped | Self::NotAServer => Outcome::NotExecuted,
+            Self::Full | Self::NoRoom { .. } | Self::Stopped | Self::NotAServer => {
+                Outcome::NotExecuted
+            }
             Self::Timeout { .. } | Self::Unanswered => Outcome::Unknown,
             Self::Request(error) => error.outcome(),
         }

@@ -18,10 +18,15 @@ pub(crate) struct Hooks<M: StateMachine> {
 }
 
 /// Creates the server's mailbox, and runs its `init`.
-type Init<M> =
-    fn(M, ReplicaId, Clock, Arc<LocalClient<M>>) -> Boxed<'static, Result<Started<M>, ReplicaError>>;
+type Init<M> = fn(
+    M,
+    ReplicaId,
+    Clock,
+    Arc<LocalClient<M>>,
+) -> Boxed<'static, Result<Started<M>, ReplicaError>>;
 
-pub(crate) type SendReply<R> = fn(&mut dyn Any, ReplyTo<R>, Result<R, RequestError>, &mut dyn Replies<R>);
+pub(crate) type SendReply<R> =
+    fn(&mut dyn Any, ReplyTo<R>, Result<R, RequestError>, &mut dyn Replies<R>);
 
 /// A server whose `init` has succeeded.
 pub(crate) struct Started<M: StateMachine> {

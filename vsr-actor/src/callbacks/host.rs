@@ -1,7 +1,8 @@
 //! Runs a server's callbacks for the messages from its mailbox, its timers and its spawned work.
 
 use super::{
-    Context, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started, Stop, Turn, VsrServer,
+    Context, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started, Stop, Turn,
+    VsrServer,
 };
 use crate::{
     Callbacks, ReplicaError, Transport,
@@ -64,7 +65,9 @@ pub(crate) fn hooks_of<S: VsrServer>() -> &'static Hooks<S> {
     const {
         &Hooks {
             init: |server, id, clock, client| Box::pin(init(server, id, clock, client)),
-            send_reply: |server, to, reply, default| own::<S>(server).send_reply(to, reply, default),
+            send_reply: |server, to, reply, default| {
+                own::<S>(server).send_reply(to, reply, default)
+            },
         }
     }
 }
@@ -189,11 +192,21 @@ impl<M: VsrServer> Host for ServerHost<M> {
         let server = own::<M>(server);
         self.context.set_status(status);
         if std::mem::take(&mut self.continuing) {
-            self.call(Turn::new::<(), M, _>("handle_continue", M::handle_continue), server, now, telemetry)?;
+            self.call(
+                Turn::new::<(), M, _>("handle_continue", M::handle_continue),
+                server,
+                now,
+                telemetry,
+            )?;
         }
         self.run_sources(server, now, telemetry)?;
         if self.stop.is_none() && self.idle_at.take_if(|at| *at <= now).is_some() {
-            self.call(Turn::new::<(), M, _>("handle_idle", M::handle_idle), server, now, telemetry)?;
+            self.call(
+                Turn::new::<(), M, _>("handle_idle", M::handle_idle),
+                server,
+                now,
+                telemetry,
+            )?;
         }
         Ok(self.stop.is_some())
     }
@@ -270,7 +283,9 @@ impl<M: VsrServer> ServerHost<M> {
                 },
             },
             // An interval clones its info, which runs user code.
-            Source::Timers => panics::called("send_interval", || self.context.timers.take_due(now))?,
+            Source::Timers => {
+                panics::called("send_interval", || self.context.timers.take_due(now))?
+            }
             Source::Mailbox => self.received.take().or_else(|| self.mailbox.try_recv().ok()),
         })
     }
@@ -301,7 +316,12 @@ impl<M: VsrServer> ServerHost<M> {
         Ok(())
     }
 
-    async fn stop(&mut self, server: &mut M, error: Option<&ReplicaError>, telemetry: &mut Telemetry) {
+    async fn stop(
+        &mut self,
+        server: &mut M,
+        error: Option<&ReplicaError>,
+        telemetry: &mut Telemetry,
+    ) {
         let why = match (error, self.stop.take()) {
             (Some(error), _) => Stop::because(error),
             (None, Some(stop)) => stop,

@@ -229,7 +229,12 @@ pub trait HandleCall<C: Send + 'static>: VsrServer {
     /// - answer when an operation is committed, with [`Context::request`];
     /// - keep the token, and answer later from another callback or task;
     /// - drop the token, which returns [`CallError::Unanswered`] to the caller.
-    fn handle_call(&mut self, call: C, from: ReplyToken<Self::Answer>, ctx: &mut Context<Self>) -> Next;
+    fn handle_call(
+        &mut self,
+        call: C,
+        from: ReplyToken<Self::Answer>,
+        ctx: &mut Context<Self>,
+    ) -> Next;
 }
 
 /// Handles casts of type `C`. A cast is a message that gets no answer.

@@ -68,7 +68,11 @@ pub struct ServerRef<S: StateMachine> {
 }
 
 impl<S: StateMachine> ServerRef<S> {
-    pub(crate) fn new(queue: Option<mpsc::Sender<Turn>>, deadline: Duration, timers: Timers) -> Self {
+    pub(crate) fn new(
+        queue: Option<mpsc::Sender<Turn>>,
+        deadline: Duration,
+        timers: Timers,
+    ) -> Self {
         Self { queue, deadline, timers, server: PhantomData }
     }
 
@@ -159,7 +163,11 @@ impl<S: StateMachine> ServerRef<S> {
     ///
     /// # Errors
     /// The same as for [`cast`](Self::cast), and [`NoRoom`](CallError::NoRoom).
-    pub async fn cast_timeout<C: Send + 'static>(&self, cast: C, time: Duration) -> Result<(), CallError>
+    pub async fn cast_timeout<C: Send + 'static>(
+        &self,
+        cast: C,
+        time: Duration,
+    ) -> Result<(), CallError>
     where
         S: HandleCast<C>,
     {
@@ -194,7 +202,11 @@ impl<S: StateMachine> ServerRef<S> {
     ///
     /// # Errors
     /// The same as for [`info`](Self::info), and [`NoRoom`](CallError::NoRoom).
-    pub async fn info_timeout<I: Send + 'static>(&self, info: I, time: Duration) -> Result<(), CallError>
+    pub async fn info_timeout<I: Send + 'static>(
+        &self,
+        info: I,
+        time: Duration,
+    ) -> Result<(), CallError>
     where
         S: HandleInfo<I>,
     {
@@ -210,7 +222,10 @@ impl<S: StateMachine> ServerRef<S> {
     }
 
     async fn push_within(&self, turn: Turn, time: Duration) -> Result<(), CallError> {
-        self.timers.timeout(time, self.push(turn)).await.unwrap_or(Err(CallError::NoRoom { waited: time }))
+        self.timers
+            .timeout(time, self.push(turn))
+            .await
+            .unwrap_or(Err(CallError::NoRoom { waited: time }))
     }
 
     fn try_push(&self, turn: Turn) -> Result<(), CallError> {

@@ -157,7 +157,10 @@ impl<R: Send + 'static> Driver<R> {
     }
 
     /// Handles the deadlines and retries that are due.
-    fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady>>) -> (Notified, Released<R>) {
+    fn attend(
+        &mut self,
+        permit: Option<mpsc::OwnedPermit<SessionReady>>,
+    ) -> (Notified, Released<R>) {
         let session = self.session.clone();
         let now = Instant::now();
         let dead = session.state().notifications().is_none_or(mpsc::Sender::is_closed);
@@ -185,8 +188,8 @@ impl<R: Send + 'static> Driver<R> {
         };
         let (revoked, revoke_at) = state.queue.check_reservations(now);
         // A request may enter the empty window without a nudge, and must still be resent in time.
-        let mut due =
-            earlier(revoke_at, state.queue.earliest_deadline()).map(|_| after(now, self.backoff.wait()));
+        let mut due = earlier(revoke_at, state.queue.earliest_deadline())
+            .map(|_| after(now, self.backoff.wait()));
         if let Some(oldest) = state.queue.oldest() {
             let at = after(self.last_sign.max(oldest), self.backoff.wait());
             due = Some(at);
@@ -216,7 +219,8 @@ impl<R: Send + 'static> Driver<R> {
         if let Some(patience) = self.patience {
             let waits_since = self.last_sign.max(oldest);
             let activity = self.endpoints.borrow()[self.current].activity.clone();
-            self.moved_at = self.moved_at.max(activity.and_then(|it| it.moved_for_requests(waits_since)));
+            self.moved_at =
+                self.moved_at.max(activity.and_then(|it| it.moved_for_requests(waits_since)));
             let quiet_since = self.moved_at.map_or(waits_since, |moved| moved.max(waits_since));
             let mut state = self.session.state();
             is_returned = state.resend_returned();
@@ -294,7 +298,9 @@ impl<R: Send + 'static> Driver<R> {
             let endpoints = self.endpoints.borrow();
             let other = match self.preference {
                 Preference::Only(_) => None,
-                _ => next_open(self.current, endpoints.len(), |index| endpoints[index].queue.is_some()),
+                _ => next_open(self.current, endpoints.len(), |index| {
+                    endpoints[index].queue.is_some()
+                }),
             };
             let index = other.unwrap_or(self.current);
             (index, endpoints[index].queue.clone(), endpoints[index].started.map(|(view, _)| view))
@@ -314,7 +320,9 @@ impl<R: Send + 'static> Driver<R> {
                     && endpoint.started == latest(&endpoints)
             };
             let view = |index: usize| endpoints[index].started.map(|(view, _)| view);
-            self.best.filter(up_to_date).map(|index| (index, endpoints[index].queue.clone(), view(index)))
+            self.best
+                .filter(up_to_date)
+                .map(|index| (index, endpoints[index].queue.clone(), view(index)))
         };
         let Some((index, queue, view)) = found else {
             self.return_at = Some(after(now, self.return_after));

@@ -63,7 +63,11 @@ pub(super) fn primary_hint(endpoints: &[Endpoint], only: Option<usize>) -> Optio
 
 /// The latest view that an open endpoint has seen start, and its primary.
 pub(crate) fn latest(endpoints: &[Endpoint]) -> Option<(ViewNumber, ReplicaId)> {
-    endpoints.iter().filter(|endpoint| endpoint.queue.is_some()).filter_map(|endpoint| endpoint.started).max()
+    endpoints
+        .iter()
+        .filter(|endpoint| endpoint.queue.is_some())
+        .filter_map(|endpoint| endpoint.started)
+        .max()
 }
 
 /// The version of the state machine that is active, if a replica knows it.
@@ -72,7 +76,11 @@ pub(crate) fn version(endpoints: &[Endpoint]) -> Option<u32> {
 }
 
 /// Returns the next open replica after `current`, which is `current` itself if no other one is open.
-pub(crate) fn next_open(current: usize, replicas: usize, open: impl Fn(usize) -> bool) -> Option<usize> {
+pub(crate) fn next_open(
+    current: usize,
+    replicas: usize,
+    open: impl Fn(usize) -> bool,
+) -> Option<usize> {
     (1..=replicas).map(|step| (current + step) % replicas).find(|index| open(*index))
 }
 
@@ -104,8 +112,10 @@ impl EndpointGuard {
         queue: mpsc::Sender<SessionReady>,
         reads: mpsc::Sender<ReadJob>,
     ) -> Self {
-        endpoints.send_modify(|endpoints| (endpoints[index].id, endpoints[index].failed) = (id, None));
-        let keeper = Self { endpoints, index, own: queue.downgrade(), started: None, version: None };
+        endpoints
+            .send_modify(|endpoints| (endpoints[index].id, endpoints[index].failed) = (id, None));
+        let keeper =
+            Self { endpoints, index, own: queue.downgrade(), started: None, version: None };
         keeper.set(Some(queue), Some(reads));
         keeper
     }
@@ -114,7 +124,8 @@ impl EndpointGuard {
     pub(crate) fn announce(&mut self, view: ViewNumber, primary: ReplicaId) {
         if self.started != Some((view, primary)) {
             self.started = Some((view, primary));
-            self.endpoints.send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
+            self.endpoints
+                .send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
         }
     }
 
@@ -158,7 +169,10 @@ impl Drop for EndpointGuard {
     fn drop(&mut self) {
         // Do not close an endpoint that the restarted replica has opened meanwhile.
         let own = self.own.upgrade().is_some_and(|own| {
-            self.endpoints.borrow()[self.index].queue.as_ref().is_some_and(|queue| queue.same_channel(&own))
+            self.endpoints.borrow()[self.index]
+                .queue
+                .as_ref()
+                .is_some_and(|queue| queue.same_channel(&own))
         });
         if own {
             self.set(None, None);

@@ -34,17 +34,29 @@ impl<R> LateReplies<R> {
     /// Stores the receiver of a reply, unless the request already has one. Returns the receiver that is no
     /// longer kept.
     #[must_use]
-    pub(super) fn keep_reply(&mut self, serial: u64, reply: ReplyReceiver<R>) -> Option<ReplyReceiver<R>> {
+    pub(super) fn keep_reply(
+        &mut self,
+        serial: u64,
+        reply: ReplyReceiver<R>,
+    ) -> Option<ReplyReceiver<R>> {
         if self.replies.contains(serial) || self.errors.contains_key(&serial) {
             return Some(reply);
         }
         self.replies.insert(serial, reply);
-        if self.replies.len() > self.max { self.replies.remove(self.replies.oldest()?) } else { None }
+        if self.replies.len() > self.max {
+            self.replies.remove(self.replies.oldest()?)
+        } else {
+            None
+        }
     }
 
     /// Stores the error of a request. Returns the receiver that is no longer kept.
     #[must_use]
-    pub(super) fn keep_error(&mut self, serial: u64, error: RequestError) -> Option<ReplyReceiver<R>> {
+    pub(super) fn keep_error(
+        &mut self,
+        serial: u64,
+        error: RequestError,
+    ) -> Option<ReplyReceiver<R>> {
         self.errors.insert(serial, error);
         if self.errors.len() > self.max
             && let Some((oldest, _)) = self.errors.pop_first()

@@ -101,9 +101,11 @@ impl<M: StateMachine> Client<M> {
     ) -> Self {
         // The driver must use the clock of its runtime, wherever this is called from.
         let _entered = runtime.enter();
-        let session = Session::new(config.replicated.window as usize, config.limits.operation_bytes_max);
+        let session =
+            Session::new(config.replicated.window as usize, config.limits.operation_bytes_max);
         let client = ClientConfig { seed: config.client.seed.or(config.seed), ..config.client };
-        let route = ReadRoute { endpoints: endpoints.clone(), only: preference.only(), config: client };
+        let route =
+            ReadRoute { endpoints: endpoints.clone(), only: preference.only(), config: client };
         let driver = Driver::new(session.clone(), endpoints, preference, client, custom);
         let driver: Work = Box::pin(driver.run());
         let driver = runtime.spawn(driver).abort_handle();
@@ -182,8 +184,14 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// See [`RequestError`]. [`outcome`](RequestError::outcome) returns whether the operation may have been
     /// executed.
-    #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would hold the operation twice")]
-    pub fn request(&self, operation: M::Operation) -> impl Future<Output = Result<M::Reply, RequestError>> {
+    #[expect(
+        clippy::manual_async_fn,
+        reason = "the future of an `async fn` would hold the operation twice"
+    )]
+    pub fn request(
+        &self,
+        operation: M::Operation,
+    ) -> impl Future<Output = Result<M::Reply, RequestError>> {
         async move {
             let (span, since) = (RequestSpan::new(self.trace.as_ref()), Instant::now());
             if M::VERSION > 0 && self.usable_version(M::introduced_in(&operation)).is_err() {
@@ -191,7 +199,8 @@ impl<M: StateMachine> Client<M> {
                 Box::pin(self.await_version(M::introduced_in(&operation), since)).await?;
             }
             let (waiting, reply) = Waiting::caller();
-            let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), None, since, span.as_deref());
+            let queued =
+                self.enqueue(operation, ReplyTo::Waiter(waiting), None, since, span.as_deref());
             let (_, _cancels_on_drop) = queued.map_err(|(_, error)| error)?;
             reply.await
         }
@@ -231,7 +240,12 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// The same as for [`submit`](Self::submit).
     pub fn try_submit(&self, operation: M::Operation) -> Result<Ticket<M::Reply>, RequestError> {
-        self.ticket_for(operation, self.try_claim()?, Instant::now(), RequestSpan::new(self.trace.as_ref()))
+        self.ticket_for(
+            operation,
+            self.try_claim()?,
+            Instant::now(),
+            RequestSpan::new(self.trace.as_ref()),
+        )
     }
 
     /// Like [`try_submit`](Self::try_submit), but the reply goes to `to`.
@@ -258,7 +272,8 @@ impl<M: StateMachine> Client<M> {
         span: Option<Box<RequestSpan>>,
     ) -> Result<Ticket<M::Reply>, RequestError> {
         let (waiting, reply) = Waiting::caller();
-        let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), Some(place), since, span.as_deref());
+        let queued =
+            self.enqueue(operation, ReplyTo::Waiter(waiting), Some(place), since, span.as_deref());
         let (id, _) = queued.map_err(|(_, error)| error)?;
         Ok(Ticket::new(reply, id, false, self.owner.clone()).within(span))
     }
@@ -296,8 +311,10 @@ impl<M: StateMachine> Client<M> {
         if bytes > bytes_max {
             return Err(RequestError::TooLarge { bytes, bytes_max });
         }
-        encoded
-            .map_err(|PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why })?;
+        encoded.map_err(|PayloadError { wanted, why }| RequestError::Unreadable {
+            operation: wanted,
+            why,
+        })?;
         Ok(store(&scratch.0))
     }
 
@@ -305,12 +322,17 @@ impl<M: StateMachine> Client<M> {
     async fn await_version(&self, needed: u32, since: Instant) -> Result<(), RequestError> {
         let mut endpoints = self.route.endpoints.clone();
         let is_active = async {
-            endpoints.wait_for(|endpoints| Self::usable(needed, version(endpoints)).is_ok()).await.is_ok()
+            endpoints
+                .wait_for(|endpoints| Self::usable(needed, version(endpoints)).is_ok())
+                .await
+                .is_ok()
         };
         match self.owner.timers.timeout_at(after(since, self.deadline), is_active).await {
             Some(true) => Ok(()),
             Some(false) => Err(RequestError::Stopped { outcome: Outcome::NotExecuted }),
-            None if self.route.config.is_remote && version(&self.route.endpoints.borrow()).is_none() => {
+            None if self.route.config.is_remote
+                && version(&self.route.endpoints.borrow()).is_none() =>
+            {
                 let refused = self.owner.session.state().refused.clone();
                 let no_primary = RequestError::NoPrimary { waited: self.deadline, hint: None };
                 Err(refused.map_or(no_primary, |reason| RequestError::Refused { reason }))
@@ -325,7 +347,10 @@ impl<M: StateMachine> Client<M> {
 
     /// Returns the active version, if an operation that was introduced in `needed` can be encoded now.
     fn usable_version(&self, needed: u32) -> Result<u32, RequestError> {
-        Self::usable(needed, if M::VERSION > 0 { version(&self.route.endpoints.borrow()) } else { Some(0) })
+        Self::usable(
+            needed,
+            if M::VERSION > 0 { version(&self.route.endpoints.borrow()) } else { Some(0) },
+        )
     }
 
     fn usable(needed: u32, known: Option<u32>) -> Result<u32, RequestError> {
@@ -333,14 +358,23 @@ impl<M: StateMachine> Client<M> {
         // until its version is known.
         let needed = if known.is_none() { needed.max(M::NAMED_SINCE.unwrap_or(0)) } else { needed };
         let in_force = known.unwrap_or(0);
-        if needed > in_force { Err(RequestError::NotInForce { needed, in_force }) } else { Ok(in_force) }
+        if needed > in_force {
+            Err(RequestError::NotInForce { needed, in_force })
+        } else {
+            Ok(in_force)
+        }
     }
 }
 
 impl<M: StateMachine> Clone for Client<M> {
     fn clone(&self) -> Self {
         let Self { owner, route, deadline, trace } = self;
-        Self { owner: owner.clone(), route: route.clone(), deadline: *deadline, trace: trace.clone() }
+        Self {
+            owner: owner.clone(),
+            route: route.clone(),
+            deadline: *deadline,
+            trace: trace.clone(),
+        }
     }
 }
 

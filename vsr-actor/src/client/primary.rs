@@ -59,8 +59,8 @@ impl PrimaryChanges {
     pub(crate) fn new(endpoints: EndpointsView, only: Option<usize>) -> Self {
         let mut told = None;
         Self(Changes::new(endpoints.into_inner(), move |endpoints: &Vec<Endpoint>| {
-            let news =
-                primary_hint(endpoints, only).filter(|hint| told.is_none_or(|view| view < hint.view))?;
+            let news = primary_hint(endpoints, only)
+                .filter(|hint| told.is_none_or(|view| view < hint.view))?;
             told = Some(news.view);
             Some(news)
         }))

@@ -131,7 +131,11 @@ impl<M: StateMachine> Client<M> {
 
     /// Runs a query at the first replica that has applied `op`, and returns that replica's last operation.
     /// Unlike `query_after`, it costs an idle group no messages, however long it waits.
-    pub(crate) async fn query_once_applied<Q>(&self, op: OpNumber, query: Q) -> Result<OpNumber, RequestError>
+    pub(crate) async fn query_once_applied<Q>(
+        &self,
+        op: OpNumber,
+        query: Q,
+    ) -> Result<OpNumber, RequestError>
     where
         M: Query<Q>,
         Q: Clone + Send + Sync + 'static,

@@ -83,7 +83,9 @@ impl TimeoutContext {
     /// Returns the error for a request that may have been executed.
     fn unknown(&self, waited: Duration, request: RequestId) -> RequestError {
         match self.failure.clone() {
-            Some((replica, reason)) => RequestError::ReplicaFailed { waited, request, replica, reason },
+            Some((replica, reason)) => {
+                RequestError::ReplicaFailed { waited, request, replica, reason }
+            }
             None => RequestError::Deadline { waited, request },
         }
     }
@@ -94,7 +96,9 @@ impl TimeoutContext {
             return RequestError::Refused { reason };
         }
         match refusal.or(self.refusal) {
-            Some(Refusal::Overloaded | Refusal::OutsideWindow) => RequestError::Overloaded { waited },
+            Some(Refusal::Overloaded | Refusal::OutsideWindow) => {
+                RequestError::Overloaded { waited }
+            }
             Some(Refusal::NoPrimary | Refusal::TooLarge | Refusal::Behind) | None => {
                 RequestError::NoPrimary { waited, hint: self.hint }
             }
@@ -267,7 +271,8 @@ impl<R> RequestQueue<R> {
             // The next calls may be futures of the same task, so they are woken without reservations.
             released = self.refill_with(released, false);
         }
-        self.watched = self.watched.or_else(|| Some((*self.reserved.first()?, now + self.patience)));
+        self.watched =
+            self.watched.or_else(|| Some((*self.reserved.first()?, now + self.patience)));
         (released, self.watched.map(|(_, at)| at))
     }
 
@@ -379,7 +384,9 @@ impl<R> RequestQueue<R> {
     }
 
     fn first_rejected(&self) -> Option<usize> {
-        self.has_rejected.then(|| self.window.iter().position(|request| request.is_rejected)).flatten()
+        self.has_rejected
+            .then(|| self.window.iter().position(|request| request.is_rejected))
+            .flatten()
     }
 
     /// Returns whether a rejected request is the next one of the session.
@@ -391,7 +398,9 @@ impl<R> RequestQueue<R> {
     /// waits for the outcome of that one.
     pub(super) fn reject(&mut self, number: u64, rejection: Rejection) -> Released<R> {
         let mut released = Released::default();
-        let Some(request) = self.index(number).map(|index| &mut self.window[index]) else { return released };
+        let Some(request) = self.index(number).map(|index| &mut self.window[index]) else {
+            return released;
+        };
         if request.may_be_proposed() {
             request.is_contested = !request.answered;
             return released;
@@ -417,10 +426,17 @@ impl<R> RequestQueue<R> {
     /// and its number is free again. Any other request is still sent until it is answered. Its caller
     /// learns that the outcome is unknown, and its reply is kept. `sent` is lowered by the removed
     /// requests that were among the first `sent`.
-    pub(super) fn expire(&mut self, now: Instant, context: &TimeoutContext, sent: &mut usize) -> Released<R> {
+    pub(super) fn expire(
+        &mut self,
+        now: Instant,
+        context: &TimeoutContext,
+        sent: &mut usize,
+    ) -> Released<R> {
         let mut released = Released::default();
         while let Some(waiter) = self.backlog.pop_expired(now) {
-            released.reject(waiter, |request| RequestError::Overloaded { waited: now - request.submitted });
+            released.reject(waiter, |request| RequestError::Overloaded {
+                waited: now - request.submitted,
+            });
         }
         if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
             return released;
@@ -440,7 +456,12 @@ impl<R> RequestQueue<R> {
             request.deadline = None;
             let waited = now - request.submitted;
             if index >= unsent {
-                fail(request, context.not_executed(waited, request.refusal), late_replies, &mut released);
+                fail(
+                    request,
+                    context.not_executed(waited, request.refusal),
+                    late_replies,
+                    &mut released,
+                );
                 *sent -= usize::from(index < was_sent);
                 return false;
             }
@@ -450,7 +471,9 @@ impl<R> RequestQueue<R> {
                     request.to = Some(ReplyTo::Waiter(waiting));
                     released.outdated.extend(late_replies.keep_reply(request.serial, late));
                 }
-                released.errors.push((to, context.unknown(waited, RequestId::new(*client, request.serial))));
+                released
+                    .errors
+                    .push((to, context.unknown(waited, RequestId::new(*client, request.serial))));
             }
             true
         });
@@ -469,7 +492,8 @@ impl<R> RequestQueue<R> {
         let late_replies = &mut self.late_replies;
         // A session's requests are executed in order. All before an answered one were executed, and none
         // after one that was not.
-        let mut executed = self.window.iter().rposition(|it| it.answered).map_or(0, |index| index + 1);
+        let mut executed =
+            self.window.iter().rposition(|it| it.answered).map_or(0, |index| index + 1);
         let mut was_not_executed = false;
         self.window.retain_mut(|request| {
             let is_open = executed == 0;
@@ -502,7 +526,11 @@ impl<R> RequestQueue<R> {
         let window = take(&mut self.window).into_iter().map(Waiter::Request);
         for waiter in window.chain(std::iter::from_fn(|| Some(self.backlog.pop_first()?.1))) {
             released.reject(waiter, |request| RequestError::Stopped {
-                outcome: if request.may_be_proposed() { Outcome::Unknown } else { Outcome::NotExecuted },
+                outcome: if request.may_be_proposed() {
+                    Outcome::Unknown
+                } else {
+                    Outcome::NotExecuted
+                },
             });
         }
         released

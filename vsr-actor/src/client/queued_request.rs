@@ -108,7 +108,9 @@ impl<R> QueuedRequest<R> {
 
     /// Copies the operation out of the block that it shares with other requests.
     pub(super) fn unshare(&mut self) {
-        if !std::mem::replace(&mut self.is_unshared, true) && self.operation.len() <= SHARED_BYTES_MAX {
+        if !std::mem::replace(&mut self.is_unshared, true)
+            && self.operation.len() <= SHARED_BYTES_MAX
+        {
             self.operation = Bytes::copy_from_slice(&self.operation);
         }
     }

@@ -36,7 +36,9 @@ use vsr_core::{OpNumber, ReadKind, Refusal};
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Token(OpNumber);
 
@@ -190,7 +192,8 @@ pub(crate) fn finish_read<T: Send + 'static>(
         Ok(Answering::Now(answer)) => send(Ok(Ok(answer))),
         Ok(Answering::Later(answer)) => {
             // Boxed, so that tokio's task code is compiled only once.
-            let waiting: Boxed<'static, ()> = Box::pin(async move { send(caught_future(answer).await) });
+            let waiting: Boxed<'static, ()> =
+                Box::pin(async move { send(caught_future(answer).await) });
             tokio::spawn(waiting);
         }
         Err(panic) => send(Err(panic)),
@@ -214,7 +217,10 @@ impl ReadJob {
     }
 
     /// Creates a job and the receiver for its result.
-    pub(crate) fn new<M, T, F>(kind: Option<ReadKind>, read: Arc<F>) -> (Self, oneshot::Receiver<Attempt<T>>)
+    pub(crate) fn new<M, T, F>(
+        kind: Option<ReadKind>,
+        read: Arc<F>,
+    ) -> (Self, oneshot::Receiver<Attempt<T>>)
     where
         T: Send + 'static,
         F: Fn(&M) -> T + Send + Sync + 'static,
@@ -222,7 +228,11 @@ impl ReadJob {
     {
         let (to, outcome) = oneshot::channel();
         (
-            Self { kind, waits_for: OpNumber(0), work: Box::new(Typed { read, to, machine: PhantomData }) },
+            Self {
+                kind,
+                waits_for: OpNumber(0),
+                work: Box::new(Typed { read, to, machine: PhantomData }),
+            },
             outcome,
         )
     }

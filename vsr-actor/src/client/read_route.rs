@@ -37,7 +37,8 @@ impl ReadRoute {
         let (endpoint, latest) = (&endpoints[index], latest(endpoints));
         let quiet_since = quiet_since(endpoint, at);
         let is_left_behind = latest > view && latest > endpoint.started && quiet_since == at;
-        let is_patient = Instant::now() < after(quiet_since, self.config.patience()?) && !is_left_behind;
+        let is_patient =
+            Instant::now() < after(quiet_since, self.config.patience()?) && !is_left_behind;
         endpoint.reads.clone().filter(|_| is_patient).map(|queue| (index, queue))
     }
 

@@ -62,7 +62,10 @@ pub(crate) struct Reader<'a> {
 
 impl Reader<'_> {
     /// Sends a new job to one replica after the other, until one serves it or the deadline passes.
-    pub(crate) async fn run<T>(self, new_job: NewJob<'_, T>) -> Result<(T, OpNumber), RequestError> {
+    pub(crate) async fn run<T>(
+        self,
+        new_job: NewJob<'_, T>,
+    ) -> Result<(T, OpNumber), RequestError> {
         let begun = Instant::now();
         let deadline = after(begun, self.deadline);
         let (session, timers) = (self.session, self.timers);
@@ -74,15 +77,20 @@ impl Reader<'_> {
         loop {
             let (found, is_patient) = {
                 let endpoints = endpoints.borrow_and_update();
-                let open = last.filter(|index| attempts.is_open(*index) && !attempts.is_long_poll).zip(asked);
-                let kept = open.and_then(|(index, asked)| self.route.keep(&endpoints, index, asked));
+                let open = last
+                    .filter(|index| attempts.is_open(*index) && !attempts.is_long_poll)
+                    .zip(asked);
+                let kept =
+                    open.and_then(|(index, asked)| self.route.keep(&endpoints, index, asked));
                 let is_patient = kept.is_some();
                 if !is_patient {
                     let now = if last.is_none() { begun } else { Instant::now() };
                     asked = self.route.config.is_remote.then(|| Asked::at(now, &endpoints));
                 }
                 (
-                    kept.or_else(|| self.route.choose(&endpoints, session.preferred_replica(), last)),
+                    kept.or_else(|| {
+                        self.route.choose(&endpoints, session.preferred_replica(), last)
+                    }),
                     is_patient,
                 )
             };
@@ -96,7 +104,9 @@ impl Reader<'_> {
                     attempts.ask(index, queue, new_job).await?;
                     loop {
                         match attempts.next().await {
-                            (from, Some(Attempt::Seen(value, op))) => return Some(Ok((from, value, op))),
+                            (from, Some(Attempt::Seen(value, op))) => {
+                                return Some(Ok((from, value, op)));
+                            }
                             (_, Some(Attempt::Failed(error))) => return Some(Err(error)),
                             (_, Some(Attempt::Refused(reason))) => refusal = Some(reason),
                             (from, Some(Attempt::Started(outcome))) => {
@@ -117,7 +127,10 @@ impl Reader<'_> {
             }
             // The session is closed if its runtime has shut down, and then there are no timers.
             if session.is_closed()
-                || timers.timeout_at(retry_at, endpoints.changed()).await.is_some_and(|it| it.is_err())
+                || timers
+                    .timeout_at(retry_at, endpoints.changed())
+                    .await
+                    .is_some_and(|it| it.is_err())
             {
                 return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });
             }
@@ -128,8 +141,10 @@ impl Reader<'_> {
                 if let Some(reason) = session.refusal() {
                     return Err(RequestError::Refused { reason });
                 }
-                let (waited, hint) = (begun.elapsed(), primary_hint(&endpoints.borrow(), self.route.only));
-                let is_moving = |index: usize| quiet_since(&endpoints.borrow()[index], begun) > begun;
+                let (waited, hint) =
+                    (begun.elapsed(), primary_hint(&endpoints.borrow(), self.route.only));
+                let is_moving =
+                    |index: usize| quiet_since(&endpoints.borrow()[index], begun) > begun;
                 return Err(match refusal {
                     None if last.is_some_and(is_moving) => RequestError::Overloaded { waited },
                     Some(Refusal::Overloaded) => RequestError::Overloaded { waited },

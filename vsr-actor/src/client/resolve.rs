@@ -63,7 +63,8 @@ impl<R> SessionOwner<R> {
     fn reclaim(self: &Arc<Self>, request: RequestId) -> Result<Ticket<R>, RequestError> {
         let reply = {
             let mut state = self.session.state();
-            let serial = request.serial_at(state.queue.client()).ok_or(RequestError::Foreign { request })?;
+            let serial =
+                request.serial_at(state.queue.client()).ok_or(RequestError::Foreign { request })?;
             match state.queue.late_replies.find(serial) {
                 Found::Reply(reply) => reply,
                 Found::Error(error) => return Err(error),

@@ -182,12 +182,13 @@ impl<R> Session<R> {
             let stopped = RequestError::Stopped { outcome: Outcome::NotExecuted };
             return Err((request.to.unwrap_or(ReplyTo::Nobody), stopped));
         }
-        let (serial, is_urgent) = (state.queue.next_serial(), state.driver_would_miss(request.deadline));
+        let (serial, is_urgent) =
+            (state.queue.next_serial(), state.driver_would_miss(request.deadline));
         request.serial = serial;
         let is_waiting = state.queue.push(request, place.map(std::mem::forget).is_some());
         let id = RequestId::new(state.queue.client(), serial);
-        let is_stuck =
-            state.notify(self, None) == Notified::Full || (state.id.is_none() && !state.registering);
+        let is_stuck = state.notify(self, None) == Notified::Full
+            || (state.id.is_none() && !state.registering);
         drop(state);
         if is_urgent || is_stuck {
             self.nudge.notify_one();
@@ -375,7 +376,8 @@ impl<R> SessionState<R> {
             let queued = self.queue.at(self.sent);
             self.sent += 1;
             if !queued.answered {
-                let origin = Origin::Request { session, request, acked_below, checksum: queued.checksum };
+                let origin =
+                    Origin::Request { session, request, acked_below, checksum: queued.checksum };
                 into.push(Request {
                     origin,
                     operation: queued.operation.clone(),
@@ -428,7 +430,10 @@ impl<R> SessionState<R> {
 
     /// Changes the current replica. Returns the previous sender.
     #[must_use]
-    pub(super) fn set_notifications(&mut self, new: Option<Notifications>) -> Option<Notifications> {
+    pub(super) fn set_notifications(
+        &mut self,
+        new: Option<Notifications>,
+    ) -> Option<Notifications> {
         self.connection = self.connection.wrapping_add(1);
         self.notified = false;
         std::mem::replace(&mut self.notifications, new)
@@ -462,7 +467,13 @@ fn draw_client() -> ClientId {
 }
 
 impl<R: Send + 'static> Source for Session<R> {
-    fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool) {
+    fn take(
+        &self,
+        connection: u32,
+        max: usize,
+        bytes: &mut usize,
+        into: &mut Vec<Request>,
+    ) -> (Stamp, bool) {
         let mut state = self.state();
         let is_current = state.connection == connection;
         if is_current {
@@ -519,7 +530,8 @@ impl<R: Send + 'static> Source for Session<R> {
             return None;
         }
         // The driver retries after a refusal when its timer expires, not at once.
-        let mut needs_driver = !matches!(report, Report::Refused(..) | Report::RegistrationRefused(_));
+        let mut needs_driver =
+            !matches!(report, Report::Refused(..) | Report::RegistrationRefused(_));
         match report {
             Report::Registered(id) if state.id.is_none() => {
                 (state.id, state.registering) = (Some(id), false);
@@ -542,7 +554,9 @@ impl<R: Send + 'static> Source for Session<R> {
             }
             // A lost registration is repeated only at the driver's next attempt. Repeating it at once would
             // loop forever if that attempt is what replaced it.
-            Report::Lost(numbers) => numbers.into_iter().for_each(|number| state.queue.copy_lost(number)),
+            Report::Lost(numbers) => {
+                numbers.into_iter().for_each(|number| state.queue.copy_lost(number))
+            }
             Report::Evicted { saw_all, returned } => {
                 returned.into_iter().for_each(|number| state.queue.copy_returned(number, None));
                 released = state.start_over(saw_all.then_some(stamp.connection));

@@ -33,7 +33,13 @@ impl FailedRequests {
 pub(crate) trait Source: Send + Sync {
     /// Copies up to `max` requests of one session, and stops once they have used up `bytes`. Also returns
     /// whether more are left.
-    fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool);
+    fn take(
+        &self,
+        connection: u32,
+        max: usize,
+        bytes: &mut usize,
+        into: &mut Vec<Request>,
+    ) -> (Stamp, bool);
 
     /// Returns how many requests are left to take.
     fn unsent(&self) -> usize;

@@ -74,7 +74,8 @@ impl Fixture {
     }
 
     pub(crate) fn register(&mut self, number: u64) {
-        self.home_has(&[0]).notify(Report::Registered(SessionId { slot: 0, number: OpNumber(number) }));
+        self.home_has(&[0])
+            .notify(Report::Registered(SessionId { slot: 0, number: OpNumber(number) }));
     }
 
     /// The same, whatever it is.
@@ -128,7 +129,10 @@ fn a_request_that_is_too_large_for_the_replica_fails_and_the_session_continues()
     let mut large = home.submit(20);
     home.register(1);
     fail(home.home_has(&[1]).report(too_large(1)));
-    assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
+    assert_eq!(
+        large.try_recv(),
+        Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX }))
+    );
     assert!(home.session.state().queue.is_empty());
     let mut small = home.submit(5);
     // The session is the same, because no replica has seen the number.
@@ -143,7 +147,10 @@ fn requests_behind_a_rejected_one_move_to_a_new_session_once_those_before_it_are
     home.register(1);
     let of = home.home_has(&[1, 2, 3]);
     fail(of.report(too_large(2)));
-    assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
+    assert_eq!(
+        large.try_recv(),
+        Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX }))
+    );
     home.session.state().resend();
     tell(home.session.state().leave_blocked_session());
     complete(&home.home_has(&[1]), 1, 3, 7);
@@ -242,7 +249,9 @@ fn a_dropped_notification_is_repeated_and_an_old_endpoint_gets_no_requests() {
     let (queue, mut moved) = mpsc::channel(16);
     drop(home.session.state().set_notifications(Some(queue)));
     let mut requests = Vec::new();
-    assert!(old.take(16, &mut 1000, &mut requests).is_some() && !old.has_more() && requests.is_empty());
+    assert!(
+        old.take(16, &mut 1000, &mut requests).is_some() && !old.has_more() && requests.is_empty()
+    );
     assert_eq!(home.session.state().notify(&home.session, None), Notified::Done);
     let mut notification = moved.try_recv().expect("it notifies the new endpoint");
     assert!(notification.take(16, &mut 1000, &mut requests).is_some() && requests.len() == 1);
@@ -282,7 +291,9 @@ fn unexecuted_requests_that_only_one_replica_received_move_to_the_next_session()
 fn an_eviction_gives_unknown_outcomes_if_the_replica_may_have_missed_commits() {
     let (home, mut replies, of) = two_under_way();
     fail(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
-    assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
+    assert!(
+        replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted)))
+    );
     assert!(home.session.state().queue.is_empty());
 }
 
@@ -296,7 +307,9 @@ fn an_eviction_gives_unknown_outcomes_for_requests_also_sent_to_another_replica(
     let mut third = home.submit(1);
     let of = home.home_has(&[1, 2, 3]);
     fail(of.report(Report::Evicted { saw_all: true, returned: Vec::new() }));
-    assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
+    assert!(
+        replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted)))
+    );
     assert!(third.try_recv().is_err(), "the second home alone had it: it is sent again");
     at_the_first.notify(Report::Lost(vec![1, 2]));
     home.register(2);

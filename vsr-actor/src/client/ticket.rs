@@ -60,7 +60,14 @@ impl<R> Ticket<R> {
         named: bool,
         owner: Arc<SessionOwner<R>>,
     ) -> Self {
-        Self { reply: Some(reply), id, named: AtomicBool::new(named), owner, span: None, timer: None }
+        Self {
+            reply: Some(reply),
+            id,
+            named: AtomicBool::new(named),
+            owner,
+            span: None,
+            timer: None,
+        }
     }
 
     pub(super) fn within(mut self, span: Option<Box<RequestSpan>>) -> Self {

@@ -49,7 +49,8 @@ impl Serialize for Written<'_> {
             Self::Array16(bytes) => serializer.serialize_u128(u128::from_le_bytes(*bytes)),
             Self::Array32(bytes) => {
                 let (halves, _) = bytes.as_chunks();
-                (u128::from_le_bytes(halves[0]), u128::from_le_bytes(halves[1])).serialize(serializer)
+                (u128::from_le_bytes(halves[0]), u128::from_le_bytes(halves[1]))
+                    .serialize(serializer)
             }
         }
     }
@@ -57,7 +58,8 @@ impl Serialize for Written<'_> {
 
 /// Returns whether a `T` may be one of the three types. It avoids generating code for most others.
 pub(super) const fn may_be_read<T>() -> bool {
-    size_of::<T>() == size_of::<Vec<u8>>() || (align_of::<T>() == 1 && matches!(size_of::<T>(), 16 | 32))
+    size_of::<T>() == size_of::<Vec<u8>>()
+        || (align_of::<T>() == 1 && matches!(size_of::<T>(), 16 | 32))
 }
 
 /// Returns whether a seed reads one of the three types with its own `Deserialize`.

@@ -32,9 +32,11 @@ impl Description {
         const DAMAGED: &str = "is damaged";
         if let Some(rest) = bytes.strip_prefix(FORMAT_2) {
             let (sum, body) = rest.split_first_chunk().ok_or(DAMAGED)?;
-            let body = Some(body).filter(|body| checksum(body).to_le_bytes() == *sum).ok_or(DAMAGED)?;
+            let body =
+                Some(body).filter(|body| checksum(body).to_le_bytes() == *sum).ok_or(DAMAGED)?;
             let decoded: Self = rmp_serde::from_slice(body).map_err(|_| DAMAGED)?;
-            let is_valid = decoded.operation.iter().chain(&decoded.state).all(Layout::is_well_formed);
+            let is_valid =
+                decoded.operation.iter().chain(&decoded.state).all(Layout::is_well_formed);
             return if is_valid { Ok(decoded) } else { Err(DAMAGED) };
         }
         if bytes.starts_with(&FORMAT_2[..FORMAT_2.len() - 2]) {

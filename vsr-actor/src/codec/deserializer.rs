@@ -9,8 +9,8 @@ use super::{
     strings::StringReader,
 };
 use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
-    Visitor,
+    DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess,
+    VariantAccess, Visitor,
 };
 use std::{fmt, marker::PhantomData};
 
@@ -63,7 +63,8 @@ impl<'de, S: DeserializeSeed<'de>, R: StringReader, O: ReadObserver> Deserialize
                 return self.read_bytewise(deserializer);
             }
             // A type may catch the error and read on, from the position where serde would have stopped.
-            return bulk::read::<S, D>(deserializer).inspect_err(|_| self.depth.ask_for_second_attempt());
+            return bulk::read::<S, D>(deserializer)
+                .inspect_err(|_| self.depth.ask_for_second_attempt());
         }
         let deserializer = self.wrap(deserializer, self.observer);
         self.inner.deserialize(deserializer)
@@ -107,7 +108,9 @@ macro_rules! visits {
     )*};
 }
 
-impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'de> for Guarded<'_, D, R, O> {
+impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'de>
+    for Guarded<'_, D, R, O>
+{
     type Error = D::Error;
 
     scalars! {
@@ -166,7 +169,11 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
         self.inner.deserialize_seq(visitor)
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, D::Error> {
+    fn deserialize_tuple<V: Visitor<'de>>(
+        self,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
         let visitor = self.wrap(visitor, self.observer.enter::<V>(Kind::Fields, len, &[]));
         self.inner.deserialize_tuple(len, visitor)
     }
@@ -177,7 +184,8 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = self.wrap(visitor, self.observer.named(name).enter::<V>(Kind::Fields, len, &[]));
+        let visitor =
+            self.wrap(visitor, self.observer.named(name).enter::<V>(Kind::Fields, len, &[]));
         self.inner.deserialize_tuple_struct(name, len, visitor)
     }
 
@@ -243,7 +251,10 @@ impl<'de, V: Visitor<'de>, R: StringReader, O: ReadObserver> Visitor<'de> for Gu
         self.inner.visit_some(deserializer)
     }
 
-    fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
+    fn visit_newtype_struct<D: Deserializer<'de>>(
+        self,
+        deserializer: D,
+    ) -> Result<V::Value, D::Error> {
         let deserializer = self.descend::<_, D::Error>(deserializer)?;
         self.inner.visit_newtype_struct(deserializer)
     }
@@ -265,11 +276,16 @@ impl<'de, V: Visitor<'de>, R: StringReader, O: ReadObserver> Visitor<'de> for Gu
     }
 }
 
-impl<'de, A: SeqAccess<'de>, R: StringReader, O: ReadObserver> SeqAccess<'de> for Guarded<'_, A, R, O> {
+impl<'de, A: SeqAccess<'de>, R: StringReader, O: ReadObserver> SeqAccess<'de>
+    for Guarded<'_, A, R, O>
+{
     type Error = A::Error;
 
     #[inline]
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
         let seed = self.wrap(seed, self.observer.seed::<S>());
         self.observer = self.observer.next();
         self.inner.next_element_seed(seed)
@@ -280,11 +296,16 @@ impl<'de, A: SeqAccess<'de>, R: StringReader, O: ReadObserver> SeqAccess<'de> fo
     }
 }
 
-impl<'de, A: MapAccess<'de>, R: StringReader, O: ReadObserver> MapAccess<'de> for Guarded<'_, A, R, O> {
+impl<'de, A: MapAccess<'de>, R: StringReader, O: ReadObserver> MapAccess<'de>
+    for Guarded<'_, A, R, O>
+{
     type Error = A::Error;
 
     #[inline]
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
         let seed = self.wrap(seed, self.observer.at(0).seed::<S>());
         self.inner.next_key_seed(seed)
     }
@@ -300,11 +321,16 @@ impl<'de, A: MapAccess<'de>, R: StringReader, O: ReadObserver> MapAccess<'de> fo
     }
 }
 
-impl<'de, 'a, A: EnumAccess<'de>, R: StringReader, O: ReadObserver> EnumAccess<'de> for Guarded<'a, A, R, O> {
+impl<'de, 'a, A: EnumAccess<'de>, R: StringReader, O: ReadObserver> EnumAccess<'de>
+    for Guarded<'a, A, R, O>
+{
     type Error = A::Error;
     type Variant = Guarded<'a, A::Variant, R, O>;
 
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Self::Variant), A::Error> {
         let Self { inner, depth, strings, observer } = self;
         if O::READS_VARIANTS {
             let (which, inner) = inner.variant_seed(VariantName { seed, observer })?;
@@ -340,7 +366,11 @@ impl<'de, A: VariantAccess<'de>, R: StringReader, O: ReadObserver> VariantAccess
         self.inner.tuple_variant(len, visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, A::Error> {
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, A::Error> {
         let visitor = self.wrap(visitor, self.observer.enter_struct::<V>(fields));
         self.inner.struct_variant(fields, visitor)
     }

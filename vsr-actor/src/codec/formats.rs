@@ -66,9 +66,13 @@ impl Operation {
         // bincode's own limit is checked at every byte, which makes byte arrays five times slower.
         let allowed = &from[..from.len().min(OPERATION_BYTES_MAX)];
         let seed = Guarded::seed(depth, Borrowed, observer);
-        bincode::serde::seed_decode_from_slice(seed, allowed, Self::config()).map_err(|error| match error {
-            DecodeError::UnexpectedEnd { .. } if allowed.len() < from.len() => DecodeError::LimitExceeded,
-            error => error,
+        bincode::serde::seed_decode_from_slice(seed, allowed, Self::config()).map_err(|error| {
+            match error {
+                DecodeError::UnexpectedEnd { .. } if allowed.len() < from.len() => {
+                    DecodeError::LimitExceeded
+                }
+                error => error,
+            }
         })
     }
 }
@@ -102,7 +106,9 @@ impl State {
     ) -> Result<T, String> {
         let stream = Stream(&RefCell::new(from));
         let mut decoder = OwnedSerdeDecoder::from_reader(stream, config::standard());
-        Guarded::seed(depth, stream, observer).deserialize(decoder.as_deserializer()).map_err(describe_decode)
+        Guarded::seed(depth, stream, observer)
+            .deserialize(decoder.as_deserializer())
+            .map_err(describe_decode)
     }
 }
 
@@ -151,7 +157,9 @@ impl Named {
     ) -> Result<T, String> {
         let mut decoder = rmp_serde::Deserializer::new(from);
         decoder.set_max_depth(READ_MAX as usize);
-        Guarded::seed(depth, Forwarded, observer).deserialize(&mut decoder).map_err(|error| error.to_string())
+        Guarded::seed(depth, Forwarded, observer)
+            .deserialize(&mut decoder)
+            .map_err(|error| error.to_string())
     }
 }
 

@@ -30,9 +30,9 @@ pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> O
     with_stack_for(stored.len().max(rewritten.len()), || {
         let (before, after) = (leaves(stored)?, leaves(rewritten)?);
         let (old_paths, new_paths) = (paths(&before), paths(&after));
-        let moved = after
-            .iter()
-            .filter(|(path, _)| ignored != Ignored::Something && !old_paths.contains(path.as_str()));
+        let moved = after.iter().filter(|(path, _)| {
+            ignored != Ignored::Something && !old_paths.contains(path.as_str())
+        });
         let moved: HashSet<_> = moved.map(|(_, value)| value).collect();
         let is_lost = |(path, value): &&Leaf| {
             !value.is_empty() && !new_paths.contains(path.as_str()) && !moved.contains(value)
@@ -64,16 +64,23 @@ pub(crate) fn map_entries(bytes: &[u8]) -> Option<Vec<(&[u8], &[u8])>> {
         read_value_ref_with_max_depth(&mut rest, READ_MAX as usize).ok()?;
         Some(&start[..start.len() - rest.len()])
     };
-    Some(with_stack_for(bytes.len(), || std::iter::from_fn(|| next_value().zip(next_value())).collect()))
+    Some(with_stack_for(bytes.len(), || {
+        std::iter::from_fn(|| next_value().zip(next_value())).collect()
+    }))
 }
 
 pub(super) fn field_names<'a>(value: &'a ValueRef<'_>, found: &mut HashSet<&'a str>) {
     visit_fields(value, &mut |name, _| found.extend(text_of(name)));
 }
 
-fn visit_fields<'a, 'b>(value: &'a ValueRef<'b>, visit: &mut impl FnMut(&'a ValueRef<'b>, &'a ValueRef<'b>)) {
+fn visit_fields<'a, 'b>(
+    value: &'a ValueRef<'b>,
+    visit: &mut impl FnMut(&'a ValueRef<'b>, &'a ValueRef<'b>),
+) {
     match value {
-        ValueRef::Array(elements) => elements.iter().for_each(|element| visit_fields(element, visit)),
+        ValueRef::Array(elements) => {
+            elements.iter().for_each(|element| visit_fields(element, visit))
+        }
         ValueRef::Map(entries) => entries.iter().for_each(|(key, value)| {
             visit(key, value);
             visit_fields(value, visit);
@@ -116,11 +123,17 @@ pub(crate) fn lost_variant(stored: &[u8], rewritten: &[u8], rewrite: Rewrite) ->
 
 /// Returns the name of a field in `stored` that occurs nowhere in `rewritten`, and that may be empty but is not nil.
 pub(crate) fn unknown_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
-    missing_keys(stored, rewritten, |value| *value != ValueRef::Nil)?.first().map(|(name, _)| shown(name))
+    missing_keys(stored, rewritten, |value| *value != ValueRef::Nil)?
+        .first()
+        .map(|(name, _)| shown(name))
 }
 
 /// Returns the keys in `stored` whose value `counts`, and that `rewritten` lacks.
-fn missing_keys(stored: &[u8], rewritten: &[u8], counts: fn(&ValueRef<'_>) -> bool) -> Option<Vec<Leaf>> {
+fn missing_keys(
+    stored: &[u8],
+    rewritten: &[u8],
+    counts: fn(&ValueRef<'_>) -> bool,
+) -> Option<Vec<Leaf>> {
     with_stack_for(stored.len().max(rewritten.len()), || {
         let stored = parse(stored)?;
         let rewritten = parse(rewritten)?;
@@ -137,8 +150,8 @@ fn missing_keys(stored: &[u8], rewritten: &[u8], counts: fn(&ValueRef<'_>) -> bo
 }
 
 fn changed_leaves(stored: &[u8], rewritten: &[u8]) -> Vec<Leaf> {
-    let [mut before, after] =
-        [stored, rewritten].map(|bytes| with_stack_for(bytes.len(), || leaves(bytes)).unwrap_or_default());
+    let [mut before, after] = [stored, rewritten]
+        .map(|bytes| with_stack_for(bytes.len(), || leaves(bytes)).unwrap_or_default());
     let kept_paths = paths(&after);
     let kept: HashSet<_> = after.iter().collect();
 
@@ -200,7 +213,9 @@ fn leaves(bytes: &[u8]) -> Option<Vec<Leaf>> {
                 for (key, value) in entries {
                     path.truncate(length);
                     let _ = match key {
-                        ValueRef::String(name) => write!(path, ".{}", name.as_str().unwrap_or_default()),
+                        ValueRef::String(name) => {
+                            write!(path, ".{}", name.as_str().unwrap_or_default())
+                        }
                         key => write!(path, ".{key}"),
                     };
                     visit(value, path, all);
@@ -251,9 +266,9 @@ pub(super) mod tests {
                 Value::Number(number) => number.as_u64().expect("it is whole").into(),
                 Value::String(text) => text.as_str().into(),
                 Value::Array(all) => ValueRef::Array(all.iter().map(convert).collect()),
-                Value::Object(all) => {
-                    ValueRef::Map(all.iter().map(|(name, it)| (name.as_str().into(), convert(it))).collect())
-                }
+                Value::Object(all) => ValueRef::Map(
+                    all.iter().map(|(name, it)| (name.as_str().into(), convert(it))).collect(),
+                ),
             }
         }
         encoded(&convert(value))
@@ -269,9 +284,15 @@ pub(super) mod tests {
         assert_eq!(lost(json!({"a": 1, "b": 1}), json!({"a": 1, "c": 0})).as_deref(), Some("b"));
         assert_eq!(lost(json!({"a": 1, "b": [0]}), json!({"a": 1})).as_deref(), Some("b"));
         let nested = json!({"items": [{"id": 1, "note": ""}, {"id": 2, "note": "x"}]});
-        assert_eq!(lost(nested, json!({"items": [{"id": 2}, {"id": 1}]})).as_deref(), Some("items[].note"));
+        assert_eq!(
+            lost(nested, json!({"items": [{"id": 2}, {"id": 1}]})).as_deref(),
+            Some("items[].note")
+        );
 
-        assert_eq!(lost(json!({"a": 1, "b": null, "c": 0, "d": {}, "e": []}), json!({"a": 1})), None);
+        assert_eq!(
+            lost(json!({"a": 1, "b": null, "c": 0, "d": {}, "e": []}), json!({"a": 1})),
+            None
+        );
         assert_eq!(lost(json!({"a": {"b": false}}), json!({})).as_deref(), Some("a"));
         assert_eq!(lost(json!({"a": {"b": false}}), json!({"a": {}})), None);
         assert_eq!(lost(json!({"old": "x"}), json!({"newer": "x"})), None);

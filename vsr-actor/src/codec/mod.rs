@@ -45,8 +45,9 @@ pub(crate) use lost_fields::{
     unknown_field,
 };
 pub(crate) use named::{
-    MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
-    encode_unmarked_leniently, is_named, named_schema, restore_named, sample,
+    MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked,
+    encode_unmarked_checked, encode_unmarked_leniently, is_named, named_schema, restore_named,
+    sample,
 };
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;

@@ -103,7 +103,8 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, Stri
 }
 
 fn write_unverified<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, String> {
-    let observer = NamedObserver { unverified: Some(Unverified::new::<T>(Named::ID)), ..Default::default() };
+    let observer =
+        NamedObserver { unverified: Some(Unverified::new::<T>(Named::ID)), ..Default::default() };
     write_unmarked(value, &observer, into)?;
     Ok(observer.unverified.expect("it was set above"))
 }
@@ -136,7 +137,10 @@ pub(crate) fn encode_unmarked<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Re
 }
 
 /// Like [`encode_unmarked`], but accepts `Some(None)` beside `flatten`, as format 1 of the actors must.
-pub(crate) fn encode_unmarked_leniently<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn encode_unmarked_leniently<T: Serialize>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), String> {
     write_unmarked(value, &NamedObserver { is_lenient: true, ..Default::default() }, into)
 }
 
@@ -149,17 +153,24 @@ pub(crate) fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
     let unverified = write_unverified(value, into)?;
     let decodes: Decodes =
         |bytes, depth| Named::read_in_place::<T>(bytes, depth, &IgnoredParts::default()).is_ok();
-    unverified.verify(|_| check_named::<T>(&into[before..], decodes).map_err(|why| with_remedy(&why, REMEDY)))
+    unverified.verify(|_| {
+        check_named::<T>(&into[before..], decodes).map_err(|why| with_remedy(&why, REMEDY))
+    })
 }
 
 /// Decodes plain MessagePack.
-pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, Ignored), PayloadError> {
+pub(crate) fn decode_unmarked<T: DeserializeOwned>(
+    from: &[u8],
+) -> Result<(T, Ignored), PayloadError> {
     let parts = IgnoredParts::default();
     let value = read_nested(|depth| Named::read_in_place(from, depth, &parts));
     Ok((value.map_err(PayloadError::of::<T>)?, parts.ignored.get()))
 }
 
-fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {
+fn verify<T: Serialize + DeserializeOwned>(
+    unverified: Unverified,
+    bytes: &[u8],
+) -> Result<(), String> {
     let decodes: Decodes = |bytes, depth| Named::read::<T>(bytes, depth, ()).is_ok();
     unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..], decodes))
 }
@@ -170,7 +181,8 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     into: &mut Vec<u8>,
 ) -> Result<(), PayloadError> {
     let before = into.len();
-    let written = write(value, into).and_then(|unverified| verify::<T>(unverified, &into[before..]));
+    let written =
+        write(value, into).and_then(|unverified| verify::<T>(unverified, &into[before..]));
     written.map_err(|why| {
         into.truncate(before);
         PayloadError::of::<T>(with_remedy(&why, REMEDY))
@@ -209,9 +221,12 @@ pub(crate) fn sample<T: DeserializeOwned>() -> Option<T> {
 
 impl WrittenState {
     /// Like [`of`](Self::of), with names.
-    pub(crate) fn named<T: Serialize + DeserializeOwned>(state: &T) -> Result<Self, UnreadableState> {
+    pub(crate) fn named<T: Serialize + DeserializeOwned>(
+        state: &T,
+    ) -> Result<Self, UnreadableState> {
         let mut bytes = Vec::new();
-        let unverified = write(state, &mut bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
+        let unverified =
+            write(state, &mut bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
         Ok(Self { bytes, unverified })
     }
 
@@ -219,7 +234,8 @@ impl WrittenState {
     pub(crate) fn into_named_bytes<T: Serialize + DeserializeOwned>(
         self,
     ) -> Result<Vec<u8>, UnreadableState> {
-        verify::<T>(self.unverified, &self.bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
+        verify::<T>(self.unverified, &self.bytes)
+            .map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
         Ok(self.bytes)
     }
 }
@@ -231,5 +247,6 @@ pub(crate) fn restore_named<T: DeserializeOwned + 'static>(from: &mut dyn Read) 
     if first != MARK {
         return restore(&mut first.as_slice().chain(from));
     }
-    on_large_stack(|| Named::read_stream(from, DepthLimit::LARGE_STACK)).map_err(invalid_snapshot::<T>)
+    on_large_stack(|| Named::read_stream(from, DepthLimit::LARGE_STACK))
+        .map_err(invalid_snapshot::<T>)
 }

@@ -43,7 +43,12 @@ pub(super) struct ReadTrace {
 impl ReadTrace {
     /// Returns the observer for the outermost value.
     pub(super) fn recorder(&self) -> Recorder<'_> {
-        Recorder { trace: self, name: "", slot: self.layout.as_ref().map(|_| Slot::ROOT), has_fields: false }
+        Recorder {
+            trace: self,
+            name: "",
+            slot: self.layout.as_ref().map(|_| Slot::ROOT),
+            has_fields: false,
+        }
     }
 
     /// Calls `read`, and adds what it reads to `layout`.
@@ -77,7 +82,12 @@ impl ReadTrace {
     }
 
     /// Returns whether an enum reads this variant at `index`. Aliases can move its name to a later position.
-    pub(super) fn knows_variant(&self, of: &'static str, index: u32, variant: &'static str) -> bool {
+    pub(super) fn knows_variant(
+        &self,
+        of: &'static str,
+        index: u32,
+        variant: &'static str,
+    ) -> bool {
         let matches = |read: Names| {
             read.iter().position(|known| *known == variant).is_some_and(|at| at >= index as usize)
         };
@@ -120,8 +130,11 @@ impl ReadObserver for Recorder<'_> {
         if kind == Kind::Enum {
             self.add_names(&self.trace.variants, names);
         }
-        let node = self.in_layout(|layout, slot| layout.record(slot, (number_of::<V>(), kind, len), names));
-        if let Some(Some(node)) = node.filter(|_| kind == Kind::Fields && len > 1 && is_hand_written::<V>()) {
+        let node = self
+            .in_layout(|layout, slot| layout.record(slot, (number_of::<V>(), kind, len), names));
+        if let Some(Some(node)) =
+            node.filter(|_| kind == Kind::Fields && len > 1 && is_hand_written::<V>())
+        {
             self.in_layout(|layout, _| layout.record_dynamic_rest(node));
         }
         let slot = node.flatten().map(|node| Slot { node, index: 0 });

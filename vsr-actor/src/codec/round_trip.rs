@@ -29,17 +29,21 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
         let first = round_trip::<F, T>(bytes);
         if let Some(field) = skipped {
             // Skipping is harmless for a field without bytes, which is then skipped again.
-            let harmless = first.is_ok_and(|first| first.skipped && are_permutations(bytes, &first.bytes));
+            let harmless =
+                first.is_ok_and(|first| first.skipped && are_permutations(bytes, &first.bytes));
             return if harmless {
                 Ok(false)
             } else {
-                Err(format!("its field `{field}` is skipped when encoding, but required when decoding"))
+                Err(format!(
+                    "its field `{field}` is skipped when encoding, but required when decoding"
+                ))
             };
         }
         let first = first?;
         let agrees = first.agreement != Agreement::None;
         if bytes == first.bytes
-            || (are_permutations(bytes, &first.bytes) && (agrees || shuffles::<F, T>(bytes, &first.bytes)))
+            || (are_permutations(bytes, &first.bytes)
+                && (agrees || shuffles::<F, T>(bytes, &first.bytes)))
         {
             return Ok(first.agreement == Agreement::Whole);
         }
@@ -78,7 +82,9 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(
         if are_permutations(bytes, &first) {
             return Ok(!has_untyped);
         }
-        if let Some(field) = has_untyped.then(|| lost_field(bytes, &first, Ignored::Unknown)).flatten() {
+        if let Some(field) =
+            has_untyped.then(|| lost_field(bytes, &first, Ignored::Unknown)).flatten()
+        {
             return Err(format!("its field `{field}` is encoded but never decoded"));
         }
         let (_, second, _) = round_trip(&first)?;
@@ -116,12 +122,19 @@ struct RoundTrip<T> {
     skipped: bool,
 }
 
-fn round_trip<F: Format, T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<RoundTrip<T>, String> {
+fn round_trip<F: Format, T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<RoundTrip<T>, String> {
     let trace = ReadTrace::default();
     let value: T = F::read(bytes, DepthLimit::LARGE_STACK, trace.recorder())?;
     let comparison = Comparison::new(&trace);
     let bytes = write::<F>(&Observed::new(&value, &comparison))?;
-    Ok(RoundTrip { value, bytes, agreement: comparison.agreement(), skipped: comparison.skipped.get() })
+    Ok(RoundTrip {
+        value,
+        bytes,
+        agreement: comparison.agreement(),
+        skipped: comparison.skipped.get(),
+    })
 }
 
 fn write<F: Format>(value: &impl Serialize) -> Result<Vec<u8>, String> {
@@ -135,7 +148,8 @@ const SHUFFLE_ATTEMPTS: usize = 16;
 
 /// Returns whether a type changes its order each time it is decoded, as a `HashMap` does.
 fn shuffles<F: Format, T: Serialize + DeserializeOwned>(bytes: &[u8], written: &[u8]) -> bool {
-    (0..SHUFFLE_ATTEMPTS).any(|_| round_trip::<F, T>(bytes).is_ok_and(|again| again.bytes != written))
+    (0..SHUFFLE_ATTEMPTS)
+        .any(|_| round_trip::<F, T>(bytes).is_ok_and(|again| again.bytes != written))
 }
 
 /// Whether a type's `Serialize` and `Deserialize` agree.

@@ -110,7 +110,11 @@ impl<'w, X, W: WriteObserver> Observed<'w, X, W> {
     /// Like [`part`](Self::part), for the content of a `Some` or a newtype.
     #[inline]
     fn content<'a, T: ?Sized>(&self, value: &'a T) -> Observed<'w, &'a T, W> {
-        Observed { depth: self.depth + 1, exceeded: self.exceeded, ..Observed::new(value, self.observer) }
+        Observed {
+            depth: self.depth + 1,
+            exceeded: self.exceeded,
+            ..Observed::new(value, self.observer)
+        }
     }
 }
 
@@ -281,7 +285,11 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
     }
 
     #[inline]
-    fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
+    fn serialize_struct(
+        self,
+        name: &'static str,
+        len: usize,
+    ) -> Result<Self::SerializeStruct, S::Error> {
         self.compound(name, true, |inner| inner.serialize_struct(name, len))
     }
 

@@ -30,8 +30,11 @@ where
 {
     unfit::<T, HAS_NAMES>("Operation", |value| {
         let mut bytes = Vec::new();
-        let written =
-            if HAS_NAMES { encode_named(value, &mut bytes) } else { encode_checked(value, &mut bytes) };
+        let written = if HAS_NAMES {
+            encode_named(value, &mut bytes)
+        } else {
+            encode_checked(value, &mut bytes)
+        };
         written.map_err(|error| error.why)
     })
 }
@@ -67,7 +70,8 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
         }
     });
     if let Some(place) = explored.needs_names.filter(|_| why.is_none() && !HAS_NAMES) {
-        why = Some(format!("`{what}{place}` needs a self-describing format, such as JSON. {REMEDY}"));
+        why =
+            Some(format!("`{what}{place}` needs a self-describing format, such as JSON. {REMEDY}"));
     }
     let why = why.map(|why| format!("{}: {why}", type_name::<T>()));
     results().insert(key, why.clone());

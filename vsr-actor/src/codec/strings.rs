@@ -16,7 +16,11 @@ pub(super) trait StringReader: Copy {
     /// Whether the format is the one that [`bulk::read`](super::bulk::read) needs.
     const ALLOWS_BULK: bool = false;
 
-    fn str<'de, D: Deserializer<'de>, V: Visitor<'de>>(self, from: D, to: V) -> Result<V::Value, D::Error> {
+    fn str<'de, D: Deserializer<'de>, V: Visitor<'de>>(
+        self,
+        from: D,
+        to: V,
+    ) -> Result<V::Value, D::Error> {
         from.deserialize_str(to)
     }
 
@@ -28,7 +32,11 @@ pub(super) trait StringReader: Copy {
         from.deserialize_string(to)
     }
 
-    fn bytes<'de, D: Deserializer<'de>, V: Visitor<'de>>(self, from: D, to: V) -> Result<V::Value, D::Error> {
+    fn bytes<'de, D: Deserializer<'de>, V: Visitor<'de>>(
+        self,
+        from: D,
+        to: V,
+    ) -> Result<V::Value, D::Error> {
         from.deserialize_bytes(to)
     }
 
@@ -87,7 +95,10 @@ impl Stream<'_, '_> {
             let step = (length - start).min(start.max(FIRST_STEP_BYTES));
             bytes.reserve_exact(step);
             bytes.resize(start + step, 0);
-            self.0.borrow_mut().read_exact(&mut bytes[start..]).map_err(|error| describe_io(&error))?;
+            self.0
+                .borrow_mut()
+                .read_exact(&mut bytes[start..])
+                .map_err(|error| describe_io(&error))?;
         }
         Ok(bytes)
     }
@@ -106,7 +117,11 @@ impl Reader for Stream<'_, '_> {
 }
 
 impl StringReader for Stream<'_, '_> {
-    fn str<'de, D: Deserializer<'de>, V: Visitor<'de>>(self, from: D, to: V) -> Result<V::Value, D::Error> {
+    fn str<'de, D: Deserializer<'de>, V: Visitor<'de>>(
+        self,
+        from: D,
+        to: V,
+    ) -> Result<V::Value, D::Error> {
         self.string(from, to)
     }
 
@@ -118,7 +133,11 @@ impl StringReader for Stream<'_, '_> {
         to.visit_string(String::from_utf8(self.read_buffer(from)?).map_err(D::Error::custom)?)
     }
 
-    fn bytes<'de, D: Deserializer<'de>, V: Visitor<'de>>(self, from: D, to: V) -> Result<V::Value, D::Error> {
+    fn bytes<'de, D: Deserializer<'de>, V: Visitor<'de>>(
+        self,
+        from: D,
+        to: V,
+    ) -> Result<V::Value, D::Error> {
         self.buffer(from, to)
     }
 

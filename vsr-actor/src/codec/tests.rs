@@ -59,8 +59,12 @@ impl Visitor<'_> for BytesVisitor {
 
 impl<'de, const OWNED: bool> Deserialize<'de> for Raw<OWNED> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        if OWNED { from.deserialize_byte_buf(BytesVisitor) } else { from.deserialize_bytes(BytesVisitor) }
-            .map(Self)
+        if OWNED {
+            from.deserialize_byte_buf(BytesVisitor)
+        } else {
+            from.deserialize_bytes(BytesVisitor)
+        }
+        .map(Self)
     }
 }
 
@@ -82,7 +86,8 @@ struct Lenient {
 fn both<T: DeserializeOwned + Debug>(bytes: &[u8]) -> String {
     let shown = |read: Result<(T, usize), DecodeError>| format!("{read:?}");
     // Plain bincode needs its limit, or it would allocate any announced length.
-    let limited = bincode::config::standard().with_fixed_int_encoding().with_limit::<OPERATION_BYTES_MAX>();
+    let limited =
+        bincode::config::standard().with_fixed_int_encoding().with_limit::<OPERATION_BYTES_MAX>();
     let theirs = shown(bincode::serde::decode_from_slice(bytes, limited));
     let ours = shown(read_nested(|depth| Operation::read_prefix(bytes, depth, ())));
     // A length beyond both the limit and the input may be reported as either.
@@ -96,7 +101,8 @@ fn both<T: DeserializeOwned + Debug>(bytes: &[u8]) -> String {
 
 /// Compares both decoders on a value, on each of its prefixes, and with each byte changed.
 fn is_read_like_bincode<T: Serialize + DeserializeOwned + Debug>(value: &T) {
-    let bytes = bincode::serde::encode_to_vec(value, Operation::config()).expect("serde can write it");
+    let bytes =
+        bincode::serde::encode_to_vec(value, Operation::config()).expect("serde can write it");
     assert_eq!(both::<T>(&bytes), format!("Ok(({value:?}, {}))", bytes.len()));
     for at in 0..bytes.len() {
         both::<T>(&bytes[..at]);
@@ -147,9 +153,14 @@ fn everything_is_read_as_bincode_reads_it() {
 #[test]
 fn a_type_that_catches_errors_skips_a_length_that_is_too_long() {
     let limit = OPERATION_BYTES_MAX as u64;
-    for lengths in
-        [[50, 0], [limit - 21, 0], [limit, 0], [limit / 2, limit / 2], [u64::MAX, 0], [u64::MAX - 8, 0]]
-    {
+    for lengths in [
+        [50, 0],
+        [limit - 21, 0],
+        [limit, 0],
+        [limit / 2, limit / 2],
+        [u64::MAX, 0],
+        [u64::MAX - 8, 0],
+    ] {
         let mut bytes: Vec<u8> = lengths.iter().flat_map(|length| length.to_le_bytes()).collect();
         bytes.extend(7_u32.to_le_bytes());
         let read = read_nested(|depth| Operation::read_prefix::<Lenient>(&bytes, depth, ()));
@@ -213,7 +224,10 @@ fn is_written_like_bincode(value: impl Serialize) {
         let ours = write_bincode(&Observed::new(value, &()), &mut bytes, format).map(|()| bytes);
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
         let mut in_bulk = Vec::new();
-        assert_eq!(unnamed::write::<F>(value, &(), &mut in_bulk).ok().map(|()| in_bulk), theirs.ok());
+        assert_eq!(
+            unnamed::write::<F>(value, &(), &mut in_bulk).ok().map(|()| in_bulk),
+            theirs.ok()
+        );
     }
     let both = (&value, (1_u8, 2_u8, 3_u8, &value, 5_u8, 6_u8, &value, 8_u8));
     agrees::<Operation>(&both, Operation::config());
@@ -223,9 +237,14 @@ fn is_written_like_bincode(value: impl Serialize) {
 #[test]
 fn everything_is_written_as_bincode_writes_it() {
     let text = "häuser".to_owned();
-    [Variants::Unit, Variants::Newtype(251), Variants::Tuple(9, -300), Variants::Struct { byte: 9, text }]
-        .iter()
-        .for_each(is_written_like_bincode);
+    [
+        Variants::Unit,
+        Variants::Newtype(251),
+        Variants::Tuple(9, -300),
+        Variants::Struct { byte: 9, text },
+    ]
+    .iter()
+    .for_each(is_written_like_bincode);
     [None, Some(9_u8)].iter().for_each(is_written_like_bincode);
     is_written_like_bincode(Numbers(
         255,
@@ -257,7 +276,9 @@ fn everything_is_written_as_bincode_writes_it() {
 #[test]
 fn bytes_of_any_number_stay_in_their_order() {
     for count in 0..100 {
-        [0, 8, count.into()].into_iter().for_each(|said| is_written_like_bincode(Tuple(said, count)));
+        [0, 8, count.into()]
+            .into_iter()
+            .for_each(|said| is_written_like_bincode(Tuple(said, count)));
     }
 }
 
@@ -324,8 +345,10 @@ fn bytes_that_are_copied_at_once_have_the_same_nesting_limit() {
         }
     }
 
-    for (value, fits) in [(Deep((UNNAMED_MAX - 1).into()), true), (Deep(UNNAMED_MAX.into()), false)] {
-        let bytewise = on_large_stack(|| Operation::write(&Observed::new(&value, &()), &mut Vec::new()));
+    for (value, fits) in [(Deep((UNNAMED_MAX - 1).into()), true), (Deep(UNNAMED_MAX.into()), false)]
+    {
+        let bytewise =
+            on_large_stack(|| Operation::write(&Observed::new(&value, &()), &mut Vec::new()));
         assert_eq!(bytewise.is_ok(), fits);
         assert_eq!(unnamed::write::<Operation>(&value, &(), &mut Vec::new()), bytewise);
     }
@@ -333,7 +356,9 @@ fn bytes_that_are_copied_at_once_have_the_same_nesting_limit() {
 
 #[test]
 fn a_type_that_catches_the_error_of_truncated_bytes_continues_where_bincode_does() {
-    fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
+    fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+        from: D,
+    ) -> Result<T, D::Error> {
         Ok(T::deserialize(from).unwrap_or_default())
     }
 

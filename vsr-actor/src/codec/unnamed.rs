@@ -36,7 +36,9 @@ pub(crate) fn encode_checked<T: Serialize + DeserializeOwned>(
 ) -> Result<(), PayloadError> {
     let (before, unverified) = (into.len(), Unverified::new::<T>(Operation::ID));
     write::<Operation>(value, &unverified, into)
-        .and_then(|()| unverified.verify(|skipped| check_unnamed::<Operation, T>(&into[before..], skipped)))
+        .and_then(|()| {
+            unverified.verify(|skipped| check_unnamed::<Operation, T>(&into[before..], skipped))
+        })
         .map_err(|why| PayloadError::of::<T>(with_remedy(&why, REMEDY)))
 }
 
@@ -47,7 +49,9 @@ pub(crate) fn decode<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError
 }
 
 /// Decodes a stored reply, and verifies that it is the value that was encoded.
-pub(crate) fn decode_checked<T: Serialize + DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
+pub(crate) fn decode_checked<T: Serialize + DeserializeOwned>(
+    from: &[u8],
+) -> Result<T, PayloadError> {
     let value = decode(from)?;
     check_unnamed::<Operation, T>(from, None).map_err(PayloadError::of::<T>)?;
     Ok(value)
@@ -70,8 +74,11 @@ impl WrittenState {
     }
 
     /// Returns the bytes if the state can be restored from them.
-    pub(crate) fn into_bytes<T: Serialize + DeserializeOwned>(self) -> Result<Vec<u8>, UnreadableState> {
-        let verified = self.unverified.verify(|skipped| check_unnamed::<State, T>(&self.bytes, skipped));
+    pub(crate) fn into_bytes<T: Serialize + DeserializeOwned>(
+        self,
+    ) -> Result<Vec<u8>, UnreadableState> {
+        let verified =
+            self.unverified.verify(|skipped| check_unnamed::<State, T>(&self.bytes, skipped));
         verified.map(|()| self.bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))
     }
 }

@@ -42,7 +42,8 @@ impl Case {
 
     fn mark_verified(self) {
         for probe in 0..PROBES_MAX {
-            let found = self.slot(probe).compare_exchange(0, self.0, Ordering::Relaxed, Ordering::Relaxed);
+            let found =
+                self.slot(probe).compare_exchange(0, self.0, Ordering::Relaxed, Ordering::Relaxed);
             if found.is_ok() || found == Err(self.0) {
                 return;
             }
@@ -81,7 +82,8 @@ impl Unverified {
         round_trip: impl FnOnce(Option<&'static str>) -> Result<bool, String>,
     ) -> Result<(), String> {
         let (cases, skipped) = (self.cases.into_inner(), self.skipped.get());
-        if (!cases.is_empty() || skipped.is_some() || self.is_unique.get()) && round_trip(skipped)? {
+        if (!cases.is_empty() || skipped.is_some() || self.is_unique.get()) && round_trip(skipped)?
+        {
             cases.into_iter().for_each(Case::mark_verified);
         }
         Ok(())

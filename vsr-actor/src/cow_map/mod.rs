@@ -141,7 +141,8 @@ impl<K: MapKey, V> CowMap<K, V> {
 
     /// Iterates over all entries, by shard and then by key.
     pub fn iter(&self) -> CowMapIter<'_, K, V> {
-        CowMapIter::over(self.small.as_ref().map_or(&[], |small| &small.entries)).followed_by(&self.shards)
+        CowMapIter::over(self.small.as_ref().map_or(&[], |small| &small.entries))
+            .followed_by(&self.shards)
     }
 
     /// Iterates over the keys, in the order of [`iter`](Self::iter).
@@ -231,8 +232,11 @@ impl<K: MapKey, V> CowMap<K, V> {
     ///
     /// `touch` should read the parts of a value that will be needed. It must have no other effect, because it
     /// may be skipped for a key, or called with the value of another key.
-    pub fn prefetch<'a, Q: MapKey + ?Sized + 'a>(&self, keys: impl Iterator<Item = &'a Q>, touch: impl Fn(&V))
-    where
+    pub fn prefetch<'a, Q: MapKey + ?Sized + 'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Q>,
+        touch: impl Fn(&V),
+    ) where
         K: Borrow<Q>,
     {
         // A small map is in the cache already.
@@ -253,7 +257,9 @@ impl<K: MapKey, V> CowMap<K, V> {
         }
         for (shard, ..) in wanted.iter().flatten() {
             let (tags, _) = shard.slices();
-            black_box([0, tags.len() / 2, tags.len().wrapping_sub(1)].map(|at| tags.get(at).copied()));
+            black_box(
+                [0, tags.len() / 2, tags.len().wrapping_sub(1)].map(|at| tags.get(at).copied()),
+            );
         }
         let mut found = [None; PREFETCH_MAX];
         for (found, (shard, tag, key)) in found.iter_mut().zip(wanted.iter().flatten()) {
@@ -376,7 +382,12 @@ impl<K: MapKey + Clone, V: Clone> CowMap<K, V> {
 
 impl<K, V> Clone for CowMap<K, V> {
     fn clone(&self) -> Self {
-        Self { small: self.small.clone(), shards: self.shards.clone(), len: self.len, free: self.free }
+        Self {
+            small: self.small.clone(),
+            shards: self.shards.clone(),
+            len: self.len,
+            free: self.free,
+        }
     }
 }
 

@@ -25,7 +25,10 @@ impl<K, V> Default for Array<K, V> {
 }
 
 /// Returns the index of a key, or the index at which to insert it.
-pub(super) fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize> {
+pub(super) fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(
+    entries: &[(K, V)],
+    key: &Q,
+) -> Result<usize, usize> {
     entries.binary_search_by(|(own, _)| own.borrow().cmp(key))
 }
 

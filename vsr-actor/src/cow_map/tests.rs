@@ -34,22 +34,32 @@ fn compare_with_a_tree(seed: u64, keys: u64, shards: u64) {
         state += 1 << 8;
         state.stable_hash() % bound
     };
-    let key = |number| Chosen { shard: number % shards * (SHARDS as u64 - 1) / (shards - 1).max(1), number };
+    let key = |number| Chosen {
+        shard: number % shards * (SHARDS as u64 - 1) / (shards - 1).max(1),
+        number,
+    };
     let (mut map, mut model, mut held) = (CowMap::new(), BTreeMap::new(), Vec::new());
     for grows in [true, false, true, false] {
         for step in 0..2 * keys {
             // Shrinking visits every key, so that the map becomes empty.
-            let (any, changed) = (key(below(keys)), key(if grows { below(keys) } else { step / 2 }));
+            let (any, changed) =
+                (key(below(keys)), key(if grows { below(keys) } else { step / 2 }));
             if grows && below(8) > 0 {
                 assert_eq!(map.insert(changed, step), model.insert(changed, step));
             } else {
                 assert_eq!(map.remove(&changed), model.remove(&changed));
             }
-            assert_eq!((map.len(), map.get_key_value(&any)), (model.len(), model.get_key_value(&any)));
+            assert_eq!(
+                (map.len(), map.get_key_value(&any)),
+                (model.len(), model.get_key_value(&any))
+            );
             let replace = |value| mem::replace(value, step);
             assert_eq!(map.get_mut(&any).map(replace), model.get_mut(&any).map(replace));
             if below(keys / 8) == 0 {
-                assert!(map.iter_after(&any).eq(model.range((Excluded(any), Unbounded))), "seed {seed}");
+                assert!(
+                    map.iter_after(&any).eq(model.range((Excluded(any), Unbounded))),
+                    "seed {seed}"
+                );
                 let in_shard = model.iter().filter(|(key, _)| key.shard == any.shard);
                 assert!(map.shard(any.shard as usize).eq(in_shard), "seed {seed}");
                 let mut later: Vec<_> =
@@ -91,7 +101,10 @@ fn a_crowded_map_and_its_clones_behave_like_a_btree_map() {
 fn a_crowded_shard_becomes_a_tree() {
     let map: CowMap<_, _> =
         (0..=ARRAY_ENTRIES_MAX as u64).map(|number| (Chosen { shard: 5, number }, ())).collect();
-    assert!(matches!(map.shards[5].as_deref(), Some(Shard::Tree(_))), "an insertion would move every entry");
+    assert!(
+        matches!(map.shards[5].as_deref(), Some(Shard::Tree(_))),
+        "an insertion would move every entry"
+    );
 }
 
 #[test]
@@ -105,7 +118,10 @@ fn hashes_are_the_checksums_of_the_bytes() {
         b"abc".to_vec().stable_hash(),
         Bytes::from("abc").stable_hash(),
     ];
-    assert_eq!(hashes, [0x78af_5f94_892f_3950; 7], "replicas of different versions must agree on the order");
+    assert_eq!(
+        hashes, [0x78af_5f94_892f_3950; 7],
+        "replicas of different versions must agree on the order"
+    );
     assert_eq!(0x0102_u32.stable_hash(), checksum(&[2, 1, 0, 0]));
     assert_eq!((-2_i16).stable_hash(), checksum(&[0xfe, 0xff]));
 }
@@ -123,7 +139,10 @@ fn the_order_depends_only_on_the_keys() {
         for index in [SHARDS, usize::MAX] {
             assert!(map.shard(index).next().is_none() && map.shards_from(index).next().is_none());
         }
-        assert_eq!(map.iter_after(&5).count(), map.keys().skip_while(|key| **key != 5).skip(1).count());
+        assert_eq!(
+            map.iter_after(&5).count(),
+            map.keys().skip_while(|key| **key != 5).skip(1).count()
+        );
     }
 }
 
@@ -152,7 +171,8 @@ fn prefetch_touches_the_first_keys() {
 #[test]
 fn a_cow_map_is_encoded_like_a_hash_map() {
     for count in [0, 10, 1000] {
-        let (map, hash_map) = (numbers(count), (0..count).map(|at| (at, at)).collect::<HashMap<_, _>>());
+        let (map, hash_map) =
+            (numbers(count), (0..count).map(|at| (at, at)).collect::<HashMap<_, _>>());
         let old = rmp_serde::to_vec(&hash_map).expect("a map is encoded");
         assert_eq!(rmp_serde::from_slice(&old).ok().as_ref(), Some(&map));
         assert!(rmp_serde::from_slice::<CowMap<u64, u64>>(&old[..old.len() - 1]).is_err());
@@ -175,8 +195,13 @@ impl Drop for Reporter {
 fn only_a_large_map_is_dropped_in_the_background() {
     for (count, here) in [(SMALL_MAX, true), (SMALL_MAX + 1, false)] {
         let (sender, dropped) = mpsc::channel();
-        drop((0..count as u64).map(|key| (key, Reporter(sender.clone()))).collect::<CowMap<_, _>>());
+        drop(
+            (0..count as u64).map(|key| (key, Reporter(sender.clone()))).collect::<CowMap<_, _>>(),
+        );
         drop(sender);
-        assert_eq!(dropped.iter().filter(|id| (*id == thread::current().id()) == here).count(), count);
+        assert_eq!(
+            dropped.iter().filter(|id| (*id == thread::current().id()) == here).count(),
+            count
+        );
     }
 }

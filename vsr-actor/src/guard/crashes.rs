@@ -41,7 +41,9 @@ impl Crashes {
     pub(super) fn add(&mut self, crashes: Vec<Crash>) -> bool {
         let mut has_news = false;
         for crash in crashes {
-            let Err(place) = self.all.binary_search_by_key(&crash.id, |known| known.id) else { continue };
+            let Err(place) = self.all.binary_search_by_key(&crash.id, |known| known.id) else {
+                continue;
+            };
             has_news |= place > 0 || self.all.len() < CRASHES_MAX;
             self.all.insert(place, crash);
             self.all.drain(..self.all.len().saturating_sub(CRASHES_MAX));
@@ -66,7 +68,9 @@ impl Crashes {
     pub(super) fn adopt_acquittals(&mut self, reported: &[Crash]) -> bool {
         let mut has_news = false;
         for other in reported {
-            let Ok(place) = self.all.binary_search_by_key(&other.id, |known| known.id) else { continue };
+            let Ok(place) = self.all.binary_search_by_key(&other.id, |known| known.id) else {
+                continue;
+            };
             self.all[place].running.retain(|site| {
                 let is_acquitted = matches!(site.class.code, Code::Handler | Code::Workflow)
                     && !other.running.contains(site);
@@ -90,7 +94,10 @@ impl Crashes {
     }
 
     pub(super) fn guilty(&self) -> impl Iterator<Item = Site> {
-        self.verdicts.iter().filter(|(_, verdict)| **verdict != Verdict::Suspect).map(|(site, _)| *site)
+        self.verdicts
+            .iter()
+            .filter(|(_, verdict)| **verdict != Verdict::Suspect)
+            .map(|(site, _)| *site)
     }
 
     /// Iterates over the crashes at which a guilty site was running.
@@ -113,7 +120,8 @@ impl Crashes {
         }
 
         let is_only_explanation = |ids: &[u64]| {
-            presences.values().filter(|others| ids.iter().all(|id| others.contains(id))).count() == 1
+            presences.values().filter(|others| ids.iter().all(|id| others.contains(id))).count()
+                == 1
         };
         let causes: HashSet<Site> = self
             .all
@@ -125,8 +133,10 @@ impl Crashes {
                 _ => true,
             })
             .collect();
-        let has_cause = |crash: &&Crash| crash.running.iter().any(|site| causes.contains(&site.culprit()));
-        let explained: HashSet<u64> = self.all.iter().filter(has_cause).map(|crash| crash.id).collect();
+        let has_cause =
+            |crash: &&Crash| crash.running.iter().any(|site| causes.contains(&site.culprit()));
+        let explained: HashSet<u64> =
+            self.all.iter().filter(has_cause).map(|crash| crash.id).collect();
 
         let verdict = |site: &Site, ids: &[u64]| {
             let unexplained = ids.iter().filter(|id| !explained.contains(id)).count();

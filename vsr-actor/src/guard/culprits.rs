@@ -83,7 +83,12 @@ pub(super) enum Admission {
 
 impl Culprits {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { timeout, is_alert: false.into(), known: Mutex::default(), is_suspect_running: false.into() }
+        Self {
+            timeout,
+            is_alert: false.into(),
+            known: Mutex::default(),
+            is_suspect_running: false.into(),
+        }
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Known) -> T) -> T {
@@ -93,7 +98,8 @@ impl Culprits {
         let result = change(&mut known);
 
         let is_recent = known.careful_since.is_some() || known.stepwise_since.is_some();
-        self.is_alert.store(is_recent || !known.overdue.is_empty() || known.crashes.has_verdicts(), Relaxed);
+        self.is_alert
+            .store(is_recent || !known.overdue.is_empty() || known.crashes.has_verdicts(), Relaxed);
         result
     }
 
@@ -170,8 +176,11 @@ impl Culprits {
             return 0;
         }
         let known = lock(&self.known);
-        let overdue =
-            known.overdue.iter().filter(|overdue| !overdue.is_pardoned).map(|overdue| overdue.site.culprit());
+        let overdue = known
+            .overdue
+            .iter()
+            .filter(|overdue| !overdue.is_pardoned)
+            .map(|overdue| overdue.site.culprit());
         let culprits = overdue.chain(known.crashes.guilty()).filter(is_wanted);
         culprits.collect::<HashSet<_>>().len()
     }
@@ -293,9 +302,13 @@ impl Known {
     /// A site that has timed out may still end the process. But one that hangs at all replicas would be found guilty when
     /// an operator kills them, so that is excused once.
     fn excuses(&self, site: Site) -> bool {
-        let runs_at_primary =
-            matches!(site.class.code, Code::Handler | Code::Effect | Code::Outcome | Code::Workflow);
-        !runs_at_primary && !self.excused_before.contains(&site) && self.crashes.verdict(site).is_none()
+        let runs_at_primary = matches!(
+            site.class.code,
+            Code::Handler | Code::Effect | Code::Outcome | Code::Workflow
+        );
+        !runs_at_primary
+            && !self.excused_before.contains(&site)
+            && self.crashes.verdict(site).is_none()
     }
 
     fn write_report(&self) {
@@ -309,8 +322,9 @@ impl Known {
 
     fn check_overdue(&mut self, site: Site) -> Result<(), Fault> {
         let mut inputs = HashSet::new();
-        let applies =
-            |overdue: &&mut Overdue| !overdue.is_pardoned && overdue.site.culprit() == site.culprit();
+        let applies = |overdue: &&mut Overdue| {
+            !overdue.is_pardoned && overdue.site.culprit() == site.culprit()
+        };
         for overdue in self.overdue.iter_mut().filter(applies) {
             inputs.insert(overdue.site.input);
             if overdue.site == site || inputs.len() >= THREADS_PER_CULPRIT {
@@ -324,7 +338,8 @@ impl Known {
     }
 
     fn forget_ended(&mut self) {
-        self.overdue.retain(|overdue| overdue.is_running || overdue.awaits_refusal && !overdue.is_pardoned);
+        self.overdue
+            .retain(|overdue| overdue.is_running || overdue.awaits_refusal && !overdue.is_pardoned);
     }
 
     /// A caller gets another chance after a while. What the library repeats by itself would only crash again.

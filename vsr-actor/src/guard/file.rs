@@ -48,7 +48,8 @@ impl RunningFile {
         let mut running: Vec<(u64, Site)> = slots.chunks(SLOT_BYTES).filter_map(decode).collect();
         running.sort_by_key(|(order, _)| *order);
 
-        let (excused, running) = running.split_at(running.partition_point(|(order, _)| *order == EXCUSED));
+        let (excused, running) =
+            running.split_at(running.partition_point(|(order, _)| *order == EXCUSED));
         let sites = |slots: &[(u64, Site)]| slots.iter().map(|(_, site)| *site).collect();
         Some((decode(report)?, sites(running), sites(excused)))
     }
@@ -70,7 +71,11 @@ impl RunningFile {
     }
 
     /// Writes a thread's site into its slot, or gives that slot back.
-    pub(super) fn write_site(&mut self, slot: &mut Option<usize>, site: Option<Site>) -> io::Result<()> {
+    pub(super) fn write_site(
+        &mut self,
+        slot: &mut Option<usize>,
+        site: Option<Site>,
+    ) -> io::Result<()> {
         let Some(number) = slot.or_else(|| self.slots.iter().position(Option::is_none)) else {
             return Ok(());
         };

@@ -53,7 +53,11 @@ pub struct Guard {
 
 impl Guard {
     pub(crate) fn new(timeout: Duration) -> Self {
-        Self { culprits: Arc::new(Culprits::new(timeout)), pools: Mutex::default(), turns: Mutex::default() }
+        Self {
+            culprits: Arc::new(Culprits::new(timeout)),
+            pools: Mutex::default(),
+            turns: Mutex::default(),
+        }
     }
 
     /// Starts the library's code, which calls [`run`] for that of the application. Each class has its own threads.

@@ -89,8 +89,11 @@ impl Pool {
 
     /// Adds a thread. If the pool cannot have any that works, its waiting tasks fail.
     fn grow(self: &Arc<Self>, state: &mut State) {
-        let started =
-            if state.threads.len() < THREADS_MAX { self.start_thread(state) } else { Err(exhausted()) };
+        let started = if state.threads.len() < THREADS_MAX {
+            self.start_thread(state)
+        } else {
+            Err(exhausted())
+        };
         match started {
             Ok(activity) => state.threads.push(activity),
             Err(stopped) if state.threads.len() == state.lost => {
@@ -196,7 +199,9 @@ impl Pool {
     }
 
     fn give_up_if_overdue(&self, activity: &mut Activity) -> bool {
-        let (Some((site, timeout)), Some(task)) = (activity.site, &activity.task) else { return false };
+        let (Some((site, timeout)), Some(task)) = (activity.site, &activity.task) else {
+            return false;
+        };
         if ROUND * (activity.rounds_at_site - 1) < timeout {
             return false;
         }

@@ -74,12 +74,17 @@ pub(super) fn spawn<T: Send + 'static>(
 }
 
 impl Task {
-    fn start(pool: Arc<Pool>, site: Option<(Site, Duration)>, future: Boxed<'static, ()>) -> Arc<Self> {
+    fn start(
+        pool: Arc<Pool>,
+        site: Option<(Site, Duration)>,
+        future: Boxed<'static, ()>,
+    ) -> Arc<Self> {
         let state = match pool.check_room() {
             Ok(()) => State { future: Some(future), ..State::default() },
             Err(stopped) => State { outcome: Some(Err(stopped)), ..State::default() },
         };
-        let logs = dispatcher::get_default(|logs| (!logs.is::<NoSubscriber>()).then(|| logs.clone()));
+        let logs =
+            dispatcher::get_default(|logs| (!logs.is::<NoSubscriber>()).then(|| logs.clone()));
         let task = Arc::new(Self {
             pool,
             site,
@@ -123,7 +128,9 @@ impl Task {
     }
 
     fn guarded<T>(&self, poll: impl FnOnce() -> T) -> Result<T, Stopped> {
-        let Some((site, timeout)) = self.site else { return caught(poll).map_err(Stopped::Panicked) };
+        let Some((site, timeout)) = self.site else {
+            return caught(poll).map_err(Stopped::Panicked);
+        };
         thread::run_within(site, Some(timeout), poll).map_err(|fault| match fault {
             Fault::Panicked(text) => Stopped::Panicked(text),
             fault => Stopped::At(site.class.code, fault),

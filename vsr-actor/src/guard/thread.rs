@@ -45,7 +45,11 @@ fn with_current<T>(action: impl FnOnce(&mut Current) -> T) -> Option<T> {
     CURRENT.with_borrow_mut(|current| current.as_mut().map(action))
 }
 
-pub(super) fn attach(activity: Arc<Mutex<Activity>>, culprits: Arc<Culprits>, always_records: bool) {
+pub(super) fn attach(
+    activity: Arc<Mutex<Activity>>,
+    culprits: Arc<Culprits>,
+    always_records: bool,
+) {
     let returned = Vec::new();
     let current = Current {
         activity,
@@ -110,7 +114,8 @@ pub(crate) fn culprits_of(class: Class) -> usize {
 }
 
 pub(crate) fn is_culprit(site: Site) -> bool {
-    with_current(|current| current.culprits.count(|culprit| *culprit == site.culprit()) > 0).unwrap_or(false)
+    with_current(|current| current.culprits.count(|culprit| *culprit == site.culprit()) > 0)
+        .unwrap_or(false)
 }
 
 /// Whether a function has ended processes with this input, for any subject.

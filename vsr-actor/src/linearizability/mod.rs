@@ -243,7 +243,9 @@ impl<O, R> Default for Recorder<O, R> {
 
 impl<O, R> fmt::Debug for Recorder<O, R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Recorder").field("calls", &self.recorded().calls.len()).finish_non_exhaustive()
+        f.debug_struct("Recorder")
+            .field("calls", &self.recorded().calls.len())
+            .finish_non_exhaustive()
     }
 }
 

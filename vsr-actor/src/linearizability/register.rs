@@ -129,7 +129,10 @@ mod tests {
     fn stale_lost_and_returning_values_are_found() {
         assert!(!is_linearizable(&[write(0, 1, 1), read(2, 3, None)]), "lost");
         assert!(!is_linearizable(&[write(0, 1, 1), write(2, 3, 2), read(4, 5, 1)]), "stale");
-        assert!(!is_linearizable(&[write(0, 9, 1), read(1, 2, 1), read(3, 4, None)]), "seen and gone");
+        assert!(
+            !is_linearizable(&[write(0, 9, 1), read(1, 2, 1), read(3, 4, None)]),
+            "seen and gone"
+        );
         assert!(!is_linearizable(&[read(0, 1, 7)]), "never written");
         let twice = [write(0, 1, 1), cas(2, 9, 1, 2, Reply::Done), cas(2, 9, 1, 3, Reply::Done)];
         assert!(!is_linearizable(&twice), "two winners");
@@ -146,7 +149,10 @@ mod tests {
         assert!(is_linearizable(&[lost.clone(), read(2, 3, None), read(4, 5, 1)]));
         let overwritten = [lost.clone(), read(2, 3, 1), write(4, 5, 2), read(6, 7, 1)];
         assert!(!is_linearizable(&overwritten), "done twice");
-        assert!(!is_linearizable(&[read(0, 1, 1), unknown(write(2, 3, 1))]), "before it was asked for");
+        assert!(
+            !is_linearizable(&[read(0, 1, 1), unknown(write(2, 3, 1))]),
+            "before it was asked for"
+        );
         assert!(is_linearizable(&[unknown(read(0, 1, None)), lost]));
     }
 
@@ -160,7 +166,11 @@ mod tests {
     #[test]
     fn a_swap_returns_the_value_that_it_replaces() {
         let swap = |at, new, reply| returned(at, at + 1, Op::Swap(new), reply);
-        assert!(is_linearizable(&[swap(0, 1, Reply::Missing), swap(2, 2, Reply::Value(1)), read(4, 5, 2)]));
+        assert!(is_linearizable(&[
+            swap(0, 1, Reply::Missing),
+            swap(2, 2, Reply::Value(1)),
+            read(4, 5, 2)
+        ]));
         assert!(!is_linearizable(&[swap(0, 1, Reply::Missing), swap(2, 2, Reply::Missing)]));
     }
 }

@@ -177,8 +177,9 @@ pub(super) fn search<M: Model>(
             continue;
         }
         let Some(mut next) = next else { continue };
-        let is_placed =
-            |next: &Configuration<M::State>, call: &usize| next.placed.contains(history.slot[*call]);
+        let is_placed = |next: &Configuration<M::State>, call: &usize| {
+            next.placed.contains(history.slot[*call])
+        };
         while let Some(call) = history.returns.get(next.at).filter(|call| is_placed(&next, call)) {
             next.placed.remove(history.slot[*call]);
             next.at += 1;
@@ -196,5 +197,8 @@ pub(super) fn search<M: Model>(
             path.push(Step { here: next, used, candidate: 0 });
         }
     }
-    Err(Violation::NotLinearizable { call: calls[history.returns[furthest]].0, explained: furthest })
+    Err(Violation::NotLinearizable {
+        call: calls[history.returns[furthest]].0,
+        explained: furthest,
+    })
 }

@@ -131,8 +131,11 @@ fn keys_are_checked_apart() {
             Cell::step(state, op)
         }
     }
-    let keyed =
-        |key, call: Call<Op, u8>| Call { op: (key, call.op), invoked: call.invoked, outcome: call.outcome };
+    let keyed = |key, call: Call<Op, u8>| Call {
+        op: (key, call.op),
+        invoked: call.invoked,
+        outcome: call.outcome,
+    };
     let good = keyed('a', call(Op::Add, 1, 2, 1));
     let bad = keyed('b', call(Op::Add, 3, 4, 2));
     assert_eq!(check_by_key::<Keyed, _>(std::slice::from_ref(&good), |op| op.0), Ok(()));
@@ -204,7 +207,10 @@ fn the_search_agrees_with_trying_everything() {
         let in_doubt = calls.iter().any(|call| call.outcome == CallOutcome::Unknown);
         counts[usize::from(in_doubt)][usize::from(expected)] += 1;
     }
-    assert!(counts.as_flattened().iter().all(|count| *count >= 1000), "enough of each kind: {counts:?}");
+    assert!(
+        counts.as_flattened().iter().all(|count| *count >= 1000),
+        "enough of each kind: {counts:?}"
+    );
 }
 
 /// What `clients` clients see of a register in `ops` calls; some of them are never told.
@@ -220,7 +226,11 @@ fn honest_history(ops: u64, clients: usize, seed: u64) -> Vec<Call<Op, u8>> {
         open[client] = match open[client].take() {
             None => {
                 made += 1;
-                let op = if numbers.below(2) == 0 { Op::Read } else { Op::Write(numbers.below(200) as u8) };
+                let op = if numbers.below(2) == 0 {
+                    Op::Read
+                } else {
+                    Op::Write(numbers.below(200) as u8)
+                };
                 Some((recorder.invoke(op), op, None))
             }
             Some((call, op, None)) => {
@@ -258,7 +268,10 @@ fn one_false_reply_in_a_long_history_is_found() {
         });
         // No call wrote this value.
         *told.last().expect("half of the calls are reads") = 255;
-        assert!(matches!(check::<Cell>(&calls), Err(Violation::NotLinearizable { .. })), "seed {seed}");
+        assert!(
+            matches!(check::<Cell>(&calls), Err(Violation::NotLinearizable { .. })),
+            "seed {seed}"
+        );
     }
 }
 
@@ -279,7 +292,11 @@ fn many_clients_of_many_keys_are_checked_key_by_key() {
     // 16 keys with 4 clients at each: as 64 clients that choose keys by chance.
     let keyed = |key: u64| {
         let calls = honest_history(1_000, 4, key).into_iter();
-        calls.map(move |call| Call { op: (key, call.op), invoked: call.invoked, outcome: call.outcome })
+        calls.map(move |call| Call {
+            op: (key, call.op),
+            invoked: call.invoked,
+            outcome: call.outcome,
+        })
     };
     let calls: Vec<_> = (0..16).flat_map(keyed).collect();
     assert_eq!(check_by_key::<Keyed, _>(&calls, |op| op.0), Ok(()));

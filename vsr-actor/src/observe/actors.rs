@@ -103,7 +103,8 @@ impl AttemptCounters {
     pub(crate) fn new() -> Self {
         let mut attempts = ProcessMeters::register(&[].into()).actor_effect_attempts_total;
         let [succeeded, failed, panicked, timed_out] =
-            ["succeeded", "failed", "panicked", "timed_out"].map(|outcome| attempts.handle(outcome));
+            ["succeeded", "failed", "panicked", "timed_out"]
+                .map(|outcome| attempts.handle(outcome));
         Self { succeeded, failed, panicked, timed_out }
     }
 }

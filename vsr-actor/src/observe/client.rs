@@ -88,12 +88,16 @@ impl ClientTelemetry {
     pub(crate) fn new(machine: &str) -> Self {
         let mut meters = ClientMeters::register(&[("machine", machine.to_owned())].into());
         let calls = |total: &mut By<&'static str, Counter>, duration: &Histogram| {
-            let by_outcome = ["replied", "not_executed", "unknown"].map(|outcome| total.handle(outcome));
+            let by_outcome =
+                ["replied", "not_executed", "unknown"].map(|outcome| total.handle(outcome));
             Arc::new(CallMeters { by_outcome, duration: duration.clone() })
         };
         Self {
             machine: machine.to_owned(),
-            requests: calls(&mut meters.client_requests_total, &meters.client_request_duration_seconds),
+            requests: calls(
+                &mut meters.client_requests_total,
+                &meters.client_request_duration_seconds,
+            ),
             queries: calls(&mut meters.client_queries_total, &meters.client_query_duration_seconds),
             meters: Mutex::new(meters),
         }

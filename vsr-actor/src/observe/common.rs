@@ -28,8 +28,16 @@ pub struct Common {
 }
 
 /// The names of the fields that all events have.
-pub const COMMON_FIELDS: [&str; 8] =
-    ["group", "node_id", "view_number", "status", "is_primary", "cluster_size", "op_number", "commit_number"];
+pub const COMMON_FIELDS: [&str; 8] = [
+    "group",
+    "node_id",
+    "view_number",
+    "status",
+    "is_primary",
+    "cluster_size",
+    "op_number",
+    "commit_number",
+];
 
 impl Common {
     pub(super) fn of(group: GroupId, status: &Status) -> Self {

@@ -164,7 +164,10 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
     /// Sets these keys to 1 and all others to 0. A key that stays is never 0 in between, so a scrape cannot
     /// reset an alert.
     pub(super) fn keep_only(&mut self, keys: &[K]) {
-        self.handles.iter().filter(|(key, _)| !keys.contains(key)).for_each(|(_, handle)| handle.take(0.0));
+        self.handles
+            .iter()
+            .filter(|(key, _)| !keys.contains(key))
+            .for_each(|(_, handle)| handle.take(0.0));
         keys.iter().for_each(|key| self.take(*key, 1.0));
     }
 
@@ -275,7 +278,8 @@ pub(super) use {handle, handle_type, meters};
 impl Meters {
     /// Registers the metrics with the current recorder, and returns whether there is one.
     pub(super) fn new(group: GroupId, replica: ReplicaId) -> (Self, bool) {
-        let labels: Labels = Arc::new([("group", group.0.to_string()), ("replica", replica.0.to_string())]);
+        let labels: Labels =
+            Arc::new([("group", group.0.to_string()), ("replica", replica.0.to_string())]);
         let meters = Self::register(&labels);
         let asked = Cell::new(false);
         meters.up.take(Asked { value: 1.0, asked: &asked });
@@ -284,7 +288,9 @@ impl Meters {
 
     /// Resets the gauges that only apply to a running replica. The log positions keep their last values.
     pub(super) fn end(&self) {
-        let Self { up, ready, is_primary, storage_stalled, reads_waiting, requests_waiting, .. } = self;
+        let Self {
+            up, ready, is_primary, storage_stalled, reads_waiting, requests_waiting, ..
+        } = self;
         for gauge in [up, ready, is_primary, storage_stalled, reads_waiting, requests_waiting] {
             gauge.take(0.0);
         }

@@ -91,8 +91,9 @@ impl Observers {
             Attached { observer, wanted }
         };
         let attached: Vec<_> = observers.into_iter().map(attach).collect();
-        let frequent =
-            |(definition, wanted): (&Definition, &bool)| *wanted && definition.level == Level::TRACE;
+        let frequent = |(definition, wanted): (&Definition, &bool)| {
+            *wanted && definition.level == Level::TRACE
+        };
         let want_all = attached.iter().any(|a| EVENTS.iter().zip(&a.wanted).any(frequent));
         Self { attached, want_all, panicked: None }
     }

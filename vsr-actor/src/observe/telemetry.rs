@@ -11,8 +11,8 @@ use crate::{ErrorChain, Members, ReplicaError, storage::StorageEvents, util::clo
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{
-    BlobError, Body, GroupId, Message, OpNumber, Replica, ReplicaId, RequestNumber, SessionId, Status, Time,
-    TraceContext, ViewNumber,
+    BlobError, Body, GroupId, Message, OpNumber, Replica, ReplicaId, RequestNumber, SessionId,
+    Status, Time, TraceContext, ViewNumber,
 };
 
 /// Reports the events of one replica to tracing, metrics and observers. If it is dropped while the replica
@@ -100,8 +100,9 @@ impl Telemetry {
     /// Returns whether the events of each protocol step have a receiver.
     #[inline]
     pub(crate) fn is_heard(&self) -> bool {
-        let anybody =
-            self.metered || self.observers.are_there() || LevelFilter::current() >= LevelFilter::DEBUG;
+        let anybody = self.metered
+            || self.observers.are_there()
+            || LevelFilter::current() >= LevelFilter::DEBUG;
         anybody && !self.off
     }
 
@@ -113,8 +114,8 @@ impl Telemetry {
             tracing::enabled!(target: "vsr::state_machine", Level::TRACE)
                 || tracing::enabled!(target: "vsr::protocol", Level::TRACE)
         }
-        let anybody =
-            self.observers.want_all() || LevelFilter::current() >= LevelFilter::TRACE && is_traced();
+        let anybody = self.observers.want_all()
+            || LevelFilter::current() >= LevelFilter::TRACE && is_traced();
         anybody && !self.off
     }
 
@@ -279,7 +280,10 @@ impl Telemetry {
         self.leading = Some(Leading { view, since: self.now(), span });
         entered.in_scope(|| {
             self.tell(source, &Event::LeadershipStarted { view });
-            self.tell(source, &Event::RoleChanged { old_role: Role::Backup, new_role: Role::Primary });
+            self.tell(
+                source,
+                &Event::RoleChanged { old_role: Role::Backup, new_role: Role::Primary },
+            );
         });
     }
 
@@ -291,7 +295,10 @@ impl Telemetry {
         span.record("duration", duration.as_secs_f64());
         span.in_scope(|| {
             self.tell(source, &Event::LeadershipStopped { view, duration });
-            self.tell(source, &Event::RoleChanged { old_role: Role::Primary, new_role: Role::Backup });
+            self.tell(
+                source,
+                &Event::RoleChanged { old_role: Role::Primary, new_role: Role::Backup },
+            );
         });
     }
 
@@ -304,7 +311,12 @@ impl Telemetry {
     }
 
     /// Reports a request of a local client.
-    pub(crate) fn request_started(&mut self, core: &Replica, session: SessionId, request: RequestNumber) {
+    pub(crate) fn request_started(
+        &mut self,
+        core: &Replica,
+        session: SessionId,
+        request: RequestNumber,
+    ) {
         self.tell(Source::Now(core), &Event::RequestStarted { session, request });
     }
 

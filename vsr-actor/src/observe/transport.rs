@@ -134,7 +134,11 @@ impl TransportTelemetry {
             &[("cluster", cluster.0.to_string()), ("replica", id.0.to_string())].into(),
         );
         meters.transport_info.take(1.0);
-        Self { this: LocalSide { cluster, id }, meters: Mutex::new(meters), observers: Mutex::default() }
+        Self {
+            this: LocalSide { cluster, id },
+            meters: Mutex::new(meters),
+            observers: Mutex::default(),
+        }
     }
 
     pub(crate) fn counters(&self, peer: ReplicaId) -> PeerCounters {
@@ -152,8 +156,15 @@ impl TransportTelemetry {
     }
 
     /// Updates the gauges of the certificates.
-    #[cfg_attr(not(any(feature = "tls", test)), expect(dead_code, reason = "only TLS has certificates"))]
-    pub(crate) fn certificates(&self, seconds_left: Vec<(&'static str, f64)>, is_renewal_failing: bool) {
+    #[cfg_attr(
+        not(any(feature = "tls", test)),
+        expect(dead_code, reason = "only TLS has certificates")
+    )]
+    pub(crate) fn certificates(
+        &self,
+        seconds_left: Vec<(&'static str, f64)>,
+        is_renewal_failing: bool,
+    ) {
         let mut meters = self.meters.lock().unwrap_or_else(PoisonError::into_inner);
         meters.transport_certificate_renewal_failing.take(f64::from(u8::from(is_renewal_failing)));
         for (certificate, seconds) in seconds_left {
@@ -181,7 +192,10 @@ impl TransportTelemetry {
 
     /// Reports `error` if it is a refusal.
     pub(crate) fn refused(&self, peer: Option<ReplicaId>, error: &ConnectionError) {
-        if let ConnectionError::Handshake { address, error: HandshakeError::Refused { by, refusal } } = error
+        if let ConnectionError::Handshake {
+            address,
+            error: HandshakeError::Refused { by, refusal },
+        } = error
         {
             let (address, by, reason) = (*address, *by, refusal.clone());
             self.tell(&TransportEvent::Refused { peer, address, by, reason });

@@ -3,8 +3,8 @@
 use crate::{ConnectionError, HandshakeError, PeerRefusal, Side};
 use std::{borrow::Cow, fmt, net::SocketAddr, time::Duration};
 use vsr_core::{
-    Asked, ClientId, GroupId, Ignored, Incarnation, MessageName, OpNumber, Refusal, ReplicaId, RequestNumber,
-    SessionId, StatusName, ViewNumber,
+    Asked, ClientId, GroupId, Ignored, Incarnation, MessageName, OpNumber, Refusal, ReplicaId,
+    RequestNumber, SessionId, StatusName, ViewNumber,
 };
 
 /// The value of a field, without its specific Rust type.

@@ -48,7 +48,9 @@ async fn in_time<T>(
 ) -> Result<T, CloseReason> {
     match timeout(limit, io).await {
         Ok(result) => result.map_err(|error| describe(&error)),
-        Err(_) => Err(CloseReason::temporary(format!("the other side has {what} nothing for {limit:?}"))),
+        Err(_) => {
+            Err(CloseReason::temporary(format!("the other side has {what} nothing for {limit:?}")))
+        }
     }
 }
 
@@ -86,7 +88,9 @@ impl Reader {
                 }
                 _ if !MAGIC.starts_with(start) => {
                     let reason = format!("the {other_side} does not speak the client protocol");
-                    return Err(CloseReason::refusal(reason + ": check the address and the port number"));
+                    return Err(CloseReason::refusal(
+                        reason + ": check the address and the port number",
+                    ));
                 }
                 _ if self.buffer.len() >= MAGIC.len() + 4 => {
                     self.buffer.advance(MAGIC.len());
@@ -103,7 +107,9 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<Option<(T, Bytes)>, CloseReason> {
         let too_long = |length| {
-            CloseReason::refusal(format!("a frame has {length} bytes, but the limit is {bytes_max}"))
+            CloseReason::refusal(format!(
+                "a frame has {length} bytes, but the limit is {bytes_max}"
+            ))
         };
         let Some(length) = next_length(&mut self.buffer, bytes_max).map_err(too_long)? else {
             return Ok(None);
@@ -151,7 +157,10 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Writes the start of the stream and its first message.
-    pub(super) async fn begin(&mut self, message: &(impl Serialize + Sync)) -> Result<(), CloseReason> {
+    pub(super) async fn begin(
+        &mut self,
+        message: &(impl Serialize + Sync),
+    ) -> Result<(), CloseReason> {
         let mut bytes = [*MAGIC, VERSION.to_le_bytes()].concat();
         write_frame(message, &[], &mut bytes);
         self.write(&bytes).await
@@ -216,7 +225,12 @@ impl FrameQueue {
 
     /// Queues a frame, unless the output is closed. Returns false instead if more than `bytes_max` already
     /// wait for the next write.
-    pub(super) fn try_push(&self, message: &impl Serialize, payload: &[u8], bytes_max: usize) -> bool {
+    pub(super) fn try_push(
+        &self,
+        message: &impl Serialize,
+        payload: &[u8],
+        bytes_max: usize,
+    ) -> bool {
         let mut state = self.state();
         let was_empty = state.frames.is_empty();
         if state.frames.len() > bytes_max {

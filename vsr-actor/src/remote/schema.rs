@@ -36,7 +36,11 @@ impl Schema {
         fn layout<T: Payload>() -> Option<Vec<u8>> {
             rmp_serde::to_vec(&T::operation_type()?.layout()).ok()
         }
-        Self { named_since: M::NAMED_SINCE, operation: layout::<M::Operation>(), reply: layout::<M::Reply>() }
+        Self {
+            named_since: M::NAMED_SINCE,
+            operation: layout::<M::Operation>(),
+            reply: layout::<M::Reply>(),
+        }
     }
 
     /// Compares a port's schema with a client's, while `version` is active.
@@ -73,16 +77,21 @@ fn compare(read: Option<&[u8]>, written: Option<&[u8]>, name: &str) -> Result<()
     if read == written {
         return Ok(());
     }
-    let decode = |bytes: Option<&[u8]>| rmp_serde::from_slice(bytes?).ok().filter(Layout::is_well_formed);
+    let decode =
+        |bytes: Option<&[u8]>| rmp_serde::from_slice(bytes?).ok().filter(Layout::is_well_formed);
     let difference = match (decode(read), decode(written)) {
-        (Some(read), Some(written)) => match read.compare(&written, name).map(|found| found.undescribed) {
-            Ok(None) => return Ok(()),
-            Ok(Some(path)) => format!("`{path}` cannot be compared"),
-            Err(difference) => difference,
-        },
+        (Some(read), Some(written)) => {
+            match read.compare(&written, name).map(|found| found.undescribed) {
+                Ok(None) => return Ok(()),
+                Ok(Some(path)) => format!("`{path}` cannot be compared"),
+                Err(difference) => difference,
+            }
+        }
         _ => "only one side has a custom encoding".to_owned(),
     };
-    Err(format!("the client and the server have different types for `{name}` ({difference}): {ADVICE}"))
+    Err(format!(
+        "the client and the server have different types for `{name}` ({difference}): {ADVICE}"
+    ))
 }
 
 impl Agreement {
@@ -105,8 +114,9 @@ impl Agreement {
                 None => Rejection::Unreadable(difference.clone()),
             });
         }
-        let lacks_names =
-            names_are_active && self.has_two_encodings && !(self.client_knows_names && is_named(operation));
+        let lacks_names = names_are_active
+            && self.has_two_encodings
+            && !(self.client_knows_names && is_named(operation));
         let mut with_names = None;
         let needed = caught(|| {
             let decoded = read_operation::<M>(operation, all.clone())?;
@@ -123,7 +133,9 @@ impl Agreement {
             Ok(Ok(needed)) if needed <= version => Ok(with_names.map(Bytes::from)),
             Ok(Ok(needed)) => Err(Rejection::NotInForce { needed, in_force: version }),
             Ok(Err(error)) => Err(Rejection::Unreadable(error.to_string())),
-            Err(panic) => Err(Rejection::Unreadable(format!("decoding the operation panicked: {panic}"))),
+            Err(panic) => {
+                Err(Rejection::Unreadable(format!("decoding the operation panicked: {panic}")))
+            }
         }
     }
 }
@@ -134,6 +146,7 @@ pub(super) fn default_name<M: StateMachine>() -> String {
 }
 
 fn short_type_name<M>() -> String {
-    let parts = std::any::type_name::<M>().split_inclusive(|letter: char| "<>,()[]; &".contains(letter));
+    let parts =
+        std::any::type_name::<M>().split_inclusive(|letter: char| "<>,()[]; &".contains(letter));
     parts.filter_map(|part| part.rsplit("::").next()).collect()
 }

@@ -57,7 +57,8 @@ impl Proof {
             let hosts: Vec<_> =
                 addresses.iter().map(|it| it.rsplit_once(':').map_or(&**it, |it| it.0)).collect();
             let host = hosts[0];
-            if !hosts.iter().any(|host| proof.names_host(host)) && proof.check(cluster, id).is_err() {
+            if !hosts.iter().any(|host| proof.names_host(host)) && proof.check(cluster, id).is_err()
+            {
                 return Err(CloseReason::refusal(format!(
                     "the port's certificate needs one of the names {host}, {cluster} or r{}.{cluster}",
                     id.0
@@ -103,10 +104,15 @@ impl ClientSecurity {
     }
 
     /// Runs the TLS handshake of the port, or of the client.
-    pub(super) async fn protect(&self, stream: Stream, is_port: bool) -> Result<Protected, CloseReason> {
+    pub(super) async fn protect(
+        &self,
+        stream: Stream,
+        is_port: bool,
+    ) -> Result<Protected, CloseReason> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
-            let secured = if is_port { tls.accept(stream).await } else { tls.connect(stream).await };
+            let secured =
+                if is_port { tls.accept(stream).await } else { tls.connect(stream).await };
             let secured = secured.map_err(|error| describe(&error))?;
             let (proof, renewed) = (Proof(Some(secured.proof())), Box::pin(secured.renewed()));
             return Ok(Protected { stream: Box::pin(secured), proof, renewed });
@@ -126,7 +132,10 @@ impl ClientSecurity {
         if let Some(tls) = self.tls.as_ref().filter(|tls| tls.certificate().is_some()) {
             let holder = if is_port { Holder::ClientPort } else { Holder::Client };
             let interval = std::time::Duration::from_secs(1);
-            tls.keep_reloading(holder, interval, move |it| it.new_reason.into_iter().for_each(&report)).await;
+            tls.keep_reloading(holder, interval, move |it| {
+                it.new_reason.into_iter().for_each(&report)
+            })
+            .await;
             return pending().await;
         }
         let _ = (is_port, report);

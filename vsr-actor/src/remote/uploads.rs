@@ -44,7 +44,10 @@ impl Uploads {
 
     /// Returns the id under which an earlier session has sent this operation.
     pub(super) fn find(&self, generation: u32, operation: &Bytes) -> Option<UploadId> {
-        self.0.iter().find(|(id, kept)| id.generation != generation && kept == operation).map(|(id, _)| *id)
+        self.0
+            .iter()
+            .find(|(id, kept)| id.generation != generation && kept == operation)
+            .map(|(id, _)| *id)
     }
 
     pub(super) fn take(&mut self, id: UploadId) -> Option<Bytes> {
@@ -65,15 +68,22 @@ mod tests {
 
     #[test]
     fn the_first_operations_of_the_latest_session_are_kept_until_they_are_answered() {
-        let (mut uploads, id) = (Uploads::default(), |generation, number| UploadId { generation, number });
+        let (mut uploads, id) =
+            (Uploads::default(), |generation, number| UploadId { generation, number });
         let operations = [0, 1, 2, 3].map(|byte| Bytes::from(vec![byte; BYTES_MAX / 2]));
-        for (id, operation) in [id(0, 9), id(1, 1), id(1, 2), id(1, 3)].into_iter().zip(&operations) {
+        for (id, operation) in [id(0, 9), id(1, 1), id(1, 2), id(1, 3)].into_iter().zip(&operations)
+        {
             uploads.keep(id, operation);
         }
-        let found =
-            |uploads: &Uploads, generation| operations.each_ref().map(|it| uploads.find(generation, it));
+        let found = |uploads: &Uploads, generation| {
+            operations.each_ref().map(|it| uploads.find(generation, it))
+        };
         assert_eq!(found(&uploads, 2), [None, Some(id(1, 1)), Some(id(1, 2)), None]);
-        assert_eq!(found(&uploads, 1), [None; 4], "an equal operation of the same session is a new request");
+        assert_eq!(
+            found(&uploads, 1),
+            [None; 4],
+            "an equal operation of the same session is a new request"
+        );
         uploads.answered(1);
         assert_eq!(found(&uploads, 2), [None, None, Some(id(1, 2)), None]);
     }

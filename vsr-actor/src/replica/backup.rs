@@ -64,7 +64,9 @@ pub struct Backup {
 pub enum BackupError {
     /// The replica could not confirm with a quorum that its state is current. To save one replica's data
     /// after the others are lost, stop it and copy its directory.
-    #[error("no backup was taken, because the replica cannot confirm that its state is current: {0}")]
+    #[error(
+        "no backup was taken, because the replica cannot confirm that its state is current: {0}"
+    )]
     NotCurrent(RequestError),
     /// The file already exists. A backup never overwrites a file.
     #[error("{} already exists: give the backup another name", path.display())]
@@ -90,14 +92,18 @@ impl Backup {
     /// Returns an error if the file cannot be read, is not a backup, is damaged, or has a newer format
     /// version.
     pub fn verify(file: impl AsRef<Path>) -> Result<Self, StorageError> {
-        read_whole(file.as_ref(), &mut |_, _| ()).map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
+        read_whole(file.as_ref(), &mut |_, _| ())
+            .map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
     }
 
     /// Verifies a backup file, and restores its state into `machine`.
     ///
     /// # Errors
     /// Returns the errors of [`verify`](Self::verify), or an error if `M` cannot restore the state.
-    pub fn load<M: StateMachine>(file: impl AsRef<Path>, machine: M) -> Result<(Self, M), ReplicaError> {
+    pub fn load<M: StateMachine>(
+        file: impl AsRef<Path>,
+        machine: M,
+    ) -> Result<(Self, M), ReplicaError> {
         let (cluster, snapshot, description) = read_whole(file.as_ref(), &mut |_, _| ())?;
         check_version(&MachineType::of::<M>(), snapshot.membership().as_ref())?;
         let types = TypeCheck::new::<M>();
@@ -124,9 +130,14 @@ impl Backup {
         let mut from = SecondPass { state: StateReader::new(snapshot.state()), progress };
         let outcome = called("restore", || read(&mut from))?;
         if let Some(reason) = from.state.failed {
-            return Err(StorageError::new(format!("cannot read {}: {reason}", file.display())).into());
+            return Err(
+                StorageError::new(format!("cannot read {}: {reason}", file.display())).into()
+            );
         }
-        outcome.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })?;
+        outcome.map_err(|error| ReplicaError::Callback {
+            callback: "restore",
+            reason: error.to_string(),
+        })?;
         Ok(Self::of(cluster, &snapshot))
     }
 }
@@ -191,7 +202,9 @@ impl<M: StateMachine> Handle<M> {
         loop {
             match self.ask(|result| Control::CheckpointForBackup(op, result)).await? {
                 BackupCheckpoint::None => return Ok(None),
-                BackupCheckpoint::NotYet => self.timers().sleep(self.heartbeat_timeout() / 25).await,
+                BackupCheckpoint::NotYet => {
+                    self.timers().sleep(self.heartbeat_timeout() / 25).await
+                }
                 BackupCheckpoint::Failed(error) => return Err(ReplicaError::from(error).into()),
                 BackupCheckpoint::Ready(reader) => return Ok(Some(reader)),
             }
@@ -211,7 +224,8 @@ async fn write(
             let stored_type = frozen.stored_type;
             let state = write_state(frozen, stage).map_err(|error| match error {
                 ReplicaError::Storage(error) => {
-                    StorageError::caused_by(format!("cannot write {}", path.display()), error).into()
+                    StorageError::caused_by(format!("cannot write {}", path.display()), error)
+                        .into()
                 }
                 other => other,
             })?;

@@ -11,8 +11,8 @@ use super::{
     user_code::UserCode,
 };
 use crate::{
-    Config, FileLog, Handle, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies, ServerRef,
-    StateMachine, Transport, VsrServer,
+    Config, FileLog, Handle, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
+    ServerRef, StateMachine, Transport, VsrServer,
     callbacks::{Hooks, Joining, Started, hooks_of},
     client::endpoints::{Endpoints, endpoints},
     config::MAILBOX_MAX,
@@ -218,7 +218,8 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self.config.quiet_by_default(idle_heartbeat_interval);
         self.transport.get_or_insert_with(transport);
         let clock = Clock::of(&self.config);
-        self.place = Some(Place { endpoints: endpoints([self.id]), index: 0, clock, peers, start: 0 });
+        self.place =
+            Some(Place { endpoints: endpoints([self.id]), index: 0, clock, peers, start: 0 });
         self
     }
 
@@ -252,10 +253,16 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let (clients, clients_receiver) = mpsc::channel(config.mailboxes.clients);
         let (reads, reads_receiver) = mpsc::channel(config.mailboxes.reads);
         let (peers, peers_receiver) = place.peers;
-        let local_client =
-            Arc::new(LocalClient::new(config.clone(), place.endpoints.subscribe(), place.index, control));
+        let local_client = Arc::new(LocalClient::new(
+            config.clone(),
+            place.endpoints.subscribe(),
+            place.index,
+            control,
+        ));
         let (machine, host, server) = match hooks {
-            None => (machine, None, ServerRef::new(None, config.client.deadline, local_client.timers())),
+            None => {
+                (machine, None, ServerRef::new(None, config.client.deadline, local_client.timers()))
+            }
             Some(hooks) => {
                 let Started { server, host, server_ref, joining: Joining { log, cluster } } =
                     (hooks.init)(machine, id, place.clock, local_client.clone()).await?;

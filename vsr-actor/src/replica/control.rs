@@ -6,7 +6,9 @@ use crate::{
 };
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
-use vsr_core::{Change, ChangeError, HandOverError, Membership, OpNumber, ProtocolPart, Record, ReplicaId};
+use vsr_core::{
+    Change, ChangeError, HandOverError, Membership, OpNumber, ProtocolPart, Record, ReplicaId,
+};
 
 /// Receives the outcome of a command.
 pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;

@@ -134,7 +134,12 @@ impl ReplicaTask {
         result
     }
 
-    pub(super) fn callback_took(&mut self, callback: &'static str, of: &'static str, took: Duration) {
+    pub(super) fn callback_took(
+        &mut self,
+        callback: &'static str,
+        of: &'static str,
+        took: Duration,
+    ) {
         if took > self.config.heartbeat_interval && callback == "handle_commit" {
             self.was_held(took);
         }
@@ -163,7 +168,13 @@ impl ReplicaTask {
             let start = range.start;
             range.start += applied.ends.len();
             self.core.applied_packed(entry.op(start), &applied.bytes, &applied.ends);
-            self.requests.executed(entry, start, &mut self.user.machine, &self.core, &mut self.telemetry);
+            self.requests.executed(
+                entry,
+                start,
+                &mut self.user.machine,
+                &self.core,
+                &mut self.telemetry,
+            );
         }
         result.and(self.send_replies())
     }

@@ -104,7 +104,8 @@ impl Executing {
         now: Time,
         core: &mut Replica,
     ) -> Result<bool, ReplicaError> {
-        let mut executor = self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
+        let mut executor =
+            self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
         let budget = ExecutionBudget {
             holds_deliveries: self.holds_deliveries,
             began: None,

@@ -21,7 +21,8 @@ impl ReplicaTask {
     /// Freezes the state now, or lends the state machine for that.
     pub(super) fn freeze(&mut self, purpose: Purpose) -> Result<(), ReplicaError> {
         let version = self.user.machine.version;
-        let lends = self.user.machine.of_type.is_slow_to_freeze() && self.user.sends_without_machine;
+        let lends =
+            self.user.machine.of_type.is_slow_to_freeze() && self.user.sends_without_machine;
         self.core.set_applying_paused(lends);
         if lends {
             self.follow_ups.extend(self.user.machine.next_tick_changed()?.map(Input::NextTick));
@@ -47,7 +48,8 @@ impl ReplicaTask {
     /// Takes the state machine back if its thread is done, and resumes applying.
     pub(super) fn end_loan_if_done(&mut self) -> Result<(), ReplicaError> {
         // A job ends without a result only if the runtime is shutting down, which drops this task.
-        let Some((machine, frozen, took)) = self.loan.as_mut().and_then(|loan| loan.job.take().flatten())
+        let Some((machine, frozen, took)) =
+            self.loan.as_mut().and_then(|loan| loan.job.take().flatten())
         else {
             return Ok(());
         };
@@ -65,14 +67,21 @@ impl ReplicaTask {
         if self.loan.is_some() { pending().await } else { Ok(()) }
     }
 
-    fn use_frozen(&mut self, purpose: Purpose, frozen: Frozen, took: Duration) -> Result<(), ReplicaError> {
+    fn use_frozen(
+        &mut self,
+        purpose: Purpose,
+        frozen: Frozen,
+        took: Duration,
+    ) -> Result<(), ReplicaError> {
         self.callback_took("snapshot", self.user.machine.of_type.name, took);
         if took > self.config.slow_callback {
             self.telemetry.snapshot_slow(took, self.user.machine.of_type.clones_for_snapshot);
         }
         self.user.machine.check_names(&frozen);
         match purpose {
-            Purpose::Snapshot(part) => self.write_snapshot(part, Box::new(|| Ok((frozen, None))))?,
+            Purpose::Snapshot(part) => {
+                self.write_snapshot(part, Box::new(|| Ok((frozen, None))))?
+            }
             Purpose::Backup(part, record, result) => {
                 let types = self.user.machine.types().clone();
                 drop(result.send(Some(FrozenBackup { record: *record, part, frozen, types })));

@@ -1,8 +1,8 @@
 //! The handle through which the owner controls a replica.
 
 use crate::{
-    Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine, Status,
-    StatusStream, WatchStatus,
+    Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine,
+    Status, StatusStream, WatchStatus,
     replica::{
         control::{Control, Done, Pause},
         local_client::LocalClient,
@@ -255,7 +255,11 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// Later errors go to [`Replies`](crate::Replies) while the replica runs. Operations that are in flight
     /// when it stops get no answer, and may or may not be executed.
-    pub fn try_submit_to(&self, operation: M::Operation, to: ReplyTo<M::Reply>) -> Result<(), RequestError> {
+    pub fn try_submit_to(
+        &self,
+        operation: M::Operation,
+        to: ReplyTo<M::Reply>,
+    ) -> Result<(), RequestError> {
         self.inner.local_client.submit(operation, to).map_err(|(_to, error)| error)
     }
 
@@ -266,7 +270,11 @@ impl<M: StateMachine> Handle<M> {
     #[deprecated(
         note = "renamed to `try_submit_to`: unlike `Client::submit`, it neither waits nor returns a ticket"
     )]
-    pub fn submit(&self, operation: M::Operation, to: ReplyTo<M::Reply>) -> Result<(), RequestError> {
+    pub fn submit(
+        &self,
+        operation: M::Operation,
+        to: ReplyTo<M::Reply>,
+    ) -> Result<(), RequestError> {
         self.try_submit_to(operation, to)
     }
 

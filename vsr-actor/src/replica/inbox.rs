@@ -89,7 +89,8 @@ impl<C, S, J> Inbox<C, S, J> {
 
     #[inline]
     fn arm(&mut self, deadline: Time) {
-        if !matches!(&self.timer, Some((armed, sleep)) if *armed <= deadline && !sleep.is_elapsed()) {
+        if !matches!(&self.timer, Some((armed, sleep)) if *armed <= deadline && !sleep.is_elapsed())
+        {
             self.arm_anew(deadline);
         }
     }
@@ -100,7 +101,9 @@ impl<C, S, J> Inbox<C, S, J> {
                 *armed = deadline;
                 sleep.as_mut().reset(self.clock.instant(deadline));
             }
-            None => self.timer = Some((deadline, Box::pin(sleep_until(self.clock.instant(deadline))))),
+            None => {
+                self.timer = Some((deadline, Box::pin(sleep_until(self.clock.instant(deadline)))))
+            }
         }
         self.wake_flags.rest.set();
     }
@@ -132,10 +135,14 @@ impl<C, S, J> Inbox<C, S, J> {
         let mut ready = self.wake_flags.rest.take() && self.poll_rest();
         ready |= others(context);
         let Self { mailbox, wake_flags, .. } = self;
-        ready |= wake_flags.peers.poll_queue(&mut mailbox.peers, &mut self.peers, PEERS_MAX).is_ready();
+        ready |=
+            wake_flags.peers.poll_queue(&mut mailbox.peers, &mut self.peers, PEERS_MAX).is_ready();
         if has_room {
             let clients = &mut self.clients;
-            ready |= wake_flags.clients.poll_queue(&mut mailbox.clients, clients, CLIENTS_MAX).is_ready();
+            ready |= wake_flags
+                .clients
+                .poll_queue(&mut mailbox.clients, clients, CLIENTS_MAX)
+                .is_ready();
         }
         if ready { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -143,7 +150,8 @@ impl<C, S, J> Inbox<C, S, J> {
     fn poll_rest(&mut self) -> bool {
         let Self { mailbox, wake_flags, storage, timer, .. } = self;
         let context = &mut Context::from_waker(wake_flags.rest.waker());
-        let mut ready = mailbox.control.poll_recv_many(context, &mut self.control, CONTROL_MAX).is_ready();
+        let mut ready =
+            mailbox.control.poll_recv_many(context, &mut self.control, CONTROL_MAX).is_ready();
         if storage.as_mut().poll(context).is_ready() {
             *storage = Box::pin(self.persisted.next_change());
             ready = true;
@@ -228,7 +236,11 @@ mod tests {
     }
 
     /// Whether a wait that has found nothing is over after `act`: only if that has woken the task.
-    fn ends_wait<T>(inbox: &mut Inbox<u32, u32, u32>, has_room: bool, act: impl FnOnce() -> T) -> bool {
+    fn ends_wait<T>(
+        inbox: &mut Inbox<u32, u32, u32>,
+        has_room: bool,
+        act: impl FnOnce() -> T,
+    ) -> bool {
         let woken = Arc::new(Woken::default());
         let waker = Waker::from(woken.clone());
         let context = &mut Context::from_waker(&waker);
@@ -247,7 +259,9 @@ mod tests {
         assert!(ends_wait(&mut inbox, true, || senders.clients.try_send(2)));
         inbox.clients.clear();
         assert!(ends_wait(&mut inbox, true, || senders.reads.try_send(3)));
-        assert!(ends_wait(&mut inbox, true, || senders.persisted.advance(WriteId { boot: 0, sequence: 1 })));
+        assert!(ends_wait(&mut inbox, true, || senders
+            .persisted
+            .advance(WriteId { boot: 0, sequence: 1 })));
         assert_eq!((&inbox.control[..], &inbox.reads[..]), (&[1][..], &[3][..]));
     }
 
@@ -268,7 +282,11 @@ mod tests {
         assert!(!ends_wait(&mut inbox, false, || ()));
         senders.clients.try_send(1).expect("the queue has room");
         inbox.ready(FAR, false, |_| false).await;
-        assert_eq!((inbox.clock.monotonic(), inbox.mailbox.clients.len()), (FAR, 1), "nobody looked");
+        assert_eq!(
+            (inbox.clock.monotonic(), inbox.mailbox.clients.len()),
+            (FAR, 1),
+            "nobody looked"
+        );
         inbox.ready(Time(u64::MAX), true, |_| false).await;
         assert_eq!(inbox.clients, [1]);
         // It is not served whole, and there is no room for the rest: what was taken stays, and ends no wait.
@@ -280,13 +298,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_turn_takes_no_more_than_the_bound_of_each_queue() {
         let (senders, mut inbox) = inbox();
-        for (sender, max) in
-            [(&senders.control, CONTROL_MAX), (&senders.clients, CLIENTS_MAX), (&senders.reads, READS_MAX)]
-        {
-            repeat_n(7, max + 1).for_each(|order| sender.try_send(order).expect("the queue has room"));
+        for (sender, max) in [
+            (&senders.control, CONTROL_MAX),
+            (&senders.clients, CLIENTS_MAX),
+            (&senders.reads, READS_MAX),
+        ] {
+            repeat_n(7, max + 1)
+                .for_each(|order| sender.try_send(order).expect("the queue has room"));
         }
-        let taken =
-            |inbox: &Inbox<u32, u32, u32>| [&inbox.control, &inbox.clients, &inbox.reads].map(Vec::len);
+        let taken = |inbox: &Inbox<u32, u32, u32>| {
+            [&inbox.control, &inbox.clients, &inbox.reads].map(Vec::len)
+        };
         inbox.ready(FAR, true, |_| false).await;
         assert_eq!(taken(&inbox), [CONTROL_MAX, CLIENTS_MAX, READS_MAX]);
         inbox.top_up();

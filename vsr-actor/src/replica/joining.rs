@@ -51,7 +51,9 @@ use tokio::{
     task::AbortHandle,
     time::sleep_until,
 };
-use vsr_core::{Effect, Limits, LogState, OpNumber, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
+use vsr_core::{
+    Effect, Limits, LogState, OpNumber, Replica, ReplicaId, ReplicatedLimits, Restored, Status,
+};
 
 pub(crate) struct JoiningReplica {
     pub(crate) config: Config,
@@ -114,12 +116,14 @@ impl JoiningReplica {
         Box::pin(async move {
             let (mut replayed, runtime) = (None, self.runtime.clone());
             let (status, members, work): (_, _, Work) = if members.is_empty() && !self.joins {
-                let (publisher, status, members) = Publisher::new(Health::NotJoined, Status::not_joined(id));
+                let (publisher, status, members) =
+                    Publisher::new(Health::NotJoined, Status::not_joined(id));
                 (status, members, Box::pin(self.wait_and_run(id, publisher)))
             } else {
                 let mut task = self.join(id, members).await?;
                 replayed = task.replay.watch();
-                let (publisher, status, members) = Publisher::new(Health::Running, task.core.status());
+                let (publisher, status, members) =
+                    Publisher::new(Health::Running, task.core.status());
                 (status, members, Box::pin(run(ReadyToRun { task, publisher })))
             };
             Ok(Spawned { status, members, task: runtime.spawn(work).abort_handle(), replayed })
@@ -127,7 +131,11 @@ impl JoiningReplica {
     }
 
     /// Opens the storage and joins the group. On failure, calls the server's `terminate`.
-    async fn join(mut self, id: ReplicaId, members: Vec<ReplicaId>) -> Result<ReplicaTask, ReplicaError> {
+    async fn join(
+        mut self,
+        id: ReplicaId,
+        members: Vec<ReplicaId>,
+    ) -> Result<ReplicaTask, ReplicaError> {
         match self.open(id, &members).await {
             Ok(opened) => Ok(self.into_task(id, members, opened)),
             Err(error) => {
@@ -141,8 +149,15 @@ impl JoiningReplica {
     async fn open(&mut self, id: ReplicaId, members: &[ReplicaId]) -> Result<Opened, ReplicaError> {
         let persisted = Persisted::default();
         let mut restored = self.storage.open(persisted.clone()).await?;
-        if let Some(membership) = restored.record.as_ref().and_then(|record| record.membership.as_ref()) {
-            super::limits::keep_limits(&mut self.config, membership.limits, &self.formed_with, &persisted);
+        if let Some(membership) =
+            restored.record.as_ref().and_then(|record| record.membership.as_ref())
+        {
+            super::limits::keep_limits(
+                &mut self.config,
+                membership.limits,
+                &self.formed_with,
+                &persisted,
+            );
         }
         // A replica that joins does not know yet whether its group has leases.
         let may_have_leases =
@@ -162,17 +177,22 @@ impl JoiningReplica {
             if restored.record.is_none() && !self.joins {
                 return Err(ReplicaError::Unfit { reason });
             }
-            persisted.note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
+            persisted
+                .note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
         }
         let replay = self.plan_replay(&mut restored).await?;
         let (guard, crash_reports) = self.open_guard().await;
         let mut effects = Vec::new();
-        let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
+        let mut config =
+            self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
         (config.joins, config.version) = (self.joins, own.version);
         config.can_log_results = own.can_log_results;
         // The survey ends this hold.
-        let active =
-            restored.record.as_ref().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
+        let active = restored
+            .record
+            .as_ref()
+            .and_then(|it| it.membership.as_ref())
+            .map_or(0, |it| it.version);
         config.holds_version |= own.version > active && self.user.machine.guarded().is_some();
         // The default protects memory, but these snapshots go to the disk, which stalls when it is full.
         if checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk())
@@ -203,7 +223,8 @@ impl JoiningReplica {
             machine.set_guard(guard.clone());
             self.storage.types_file()
         });
-        let crash_reports = CrashReports::open(&guard, types_file, self.user.machine.of_type.name).await;
+        let crash_reports =
+            CrashReports::open(&guard, types_file, self.user.machine.of_type.name).await;
         (guard, crash_reports)
     }
 
@@ -212,7 +233,8 @@ impl JoiningReplica {
         restored: &mut Restored,
         persisted: &Persisted,
     ) -> Result<Option<Box<Checkpoints>>, StorageError> {
-        let Some(engine_set) = self.user.machine.on_disk().and_then(|_| self.storage.engine_set()) else {
+        let Some(engine_set) = self.user.machine.on_disk().and_then(|_| self.storage.engine_set())
+        else {
             return Ok(None);
         };
         let records_config = checkpoints::records_config(engine_set.clone(), &self.config);
@@ -241,11 +263,14 @@ impl JoiningReplica {
             Mark::read(&file).map(|mark| (Pinned::around(&file).ok(), file, mark, program))
         });
         job.done().await;
-        let (directory, file, mark, program) =
-            job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
+        let (directory, file, mark, program) = job
+            .take()
+            .flatten()
+            .ok_or_else(|| StorageError::new("the runtime was shut down"))??;
 
         if order != ReplyOrder::Fixed {
-            let snapshot = restored.snapshot.as_ref().map(|snapshot| snapshot.op()).unwrap_or_default();
+            let snapshot =
+                restored.snapshot.as_ref().map(|snapshot| snapshot.op()).unwrap_or_default();
             self.user.machine.unordered_replies = Some(UnorderedReplies::after(snapshot));
         }
 
@@ -256,13 +281,20 @@ impl JoiningReplica {
     }
 
     /// Refuses stored data that was written with other types, and stores the description of the present ones.
-    async fn check_types(&mut self, restored: &Restored, persisted: &Persisted) -> Result<(), StorageError> {
+    async fn check_types(
+        &mut self,
+        restored: &Restored,
+        persisted: &Persisted,
+    ) -> Result<(), StorageError> {
         let types = self.user.machine.types().clone();
         types.warn_through(persisted.clone());
         let (snapshot, entries) = (restored.snapshot.clone(), restored.entries.clone());
         let is_new = snapshot.is_none() && entries.is_empty() && restored.log != LogState::Lost;
-        let version =
-            restored.record.as_ref().and_then(|record| record.membership.as_ref()).map(|it| it.version);
+        let version = restored
+            .record
+            .as_ref()
+            .and_then(|record| record.membership.as_ref())
+            .map(|it| it.version);
         let Some(file) = self.storage.types_file() else {
             // This storage keeps no description to compare its data with.
             return types.check_stored(Description::default(), None, &[], version);
@@ -270,7 +302,12 @@ impl JoiningReplica {
         // The log may be long and the disk slow.
         let mut job = Job::start(move || {
             let stored = if is_new { Description::default() } else { types_file::read(&file)? };
-            types.check_stored(stored, snapshot.as_ref().map(|it| it.state()), &entries, version)?;
+            types.check_stored(
+                stored,
+                snapshot.as_ref().map(|it| it.state()),
+                &entries,
+                version,
+            )?;
             types.keep_in(file)
         });
         job.done().await;
@@ -278,14 +315,24 @@ impl JoiningReplica {
     }
 
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask {
-        let Opened { core, persisted, effects, exchange, replay, checkpoints, guard, crash_reports } = opened;
+        let Opened {
+            core,
+            persisted,
+            effects,
+            exchange,
+            replay,
+            checkpoints,
+            guard,
+            crash_reports,
+        } = opened;
         let Self { config, formed_with, user, outbox, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
         // Clients choose the encoding by the version, so they must have it before the task first runs.
         let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
-        endpoint
-            .announce_version(Some(core.status().version).filter(|_| !joins || core.membership().is_some()));
+        endpoint.announce_version(
+            Some(core.status().version).filter(|_| !joins || core.membership().is_some()),
+        );
         if user.machine.of_type.can_log_results {
             endpoint.announce_guard(&guard);
         }
@@ -313,7 +360,12 @@ impl JoiningReplica {
     }
 
     fn telemetry(&self, id: ReplicaId) -> Telemetry {
-        Telemetry::new(self.config.group, Status::not_joined(id), self.clock, self.listeners.clone())
+        Telemetry::new(
+            self.config.group,
+            Status::not_joined(id),
+            self.clock,
+            self.listeners.clone(),
+        )
     }
 
     /// Runs the callbacks until `set_cluster` is called, and then joins the group and runs the replica.
@@ -344,7 +396,11 @@ impl JoiningReplica {
         }
     }
 
-    async fn wait(&mut self, id: ReplicaId, telemetry: &mut Telemetry) -> Result<JoinRequest, ReplicaError> {
+    async fn wait(
+        &mut self,
+        id: ReplicaId,
+        telemetry: &mut Telemetry,
+    ) -> Result<JoinRequest, ReplicaError> {
         let status = Status::not_joined(id);
         loop {
             let deadline =
@@ -372,7 +428,8 @@ impl JoiningReplica {
                     }
                 }
             }
-            let wants_to_stop = self.user.run_callbacks(self.clock.monotonic(), || status, telemetry)?;
+            let wants_to_stop =
+                self.user.run_callbacks(self.clock.monotonic(), || status, telemetry)?;
             telemetry.check()?;
             if wants_to_stop {
                 return Ok(JoinRequest::Leave);
@@ -380,7 +437,11 @@ impl JoiningReplica {
         }
     }
 
-    fn handle_control(&mut self, id: ReplicaId, order: Control) -> Result<Option<JoinRequest>, ReplicaError> {
+    fn handle_control(
+        &mut self,
+        id: ReplicaId,
+        order: Control,
+    ) -> Result<Option<JoinRequest>, ReplicaError> {
         match order {
             Control::Shutdown { .. } => return Ok(Some(JoinRequest::Leave)),
             Control::SetCluster(id, members, done) => {

@@ -14,7 +14,8 @@ pub(super) fn keep_limits(
     let configured = std::mem::replace(&mut config.replicated, formed_with);
     let differences = differences(&formed_with, &configured);
     if !differences.is_empty() {
-        persisted.note(format!("the group keeps the limits that it was formed with: {differences}"));
+        persisted
+            .note(format!("the group keeps the limits that it was formed with: {differences}"));
     }
     let _ = shared.set(formed_with);
 }
@@ -32,7 +33,7 @@ fn differences(formed_with: &ReplicatedLimits, configured: &ReplicatedLimits) ->
     };
     let all = pairs(formed_with).into_iter().zip(pairs(configured));
     let differing = all.filter(|(formed, configured)| formed != configured);
-    let text =
-        differing.map(|((name, formed), (_, configured))| format!("{name} is {formed}, not {configured}"));
+    let text = differing
+        .map(|((name, formed), (_, configured))| format!("{name} is {formed}, not {configured}"));
     text.collect::<Vec<_>>().join(", ")
 }

@@ -27,7 +27,8 @@ impl Loan {
     /// finished this snapshot, and be busy with a slow operation that this one could not start yet. A failover
     /// would gain nothing meanwhile, because no replica that is still encoding can reply.
     pub(super) fn excused_time(&mut self, now: Time) -> Duration {
-        let last = self.last_turn.replace(now).filter(|_| matches!(self.purpose, Purpose::Snapshot(_)));
+        let last =
+            self.last_turn.replace(now).filter(|_| matches!(self.purpose, Purpose::Snapshot(_)));
         last.map_or(Duration::ZERO, |last| Duration::from_nanos(now.0.saturating_sub(last.0)))
     }
 }

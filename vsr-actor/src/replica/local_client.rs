@@ -66,7 +66,13 @@ impl<M: StateMachine> LocalClient<M> {
 
     fn start(&self, custom: Option<CustomErrors>) -> Client<M> {
         let config = Config { replicated: self.limits(), ..self.config.clone() };
-        Client::start(&config, self.endpoints.clone(), Preference::Only(self.index), &self.runtime, custom)
+        Client::start(
+            &config,
+            self.endpoints.clone(),
+            Preference::Only(self.index),
+            &self.runtime,
+            custom,
+        )
     }
 }
 

@@ -37,7 +37,8 @@ impl Outbox {
         through_server: Option<SendReply<M::Reply>>,
     ) -> Self {
         let decode = encoding::read_reply::<M>;
-        let lists = Typed { callers: Vec::new(), replies: Vec::new(), decode, default, through_server };
+        let lists =
+            Typed { callers: Vec::new(), replies: Vec::new(), decode, default, through_server };
         Self { lists: Box::new(lists), len: 0, sent_count: 0 }
     }
 
@@ -62,12 +63,21 @@ impl Outbox {
 
     /// Likewise for the [replies of the state machine](super::machine::Machine::replies), which it takes. `fate`
     /// receives the index of each.
-    pub(super) fn push_executed(&mut self, replies: &mut dyn Any, fate: &mut dyn FnMut(usize) -> Fate) {
+    pub(super) fn push_executed(
+        &mut self,
+        replies: &mut dyn Any,
+        fate: &mut dyn FnMut(usize) -> Fate,
+    ) {
         self.lists.push_executed(replies, fate);
     }
 
     /// Completes the requests that the next unaddressed replies answer. They were executed at `op` or earlier.
-    pub(super) fn address(&mut self, session: Option<&SessionRef>, numbers: Range<u64>, op: OpNumber) {
+    pub(super) fn address(
+        &mut self,
+        session: Option<&SessionRef>,
+        numbers: Range<u64>,
+        op: OpNumber,
+    ) {
         self.len += (numbers.end - numbers.start) as usize;
         self.lists.address(session, numbers, op);
     }
@@ -127,7 +137,8 @@ impl<R: Send + 'static> Lists for Typed<R> {
     }
 
     fn push_executed(&mut self, replies: &mut dyn Any, fate: &mut dyn FnMut(usize) -> Fate) {
-        let replies: &mut Vec<Option<R>> = replies.downcast_mut().expect("both are of one state machine");
+        let replies: &mut Vec<Option<R>> =
+            replies.downcast_mut().expect("both are of one state machine");
         for (index, reply) in replies.drain(..).enumerate() {
             let Some(reply) = reply else { continue };
             match fate(index) {
@@ -154,7 +165,9 @@ impl<R: Send + 'static> Lists for Typed<R> {
             for (to, reply) in outgoing.by_ref() {
                 match (to, *through_server, &mut server) {
                     (None, ..) => {}
-                    (Some(to), Some(send), Some(server)) => send(*server, to, reply, &mut **default),
+                    (Some(to), Some(send), Some(server)) => {
+                        send(*server, to, reply, &mut **default)
+                    }
                     (Some(to), ..) => default.send_reply(to, reply),
                 }
             }

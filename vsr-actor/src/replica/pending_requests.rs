@@ -69,7 +69,9 @@ impl Drop for PendingRequests {
     fn drop(&mut self) {
         for Slot { session_ref, waiting, .. } in &self.slots {
             if let Some(session_ref) = session_ref.as_ref().filter(|_| !waiting.is_empty()) {
-                session_ref.notify(Report::Lost(waiting.iter().map(|waiting| waiting.request.0).collect()));
+                session_ref.notify(Report::Lost(
+                    waiting.iter().map(|waiting| waiting.request.0).collect(),
+                ));
             }
         }
         for client in self.registrations() {
@@ -96,18 +98,24 @@ impl PendingRequests {
         now: Time,
     ) -> Result<(), SessionRef> {
         if self.registrations.len() >= self.sessions_max {
-            let is_over =
-                |it: &Registration| !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now;
+            let is_over = |it: &Registration| {
+                !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now
+            };
             let mut over: Vec<_> =
                 self.registrations.extract_if(|_, it| is_over(it)).map(|(_, it)| it).collect();
             over.sort_by_key(|it| it.serial);
-            over.iter().for_each(|it| it.session_ref.notify(Report::RegistrationRefused(Refusal::NoPrimary)));
+            over.iter().for_each(|it| {
+                it.session_ref.notify(Report::RegistrationRefused(Refusal::NoPrimary))
+            });
         }
-        if self.registrations.len() >= self.sessions_max && !self.registrations.contains_key(&client) {
+        if self.registrations.len() >= self.sessions_max
+            && !self.registrations.contains_key(&client)
+        {
             return Err(session_ref);
         }
         self.registered += 1;
-        self.registrations.insert(client, Registration { serial: self.registered, since: now, session_ref });
+        self.registrations
+            .insert(client, Registration { serial: self.registered, since: now, session_ref });
         Ok(())
     }
 
@@ -123,7 +131,8 @@ impl PendingRequests {
             return Opened::Unknown(session_ref);
         }
         if index >= self.slots.len() {
-            let empty = || Slot { session: OpNumber(0), session_ref: None, waiting: VecDeque::new() };
+            let empty =
+                || Slot { session: OpNumber(0), session_ref: None, waiting: VecDeque::new() };
             self.slots.resize_with(index + 1, empty);
         }
         let slot = &mut self.slots[index];
@@ -144,7 +153,8 @@ impl PendingRequests {
         if slot.session == session.number {
             return Opened::Ready;
         }
-        let outdated = SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
+        let outdated =
+            SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
         match before.filter(|_| !slot.waiting.is_empty()) {
             Some(session_ref) => Opened::Evicted(outdated, session_ref, take(&mut slot.waiting)),
             // A client without pending requests learns of its eviction with its next request.
@@ -174,7 +184,11 @@ impl PendingRequests {
     /// Removes and returns a pending request. The caller answers it through the
     /// [`session_ref`](Self::session_ref).
     #[inline]
-    pub(crate) fn take(&mut self, session: SessionId, request: RequestNumber) -> Option<PendingRequest> {
+    pub(crate) fn take(
+        &mut self,
+        session: SessionId,
+        request: RequestNumber,
+    ) -> Option<PendingRequest> {
         let slot = self.slot(session)?;
         let front = slot.waiting.front()?;
         if front.request > request {
@@ -266,7 +280,12 @@ mod tests {
     }
 
     fn waiting(request: u64) -> PendingRequest {
-        PendingRequest { request: RequestNumber(request), checksum: CHECKSUM, since: Time(0), is_copy: false }
+        PendingRequest {
+            request: RequestNumber(request),
+            checksum: CHECKSUM,
+            since: Time(0),
+            is_copy: false,
+        }
     }
 
     /// Requests of `client` wait in `session`.
@@ -291,9 +310,16 @@ mod tests {
         let mut take = |slot, number, request| {
             table.take(session(slot, number), RequestNumber(request)).map(|found| found.request.0)
         };
-        assert_eq!((take(2, 1, 2), take(3, 2, 2), take(3, 1, 4), take(3, 1, 0)), (None, None, None, None));
+        assert_eq!(
+            (take(2, 1, 2), take(3, 2, 2), take(3, 1, 4), take(3, 1, 0)),
+            (None, None, None, None)
+        );
         assert_eq!((take(3, 1, 2), take(3, 1, 2)), (Some(2), None), "once");
-        assert_eq!((take(3, 1, 1), take(3, 1, 3)), (Some(1), Some(3)), "in whatever order they came");
+        assert_eq!(
+            (take(3, 1, 1), take(3, 1, 3)),
+            (Some(1), Some(3)),
+            "in whatever order they came"
+        );
         assert_eq!(table.len(), 0);
     }
 
@@ -329,8 +355,9 @@ mod tests {
     fn registrations_are_bounded_and_clients_that_are_gone_make_room() {
         let mut table = PendingRequests::new(1);
         let (first, second) = (Fixture::new(), Fixture::new());
-        let mut register =
-            |client: u128, of: &Fixture| table.register(ClientId(client), of.session_ref(), Time(0)).is_ok();
+        let mut register = |client: u128, of: &Fixture| {
+            table.register(ClientId(client), of.session_ref(), Time(0)).is_ok()
+        };
         assert!(register(1, &first) && register(1, &first), "another copy takes its place");
         assert!(!register(2, &second));
         first.close();
@@ -353,7 +380,11 @@ mod tests {
         }
         outbox.send(None).expect("no panic");
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
-        assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
+        assert_eq!(
+            others[0].try_recv(),
+            Ok(Ok(12)),
+            "and nobody waits in a session that is not here"
+        );
         assert!(outbox.is_empty());
     }
 }

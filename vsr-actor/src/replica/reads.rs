@@ -50,7 +50,11 @@ impl Reads {
         // A backup of an idle group would learn of the commit only with the next heartbeat. A read without
         // a caller makes it ask the primary now.
         if wanted.is_some_and(|op| op > core.status().commit) && !core.is_primary() {
-            core.step(now, Input::Read { id: self.next_id(), kind: ReadKind::Linearizable }, effects);
+            core.step(
+                now,
+                Input::Read { id: self.next_id(), kind: ReadKind::Linearizable },
+                effects,
+            );
         }
         count
     }
@@ -92,8 +96,9 @@ impl Reads {
         if !self.stale.is_empty() || !self.postponed.is_empty() {
             let status = core.status();
             let is_recovering = status.status == StatusName::Recovering;
-            let is_done =
-                |job: &mut ReadJob| is_recovering || job.waits_for <= status.applied || !job.work.is_wanted();
+            let is_done = |job: &mut ReadJob| {
+                is_recovering || job.waits_for <= status.applied || !job.work.is_wanted()
+            };
             self.postponed.extend(self.stale.extract_if(.., is_done));
             while self.has_time()
                 && let Some(job) = self.postponed.pop_front()

@@ -16,8 +16,8 @@ use crate::{
 };
 use std::{mem::take, ops::Range, time::Duration};
 use vsr_core::{
-    Answer, Asked, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request, RequestNumber, SessionId,
-    Time,
+    Answer, Asked, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request, RequestNumber,
+    SessionId, Time,
 };
 
 /// With a log in memory, at most this many proposals are in flight, and the requests that arrive meanwhile
@@ -53,7 +53,11 @@ impl Requests {
             batch: Vec::new(),
             taken_at: Time(0),
             operation_bytes_max: config.limits.operation_bytes_max,
-            turn_bytes_max: config.limits.queue_bytes_max.min(config.limits.forward_bytes_max).div_ceil(2),
+            turn_bytes_max: config
+                .limits
+                .queue_bytes_max
+                .min(config.limits.forward_bytes_max)
+                .div_ceil(2),
             runs: Vec::new(),
         }
     }
@@ -77,13 +81,16 @@ impl Requests {
         let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
         let mut bytes = self.turn_bytes_max;
         // Otherwise the session table is ahead of the replies.
-        let saw_all =
-            !effects.iter().any(|it| matches!(it, Effect::Commit { .. } | Effect::InstallSnapshot(_)));
+        let saw_all = !effects
+            .iter()
+            .any(|it| matches!(it, Effect::Commit { .. } | Effect::InstallSnapshot(_)));
         ready.retain_mut(|session| {
             if count == max || bytes == 0 {
                 return true;
             }
-            let Some(session_ref) = session.take(max - count, &mut bytes, &mut batch) else { return false };
+            let Some(session_ref) = session.take(max - count, &mut bytes, &mut batch) else {
+                return false;
+            };
             count += batch.len();
             if self.admit(session_ref, &batch, (now.monotonic, saw_all), core, telemetry) {
                 core.step_requests(now, &batch, effects);
@@ -160,8 +167,13 @@ impl Requests {
         }
         let is_watched = telemetry.is_watched();
         for request in requests {
-            let Origin::Request { request: number, checksum, .. } = request.origin else { continue };
-            self.pending.insert(session, PendingRequest { request: number, checksum, since, is_copy: false });
+            let Origin::Request { request: number, checksum, .. } = request.origin else {
+                continue;
+            };
+            self.pending.insert(
+                session,
+                PendingRequest { request: number, checksum, since, is_copy: false },
+            );
             if is_watched {
                 telemetry.request_started(core, session, number);
             }
@@ -179,7 +191,11 @@ impl Requests {
     /// neither fill the memory nor take the slot of another session.
     fn refusal(&self, session: SessionId, core: &Replica) -> Option<Refusal> {
         let window = core.membership().map_or(0, |membership| membership.limits.window as usize);
-        if self.pending.len_of(session).is_some_and(|len| len > window.saturating_mul(PENDING_WINDOWS_MAX)) {
+        if self
+            .pending
+            .len_of(session)
+            .is_some_and(|len| len > window.saturating_mul(PENDING_WINDOWS_MAX))
+        {
             return Some(Refusal::Overloaded);
         }
         (self.is_unknown(session, core) && session.number > core.status().applied)
@@ -207,7 +223,8 @@ impl Requests {
         }
         let (Self { pending, outbox, runs, .. }, is_watched) = (self, telemetry.is_watched());
         outbox.push_executed(machine.replies(), &mut |index| {
-            let Origin::Request { session, request, checksum, .. } = entry.origin(start + index) else {
+            let Origin::Request { session, request, checksum, .. } = entry.origin(start + index)
+            else {
                 return Fate::Discard;
             };
             let Some(waiting) = pending.take(session, request) else { return Fate::Discard };
@@ -219,7 +236,9 @@ impl Requests {
                 telemetry.requests_stopped(waiting.since, 1);
             }
             match runs.last_mut() {
-                Some((of, numbers)) if *of == session && numbers.end == request.0 => numbers.end += 1,
+                Some((of, numbers)) if *of == session && numbers.end == request.0 => {
+                    numbers.end += 1
+                }
                 _ => runs.push((session, request.0..request.0 + 1)),
             }
             if is_same { Fate::Deliver } else { Fate::Conflict }
@@ -244,10 +263,14 @@ impl Requests {
         let (session, request) = match of {
             Asked::Request(session, request) => (session, request),
             Asked::Register(client) => {
-                let Some(session_ref) = self.pending.take_registration(client) else { return Ok(()) };
+                let Some(session_ref) = self.pending.take_registration(client) else {
+                    return Ok(());
+                };
                 match answer {
                     Answer::Registered(session) => session_ref.notify(Report::Registered(session)),
-                    Answer::Refused(refusal) => session_ref.notify(Report::RegistrationRefused(refusal)),
+                    Answer::Refused(refusal) => {
+                        session_ref.notify(Report::RegistrationRefused(refusal))
+                    }
                     // These do not apply to a registration. The client retries.
                     Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
                 }
@@ -255,13 +278,17 @@ impl Requests {
             }
         };
         let Some(waiting) = self.pending.take(session, request) else { return Ok(()) };
-        if waiting.is_copy && matches!(answer, Answer::Refused(refusal) if refusal != Refusal::TooLarge) {
+        if waiting.is_copy
+            && matches!(answer, Answer::Refused(refusal) if refusal != Refusal::TooLarge)
+        {
             // The earlier copy may still be executed, and its reply may be too large for the session table.
             self.pending.insert(session, waiting);
         }
         let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
         let failed = match &answer {
-            Answer::Reply(bytes) => (!self.outbox.push_stored(bytes.clone())?).then_some("unreadable_reply"),
+            Answer::Reply(bytes) => {
+                (!self.outbox.push_stored(bytes.clone())?).then_some("unreadable_reply")
+            }
             Answer::Refused(refusal) => Some(refusal.name()),
             answer => Some(answer.name()),
         };
@@ -273,7 +300,11 @@ impl Requests {
                     Answer::Conflict => self.outbox.push_error(RequestError::Conflict),
                     _ => {}
                 }
-                self.outbox.address(Some(session_ref), request.0..request.0 + 1, core.status().applied);
+                self.outbox.address(
+                    Some(session_ref),
+                    request.0..request.0 + 1,
+                    core.status().applied,
+                );
             }
             Answer::Refused(Refusal::TooLarge) => {
                 let rejection = Rejection::TooLarge { bytes_max: self.operation_bytes_max };
@@ -281,8 +312,9 @@ impl Requests {
             }
             Answer::Refused(refusal) => session_ref.notify(Report::Refused(request.0, refusal)),
             Answer::Evicted => {
-                self.outbox
-                    .push_failed(session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }));
+                self.outbox.push_failed(
+                    session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }),
+                );
                 self.pending.forget(session);
             }
             // This does not apply to a request. The client retries.

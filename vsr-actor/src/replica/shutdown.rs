@@ -14,8 +14,10 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn hangs() -> ReplicaError {
-    StorageError::new(format!("the last writes did not finish within {CLOSE_TIMEOUT:?}: check the disk"))
-        .into()
+    StorageError::new(format!(
+        "the last writes did not finish within {CLOSE_TIMEOUT:?}: check the disk"
+    ))
+    .into()
 }
 
 /// A shutdown in progress.
@@ -50,11 +52,15 @@ impl Shutdown {
         if let Some(op) = self.snapshot {
             return status.snapshot >= op || self.until <= now || !wants_snapshot;
         }
-        let taken_over = status.status == StatusName::Normal && status.view > self.from && !status.is_primary;
+        let taken_over =
+            status.status == StatusName::Normal && status.view > self.from && !status.is_primary;
         if !taken_over && now < self.until {
             return false;
         }
-        if !wants_snapshot || status.applied <= status.snapshot || core.snapshot_bytes() > QUICK_BYTES {
+        if !wants_snapshot
+            || status.applied <= status.snapshot
+            || core.snapshot_bytes() > QUICK_BYTES
+        {
             return true;
         }
         core.take_last_snapshot();

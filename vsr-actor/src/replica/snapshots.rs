@@ -48,7 +48,13 @@ impl ReplicaTask {
     ) -> Result<(), ReplicaError> {
         let stage = called("stage", || self.writes.storage.stage())?;
         let on_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
-        self.background.snapshots.write(part, prepare, stage, self.user.machine.types().clone(), on_disk);
+        self.background.snapshots.write(
+            part,
+            prepare,
+            stage,
+            self.user.machine.types().clone(),
+            on_disk,
+        );
         Ok(())
     }
 
@@ -57,7 +63,8 @@ impl ReplicaTask {
         &mut self,
         result: oneshot::Sender<Option<FrozenBackup>>,
     ) -> Result<(), ReplicaError> {
-        let part = self.core.part_of_copy().filter(|_| self.restoring.is_none() && self.loan.is_none());
+        let part =
+            self.core.part_of_copy().filter(|_| self.restoring.is_none() && self.loan.is_none());
         let (Some(part), Some(membership)) = (part, self.core.membership()) else {
             drop(result.send(None));
             return Ok(());
@@ -73,7 +80,8 @@ impl ReplicaTask {
         let Some(membership) = self.core.membership().filter(|_| is_on_disk) else {
             return BackupCheckpoint::None;
         };
-        if let Some(snapshot) = self.core.durable_snapshot().filter(|snapshot| snapshot.op() >= op) {
+        if let Some(snapshot) = self.core.durable_snapshot().filter(|snapshot| snapshot.op() >= op)
+        {
             let record = self.record_for_backup(membership, snapshot.op());
             return BackupCheckpoint::Ready(BackupReader::new(&record, snapshot.whole()));
         }
@@ -138,10 +146,12 @@ impl ReplicaTask {
         let uses_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
         if snapshot.state().len() > SMALL_BYTES || uses_disk || self.loan.is_some() {
             // The state machine is taken away now, so that nothing mistakes the old state for the new one.
-            self.restoring = Some((self.loan.is_none().then(|| self.user.machine.lend()), snapshot));
+            self.restoring =
+                Some((self.loan.is_none().then(|| self.user.machine.lend()), snapshot));
             return Ok(());
         }
-        let (state, types) = (StateReader::new(snapshot.state()), self.user.machine.types().clone());
+        let (state, types) =
+            (StateReader::new(snapshot.state()), self.user.machine.types().clone());
         self.timed("restore", self.user.machine.of_type.name, |task| {
             restore(task.user.machine.get_mut(), &types, state)
         })?;
@@ -161,8 +171,11 @@ impl ReplicaTask {
         let types = self.user.machine.types().clone();
         let mut job = Job::start(move || {
             let began = Instant::now();
-            let restored =
-                restore(&mut *machine, &types, StateReader::new(snapshot.state()).while_wanted(is_wanted));
+            let restored = restore(
+                &mut *machine,
+                &types,
+                StateReader::new(snapshot.state()).while_wanted(is_wanted),
+            );
             (machine, restored, began.elapsed())
         });
         job.done().await;

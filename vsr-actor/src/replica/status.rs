@@ -216,7 +216,10 @@ pub(crate) struct Publisher {
 }
 
 impl Publisher {
-    pub(crate) fn new(health: Health, protocol: vsr_core::Status) -> (Self, StatusCell, MembersCell) {
+    pub(crate) fn new(
+        health: Health,
+        protocol: vsr_core::Status,
+    ) -> (Self, StatusCell, MembersCell) {
         let cell = WatchCell::new(Status { health, protocol, storage_stalled: None });
         let members = WatchCell::new(Members::default());
         (Self { cell: cell.clone(), members: members.clone() }, cell, members)
@@ -239,9 +242,14 @@ impl Publisher {
 
     /// Publishes the status if it has changed, and returns whether it has.
     #[inline]
-    pub(crate) fn publish(&self, protocol: &vsr_core::Status, stalled: Option<&StorageError>) -> bool {
+    pub(crate) fn publish(
+        &self,
+        protocol: &vsr_core::Status,
+        stalled: Option<&StorageError>,
+    ) -> bool {
         self.cell.change(|shown| {
-            let changed = shown.protocol != *protocol || shown.storage_stalled.is_some() != stalled.is_some();
+            let changed =
+                shown.protocol != *protocol || shown.storage_stalled.is_some() != stalled.is_some();
             if changed {
                 shown.protocol = *protocol;
                 shown.storage_stalled = stalled.cloned();

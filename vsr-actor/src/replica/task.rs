@@ -144,7 +144,8 @@ pub(crate) async fn run(ready: ReadyToRun) {
     let result = result.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }));
     // `terminate` needs the state machine, and it must be gone when the publisher ends.
     let returned = caught_future(task.end_loan()).await;
-    let mut result = result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
+    let mut result =
+        result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
     // A caller that has removed this replica waits to see the new membership.
     publisher.members(Members::of(&task.core));
     task.user.terminate(result.as_ref().err(), &mut task.telemetry).await;
@@ -165,10 +166,21 @@ pub(crate) async fn run(ready: ReadyToRun) {
 
 impl ReplicaTask {
     pub(super) fn new(joined: Joined) -> Self {
-        let Joined { mut core, effects, mut user, exchange, replay, writes, mailbox, endpoint, .. } = joined;
+        let Joined {
+            mut core, effects, mut user, exchange, replay, writes, mailbox, endpoint, ..
+        } = joined;
         core.set_pauses_at_snapshots(user.machine.of_type.is_slow_to_freeze());
-        let Joined { telemetry, config, formed_with, clock, pause, members, outbox, checkpoints, .. } =
-            joined;
+        let Joined {
+            telemetry,
+            config,
+            formed_with,
+            clock,
+            pause,
+            members,
+            outbox,
+            checkpoints,
+            ..
+        } = joined;
         if user.machine.of_type.can_log_results {
             user.machine.holds_ticks = config.hold_deliveries;
         }
@@ -218,7 +230,12 @@ impl ReplicaTask {
                 continue;
             }
             self.publish_status(publisher)?;
-            self.members.publish(&self.core, &mut *self.user.transport, &mut self.telemetry, publisher)?;
+            self.members.publish(
+                &self.core,
+                &mut *self.user.transport,
+                &mut self.telemetry,
+                publisher,
+            )?;
             self.telemetry.check()?;
             if !is_running {
                 return timeout(CLOSE_TIMEOUT, self.write_last_files())
@@ -253,7 +270,8 @@ impl ReplicaTask {
         let mut pause = RESTORE_RETRY;
         loop {
             let restored = self.restore((machine.take(), snapshot.clone())).await;
-            let (Err(ReplicaError::Storage(error)), Some(checkpoints)) = (&restored, &self.checkpoints)
+            let (Err(ReplicaError::Storage(error)), Some(checkpoints)) =
+                (&restored, &self.checkpoints)
             else {
                 return restored;
             };
@@ -299,8 +317,16 @@ impl ReplicaTask {
     async fn wait(&mut self) {
         let held_back_until = self.requests_held_back_until();
         let takes_requests = held_back_until.is_none() && self.core.room() > 0;
-        let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, loan, executing, .. } =
-            self;
+        let Self {
+            core,
+            inbox,
+            background,
+            user: UserCode { host, .. },
+            shutdown,
+            loan,
+            executing,
+            ..
+        } = self;
         let mut checkpoints = self.checkpoints.as_deref_mut();
         // Callbacks need the state machine.
         let mut host = host.as_mut().filter(|_| loan.is_none());
@@ -317,7 +343,8 @@ impl ReplicaTask {
         let deadline = deadlines.into_iter().flatten().fold(core.deadline(), Time::min);
         let poll_others = |context: &mut Context<'_>| {
             let has_callback = host.as_mut().is_some_and(|host| host.poll_next(context).is_ready());
-            let is_back = loan.as_mut().is_some_and(|loan| pin!(loan.job.done()).poll(context).is_ready());
+            let is_back =
+                loan.as_mut().is_some_and(|loan| pin!(loan.job.done()).poll(context).is_ready());
             has_callback
                 | is_back
                 | executing.poll(context)
@@ -335,7 +362,9 @@ impl ReplicaTask {
     /// Otherwise the first callers to run would get batch after batch, while the others wait for a thread.
     async fn gather_batch(&mut self) {
         let expected = self.requests.outbox.take_sent_count();
-        let queued = |inbox: &Inbox<_, SessionReady, _>| inbox.clients.iter().map(SessionReady::unsent).sum();
+        let queued = |inbox: &Inbox<_, SessionReady, _>| {
+            inbox.clients.iter().map(SessionReady::unsent).sum()
+        };
         if expected <= queued(&self.inbox) {
             return;
         }
@@ -354,7 +383,9 @@ impl ReplicaTask {
     }
 
     fn requests_held_back_until(&self) -> Option<Time> {
-        self.requests.held_back_until(&self.core, self.inbox.now).filter(|_| self.writes.are_done_at_once)
+        self.requests
+            .held_back_until(&self.core, self.inbox.now)
+            .filter(|_| self.writes.are_done_at_once)
     }
 
     fn read_clock(&mut self) -> Now {
@@ -416,33 +447,50 @@ impl ReplicaTask {
                 self.requests.outbox.push_failed(Some(failed));
                 self.send_replies()?;
             }
-            Control::SetLog(_, done) => drop(done.send(Err(AlreadyRunning { what: "the log" }.into()))),
+            Control::SetLog(_, done) => {
+                drop(done.send(Err(AlreadyRunning { what: "the log" }.into())))
+            }
             Control::SetCluster(_, _, done) => {
                 drop(done.send(Err(AlreadyRunning { what: "the cluster" }.into())))
             }
             Control::Members(MembersCommand::Change(change, result)) => {
-                if let Some(reason) = self.survey.obstacle().filter(|_| self.activates_version(&change)) {
+                if let Some(reason) =
+                    self.survey.obstacle().filter(|_| self.activates_version(&change))
+                {
                     drop(result.send(Err(ChangeError::Unreadable(reason.clone()))));
                     return Ok(());
                 }
                 let Self { core, user, effects, .. } = self;
-                drop(result.send(propose_change(core, &mut *user.transport, now, &change, effects)?));
+                drop(result.send(propose_change(
+                    core,
+                    &mut *user.transport,
+                    now,
+                    &change,
+                    effects,
+                )?));
             }
             Control::Members(MembersCommand::Addresses(ids, result)) => {
                 let transport = &self.user.transport;
                 let addresses = || PeerAddresses {
-                    members: ids.into_iter().filter_map(|id| Some((id, transport.address_of(id)?))).collect(),
+                    members: ids
+                        .into_iter()
+                        .filter_map(|id| Some((id, transport.address_of(id)?)))
+                        .collect(),
                     own_port: transport.local_port(),
                 };
                 drop(result.send(called("address_of", addresses)?));
             }
-            Control::Members(MembersCommand::Confirm) => self.core.confirm_members(now, &mut self.effects),
+            Control::Members(MembersCommand::Confirm) => {
+                self.core.confirm_members(now, &mut self.effects)
+            }
             Control::Members(MembersCommand::RepublishToTransport) => self.members.publish_again(),
             Control::Members(MembersCommand::HandOver(to, result)) => {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
             Control::Dump(result) => drop(result.send(self.dump())),
-            Control::CheckpointForBackup(op, result) => drop(result.send(self.checkpoint_for_backup(op))),
+            Control::CheckpointForBackup(op, result) => {
+                drop(result.send(self.checkpoint_for_backup(op)))
+            }
             Control::FreezeForBackup(result) => self.freeze_for_backup(result)?,
         }
         Ok(())
@@ -450,7 +498,9 @@ impl ReplicaTask {
 
     fn activates_version(&self, change: &Change) -> bool {
         let Some(members) = self.core.membership() else { return false };
-        change.apply(members, &self.core.outsiders()).is_ok_and(|next| next.version > members.version)
+        change
+            .apply(members, &self.core.outsiders())
+            .is_ok_and(|next| next.version > members.version)
     }
 
     fn take_storage_progress(&mut self, now: Now) -> Result<(), ReplicaError> {
@@ -532,8 +582,11 @@ impl ReplicaTask {
         if !self.user.machine.is_lent() {
             self.enter_version_after(self.core.last_applied());
             self.reads.end_turn(&self.core, self.user.machine.get());
-            let wants_to_stop =
-                self.user.run_callbacks(now.monotonic, || self.core.status(), &mut self.telemetry)?;
+            let wants_to_stop = self.user.run_callbacks(
+                now.monotonic,
+                || self.core.status(),
+                &mut self.telemetry,
+            )?;
             if wants_to_stop && self.shutdown.is_none() {
                 self.begin_shutdown(now, true);
             }
@@ -585,9 +638,11 @@ impl ReplicaTask {
     fn wants_last_snapshot(&self) -> bool {
         // This binary may have dropped a field that its predecessor needs after a rollback.
         let own = &self.user.machine.of_type;
-        let may_drop_fields =
-            own.named_since.is_some() && !own.can_log_results && own.version > self.core.status().version;
-        let has_failed = self.writes.stalled.is_some() || self.background.snapshots.failed.is_some();
+        let may_drop_fields = own.named_since.is_some()
+            && !own.can_log_results
+            && own.version > self.core.status().version;
+        let has_failed =
+            self.writes.stalled.is_some() || self.background.snapshots.failed.is_some();
         !self.writes.are_relied_on && !may_drop_fields && !has_failed
     }
 
@@ -601,13 +656,14 @@ impl ReplicaTask {
         }
         let status = self.core.status();
         let has_peers = status.replicas > 1;
-        let wait = if hand_over && has_peers && status.is_primary && status.status == StatusName::Normal {
-            self.telemetry.handing_over(&self.core, status.view);
-            self.core.step(now, Input::Leave, &mut self.effects);
-            self.config.heartbeat_timeout * 2
-        } else {
-            Duration::ZERO
-        };
+        let wait =
+            if hand_over && has_peers && status.is_primary && status.status == StatusName::Normal {
+                self.telemetry.handing_over(&self.core, status.view);
+                self.core.step(now, Input::Leave, &mut self.effects);
+                self.config.heartbeat_timeout * 2
+            } else {
+                Duration::ZERO
+            };
         self.shutdown = Some(Shutdown::new(&status, now.monotonic, wait));
     }
 
@@ -620,7 +676,12 @@ impl ReplicaTask {
         if self.formed_with.get().is_none()
             && let Some(membership) = self.core.membership()
         {
-            keep_limits(&mut self.config, membership.limits, &self.formed_with, &self.writes.persisted);
+            keep_limits(
+                &mut self.config,
+                membership.limits,
+                &self.formed_with,
+                &self.writes.persisted,
+            );
             self.requests.pending.sessions_max = membership.limits.sessions_max as usize;
         }
     }

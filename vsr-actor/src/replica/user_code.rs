@@ -45,7 +45,11 @@ impl UserCode {
         host.run(self.machine.get_mut().state_mut(), now, status(), telemetry)
     }
 
-    pub(super) async fn terminate(&mut self, error: Option<&ReplicaError>, telemetry: &mut Telemetry) {
+    pub(super) async fn terminate(
+        &mut self,
+        error: Option<&ReplicaError>,
+        telemetry: &mut Telemetry,
+    ) {
         if let Some(host) = &mut self.host {
             host.terminate(self.machine.get_mut().state_mut(), error, telemetry).await;
         }

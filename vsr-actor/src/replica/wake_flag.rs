@@ -81,7 +81,8 @@ impl WakeFlag {
         if !self.take() {
             return Poll::Pending;
         }
-        let polled = queue.poll_recv_many(&mut Context::from_waker(&self.waker), taken, max).map(|_| ());
+        let polled =
+            queue.poll_recv_many(&mut Context::from_waker(&self.waker), taken, max).map(|_| ());
         if polled.is_ready() {
             // A queue that was ready has not registered the waker, and may have more.
             self.set();

@@ -1,9 +1,12 @@
 //! Passes writes to the storage, and tracks which are durable.
 
-use crate::{LogStorage, Persisted, ReplicaError, StorageError, storage::Appended, util::panics::called};
+use crate::{
+    LogStorage, Persisted, ReplicaError, StorageError, storage::Appended, util::panics::called,
+};
 use vsr_core::{Write, WriteId};
 
-const NOT_AT_ONCE: &str = "the storage returned `Appended::Pending`, so its `writes_at_once` must be false";
+const NOT_AT_ONCE: &str =
+    "the storage returned `Appended::Pending`, so its `writes_at_once` must be false";
 
 pub(crate) struct Writes {
     pub(crate) storage: Box<dyn LogStorage>,
@@ -43,7 +46,11 @@ impl Writes {
         let appended = called("append", || self.storage.append(write))??;
         self.are_done_at_once = appended == Appended::Done;
         if !self.are_done_at_once {
-            return if self.are_relied_on { Err(StorageError::new(NOT_AT_ONCE).into()) } else { Ok(None) };
+            return if self.are_relied_on {
+                Err(StorageError::new(NOT_AT_ONCE).into())
+            } else {
+                Ok(None)
+            };
         }
         self.durable = id.sequence;
         Ok((!self.are_relied_on).then_some(id))

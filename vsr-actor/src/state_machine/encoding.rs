@@ -90,7 +90,11 @@ fn freeze_in_place<M: StateMachine>(machine: &M, version: u32) -> Frozen {
 /// # Errors
 /// The bytes are not a state of this type.
 pub fn restore<M: StateMachine>(machine: &mut M, from: &mut dyn io::Read) -> io::Result<()> {
-    if const { M::NAMED_SINCE.is_some() } { machine.restore_named(from) } else { machine.restore(from) }
+    if const { M::NAMED_SINCE.is_some() } {
+        machine.restore_named(from)
+    } else {
+        machine.restore(from)
+    }
 }
 
 /// Returns the serde type of a field, for `delegate_snapshot!`.
@@ -99,6 +103,8 @@ pub fn state_type_of<A, S: Snapshot>(_field: fn(&A) -> &S) -> Option<StoredType>
 }
 
 /// Returns why a field could not be restored, for `delegate_snapshot!`.
-pub fn unfit_state_of<const HAS_NAMES: bool, A, S: Snapshot>(_field: fn(&A) -> &S) -> Option<String> {
+pub fn unfit_state_of<const HAS_NAMES: bool, A, S: Snapshot>(
+    _field: fn(&A) -> &S,
+) -> Option<String> {
     S::unfit_state::<HAS_NAMES>()
 }

@@ -99,7 +99,10 @@ impl<T: 'static> Reading<T> {
         self.wait().unwrap_or_else(|error| panic!("{error}"))
     }
 
-    pub(crate) fn map<U: 'static>(self, change: impl FnOnce(T) -> U + Send + 'static) -> Reading<U> {
+    pub(crate) fn map<U: 'static>(
+        self,
+        change: impl FnOnce(T) -> U + Send + 'static,
+    ) -> Reading<U> {
         match self {
             Self::Now(value) => Reading::Now(change(value)),
             Self::Later(read) => Reading::later(|| read().map(change)),
@@ -125,10 +128,15 @@ pub enum Answering<T> {
 }
 
 impl<T: 'static> Answering<T> {
-    pub(crate) fn map<U: 'static>(self, change: impl FnOnce(T) -> U + Send + 'static) -> Answering<U> {
+    pub(crate) fn map<U: 'static>(
+        self,
+        change: impl FnOnce(T) -> U + Send + 'static,
+    ) -> Answering<U> {
         match self {
             Self::Now(value) => Answering::Now(change(value)),
-            Self::Later(answer) => Answering::Later(Box::pin(async move { answer.await.map(change) })),
+            Self::Later(answer) => {
+                Answering::Later(Box::pin(async move { answer.await.map(change) }))
+            }
         }
     }
 }

@@ -84,7 +84,9 @@ pub(crate) struct ReplyReceiver<R>(oneshot::Receiver<Compact<R>>);
 
 #[cfg(test)]
 impl<R> ReplyReceiver<R> {
-    pub(crate) fn try_recv(&mut self) -> Result<Result<R, RequestError>, oneshot::error::TryRecvError> {
+    pub(crate) fn try_recv(
+        &mut self,
+    ) -> Result<Result<R, RequestError>, oneshot::error::TryRecvError> {
         Ok(self.0.try_recv()?.map_err(|error| *error))
     }
 }

@@ -31,7 +31,8 @@ pub struct ResultHooks<M: StateMachine> {
 }
 
 /// Applies a committed result.
-pub type Apply<M> = fn(&mut M, &Commit, &[u8]) -> Result<Applied<<M as StateMachine>::Reply>, String>;
+pub type Apply<M> =
+    fn(&mut M, &Commit, &[u8]) -> Result<Applied<<M as StateMachine>::Reply>, String>;
 
 pub(crate) const PREFETCH_RESULTS: usize = 16;
 
@@ -158,8 +159,11 @@ impl ExecutionBudget {
         match reading {
             Reading::Now(value) => Ok(value),
             Reading::Later(read) => {
-                let (began, value, mean) =
-                    (self.began.map(|_| Instant::now()), self.reading(read), &self.progress.read_nanos);
+                let (began, value, mean) = (
+                    self.began.map(|_| Instant::now()),
+                    self.reading(read),
+                    &self.progress.read_nanos,
+                );
                 let took = began.map_or(0, |began| began.elapsed().as_nanos() as u64);
                 mean.store(mean.load(Relaxed) / 64 * 63 + took / 64, Relaxed);
                 value

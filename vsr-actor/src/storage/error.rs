@@ -37,7 +37,10 @@ impl StorageError {
 
 impl fmt::Debug for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StorageError").field("what", &self.what).field("source", &self.source).finish()
+        f.debug_struct("StorageError")
+            .field("what", &self.what)
+            .field("source", &self.source)
+            .finish()
     }
 }
 

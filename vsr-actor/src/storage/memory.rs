@@ -57,8 +57,11 @@ impl Stored {
         truncate_above: Option<OpNumber>,
     ) {
         if reset {
-            *self =
-                Self { record: self.record.take(), engine_set: self.engine_set.clone(), ..Self::default() };
+            *self = Self {
+                record: self.record.take(),
+                engine_set: self.engine_set.clone(),
+                ..Self::default()
+            };
         }
         if let Some(record) = record {
             self.record = Some(*record);
@@ -113,7 +116,9 @@ impl LogStorage for MemoryStorage {
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
         let mut stored = self.stored();
-        let Write { reset, record, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
+        let Write {
+            reset, record, snapshot, truncate_above, entries, trim_through, commit, ..
+        } = write;
         if reset || record.is_some() || snapshot.is_some() || truncate_above.is_some() {
             stored.replace(reset, record, snapshot, truncate_above);
         }

@@ -32,7 +32,8 @@ pub(crate) fn write(file: &Path, bytes: &[u8]) -> Result<(), StorageError> {
         new.write_all(bytes)?;
         new.sync_all()?;
         fs::rename(unfinished, file)?;
-        let directory = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let directory =
+            file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
         if cfg!(unix) { fs::File::open(directory)?.sync_all() } else { Ok(()) }
     };
     write().map_err(|error| failed_at(&file.display(), "write", error))

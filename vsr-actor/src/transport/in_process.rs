@@ -112,8 +112,10 @@ impl Network {
         let table = self.table();
         let side = |id: &ReplicaId| table.sides.get(id).copied();
         let own = side(&from);
-        let route =
-            |(id, sender): (&ReplicaId, &mpsc::Sender<Message>)| Route { to: *id, sender: sender.clone() };
+        let route = |(id, sender): (&ReplicaId, &mpsc::Sender<Message>)| Route {
+            to: *id,
+            sender: sender.clone(),
+        };
         let routes = table.senders.iter().filter(|(id, _)| side(id) == own).map(route).collect();
         (routes, table.rules.values().cloned().collect())
     }
@@ -140,7 +142,10 @@ impl Network {
 impl fmt::Debug for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let table = self.table();
-        f.debug_struct("Network").field("sides", &table.sides).field("rules", &table.rules.len()).finish()
+        f.debug_struct("Network")
+            .field("sides", &table.sides)
+            .field("rules", &table.rules.len())
+            .finish()
     }
 }
 
@@ -296,7 +301,11 @@ impl InProcessNetwork {
     ///
     /// # Panics
     /// Panics if `capacity` is zero.
-    pub fn connect(&self, id: ReplicaId, capacity: usize) -> (Box<dyn Transport>, mpsc::Receiver<Message>) {
+    pub fn connect(
+        &self,
+        id: ReplicaId,
+        capacity: usize,
+    ) -> (Box<dyn Transport>, mpsc::Receiver<Message>) {
         let (sender, arrived) = mpsc::channel(capacity);
         self.0.connect(id, sender);
         (Box::new(InProcess::new(id, self.0.clone())), arrived)

@@ -72,7 +72,12 @@ impl TurnClock {
     const READ_AGAIN: u64 = 1_000_000;
 
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, asked: Instant::now(), read: clock.now(), sleep: SleepWatch::new(clock.now()) }
+        Self {
+            clock,
+            asked: Instant::now(),
+            read: clock.now(),
+            sleep: SleepWatch::new(clock.now()),
+        }
     }
 
     /// Returns whether the clock has moved since the last reading. A paused clock does not.
@@ -200,7 +205,9 @@ fn running() -> Duration {
     const RUNNING: libc::clockid_t = libc::CLOCK_MONOTONIC_RAW;
     #[cfg(not(target_vendor = "apple"))]
     const RUNNING: libc::clockid_t = libc::CLOCK_BOOTTIME;
-    clock_gettime(ClockId::from_raw(RUNNING)).expect("every system that Rust supports has it").into()
+    clock_gettime(ClockId::from_raw(RUNNING))
+        .expect("every system that Rust supports has it")
+        .into()
 }
 
 /// On Windows, std's clock counts suspended time. Other systems are unverified: docs/protocol.md lists where
@@ -221,7 +228,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_time_of_day_stands_still_and_moves_with_the_clock_of_the_runtime() {
         let clock = Clock::new();
-        let real = || SystemTime::now().duration_since(UNIX_EPOCH).expect("it is later").as_nanos() as u64;
+        let real =
+            || SystemTime::now().duration_since(UNIX_EPOCH).expect("it is later").as_nanos() as u64;
         let (before, now, after) = (real(), clock.now().unix, real());
         // Two looks at two clocks are never at one moment: a thread may have to wait between them.
         let close = |one: u64, other: u64| one.abs_diff(other) < 1_000_000_000;

@@ -81,7 +81,10 @@ impl<T> Receiver<T> {
     }
 
     /// Waits until the value meets a condition.
-    pub(crate) async fn wait_for(&mut self, mut holds: impl FnMut(&T) -> bool) -> Result<(), RecvError> {
+    pub(crate) async fn wait_for(
+        &mut self,
+        mut holds: impl FnMut(&T) -> bool,
+    ) -> Result<(), RecvError> {
         while !holds(&self.borrow_and_update()) {
             self.changed().await?;
         }

@@ -11,7 +11,10 @@ use std::{
 
 /// Calls a user callback, and returns its panic as a `ReplicaError`.
 #[inline]
-pub(crate) fn called<T>(callback: &'static str, code: impl FnOnce() -> T) -> Result<T, ReplicaError> {
+pub(crate) fn called<T>(
+    callback: &'static str,
+    code: impl FnOnce() -> T,
+) -> Result<T, ReplicaError> {
     caught(code).map_err(|reason| ReplicaError::Callback { callback, reason })
 }
 

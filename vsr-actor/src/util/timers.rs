@@ -28,7 +28,11 @@ impl Timers {
     }
 
     /// Runs `future` for at most `time`. Returns `None` on timeout.
-    pub(crate) async fn timeout<T>(&self, time: Duration, future: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn timeout<T>(
+        &self,
+        time: Duration,
+        future: impl Future<Output = T>,
+    ) -> Option<T> {
         tokio::select! {
             biased;
             output = future => Some(output),

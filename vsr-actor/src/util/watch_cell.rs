@@ -54,7 +54,10 @@ impl<T: Clone> WatchCell<T> {
             changed
         };
         // A watcher sets the flag before it reads the value, so no wake-up is lost.
-        if changed && self.awaited.load(Ordering::Acquire) && self.awaited.swap(false, Ordering::AcqRel) {
+        if changed
+            && self.awaited.load(Ordering::Acquire)
+            && self.awaited.swap(false, Ordering::AcqRel)
+        {
             self.changed.notify_waiters();
         }
         changed
@@ -184,7 +187,11 @@ mod tests {
             assert_eq!((wakes(), end.poll(&mut context)), (2, Poll::Ready(())));
             assert_eq!(more.poll(&mut context), Poll::Ready(None));
         }
-        assert_eq!(pin!(one.next()).poll(&mut context), Poll::Ready(Some(4)), "the last one is seen");
+        assert_eq!(
+            pin!(one.next()).poll(&mut context),
+            Poll::Ready(Some(4)),
+            "the last one is seen"
+        );
         assert_eq!(pin!(one.next()).poll(&mut context), Poll::Ready(None));
         assert_eq!(other.latest(), 4);
         assert_eq!(pin!(other.next()).poll(&mut context), Poll::Ready(None));

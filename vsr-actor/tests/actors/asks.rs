@@ -28,15 +28,19 @@ impl Actor for Asker {
         match message {
             Message::AskProbe(steps) => cx.ask::<Probe>("probe", steps, Message::Answered),
             Message::AskBack(_, 0) => {}
-            Message::AskBack(other, times) => {
-                cx.ask::<Self>(other, Message::AskBack(cx.key().into(), times - 1), Message::Answered)
-            }
+            Message::AskBack(other, times) => cx.ask::<Self>(
+                other,
+                Message::AskBack(cx.key().into(), times - 1),
+                Message::Answered,
+            ),
             Message::Answered => {
                 let reply = cx.reply::<Probe>().xor(cx.reply::<Self>());
                 self.answers.extend(cx.sender().map(|it| it.key().into()).zip(reply));
             }
             Message::AskAndSpoil => cx.ask::<Probe>("probe", vec![Note(1)], Message::Spoiled),
-            Message::Spoiled => assert!(!self.answers.is_empty() && cx.reply::<Probe>() == Some(Ok(1))),
+            Message::Spoiled => {
+                assert!(!self.answers.is_empty() && cx.reply::<Probe>() == Some(Ok(1)))
+            }
         }
         self.answers.len()
     }
@@ -57,7 +61,10 @@ async fn the_asker_gets_the_reply_or_the_failure_and_there_is_no_dead_letter() {
     }
     ada.request(Message::Answered).await.unwrap();
     let answers = ada.wait_until(|it| it.answers.len() == 3).await.unwrap().answers;
-    assert_eq!(answers, [Ok(1), Err(Failure::Panicked), Ok(2)].map(|reply| ("probe".into(), reply)));
+    assert_eq!(
+        answers,
+        [Ok(1), Err(Failure::Panicked), Ok(2)].map(|reply| ("probe".into(), reply))
+    );
     assert_eq!(system.stats().await.unwrap().dead_letters, 0);
 }
 

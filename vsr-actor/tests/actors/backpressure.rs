@@ -54,10 +54,20 @@ async fn messages_wait_in_order_for_a_full_table_across_snapshots_and_failovers(
 
     cluster.restart(lagging).await.unwrap();
     cluster.await_convergence().await.unwrap();
-    cluster.handle(cluster.primary().await.unwrap()).unwrap().hand_over(Some(lagging)).await.unwrap();
+    cluster
+        .handle(cluster.primary().await.unwrap())
+        .unwrap()
+        .hand_over(Some(lagging))
+        .await
+        .unwrap();
     tokio::spawn(slow_post().run_in(&cluster));
-    let stats = system.until(|stats| stats.pending_effects + stats.timers + stats.waiting_actors == 0).await;
-    assert_eq!((system.notes("bob").await, stats.dead_letters), ([numbers(0..12), vec![99]].concat(), 0));
+    let stats = system
+        .until(|stats| stats.pending_effects + stats.timers + stats.waiting_actors == 0)
+        .await;
+    assert_eq!(
+        (system.notes("bob").await, stats.dead_letters),
+        ([numbers(0..12), vec![99]].concat(), 0)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,10 +76,14 @@ async fn new_orders_are_refused_while_accepted_ones_wait() {
     system.limit(|it| it.effects_max = 10).await;
     let mut accepted = 0;
     for key in (0..50).map(|number| number.to_string()) {
-        accepted += u64::from(system.probe(&key).request(vec![send(&key, [Mail(1)])]).await.is_ok());
+        accepted +=
+            u64::from(system.probe(&key).request(vec![send(&key, [Mail(1)])]).await.is_ok());
     }
     let stats = system.stats().await.unwrap();
-    assert_eq!([accepted, stats.pending_effects, stats.queued_messages, stats.dead_letters], [20, 10, 10, 0]);
+    assert_eq!(
+        [accepted, stats.pending_effects, stats.queued_messages, stats.dead_letters],
+        [20, 10, 10, 0]
+    );
 
     // Those that wait get the room first.
     system.limit(|it| (it.deliveries_per_request, it.effects_max) = (0, 11)).await;
@@ -98,7 +112,9 @@ async fn timers_wait_for_a_full_table_and_hold_up_no_other_timer() {
     assert_eq!(system.notes("149").await, [3]);
 
     tokio::spawn(slow_post().run_in(&cluster));
-    let stats = system.until(|stats| stats.timers + stats.pending_effects + stats.waiting_actors == 0).await;
+    let stats = system
+        .until(|stats| stats.timers + stats.pending_effects + stats.waiting_actors == 0)
+        .await;
     assert_eq!(
         (stats.dead_letters, system.notes("148").await, system.notes("149").await),
         (0, vec![1], vec![3])

@@ -32,7 +32,8 @@ async fn calls_work_in_a_test_cluster() {
 #[tokio::test(start_paused = true)]
 async fn calls_work_beside_a_backup() {
     let (cluster, _) = start().await;
-    use_every_kind_of_call(ActorSystem::new(cluster.handle(cluster.ids()[2]).unwrap().client())).await;
+    use_every_kind_of_call(ActorSystem::new(cluster.handle(cluster.ids()[2]).unwrap().client()))
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +126,8 @@ async fn any_text_is_a_key() {
 #[tokio::test(start_paused = true)]
 async fn a_listing_has_every_lasting_actor_once_while_others_come_and_go() {
     let (_cluster, system) = start().await;
-    let create = |prefix: &str| (0..1200).map(|at| send(&format!("{prefix}{at}"), [])).collect::<Vec<_>>();
+    let create =
+        |prefix: &str| (0..1200).map(|at| send(&format!("{prefix}{at}"), [])).collect::<Vec<_>>();
     system.run("lasting", create("lasting")).await;
     system.until(|stats| stats.queued_messages == 0).await;
     let mut listed: Vec<String> = Vec::new();
@@ -153,15 +155,20 @@ async fn an_idempotency_key_outlives_its_caller_and_the_primary() {
     cluster.crash(cluster.primary().await.unwrap()).await.unwrap();
 
     let system = ActorSystem::new(cluster.client());
-    assert_eq!(once(&system).request(vec![Note(1), send("bob", [Note(1)])]).await, Ok(1), "the first reply");
+    assert_eq!(
+        once(&system).request(vec![Note(1), send("bob", [Note(1)])]).await,
+        Ok(1),
+        "the first reply"
+    );
     assert_eq!((system.notes("ada").await, system.notes("bob").await), (vec![1, 2], vec![1]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idempotency_key_belongs_to_one_actor_and_one_message() {
     let (_cluster, system) = start().await;
-    let call =
-        async |actor, key, step| system.probe(actor).with_idempotency_key(key).request(vec![step]).await;
+    let call = async |actor, key, step| {
+        system.probe(actor).with_idempotency_key(key).request(vec![step]).await
+    };
     assert_eq!(call("a", "bc", Panic).await, Err(Failure::Panicked.into()));
     assert_eq!(call("a", "bc", Note(1)).await, Ok(1), "a failure does not use up the key");
     assert_eq!(call("a", "bc", Note(2)).await, Err(Failure::KeyReused.into()));
@@ -174,12 +181,19 @@ async fn an_idempotency_key_belongs_to_one_actor_and_one_message() {
 #[tokio::test(start_paused = true)]
 async fn idempotency_keys_expire_by_time_and_a_full_table_refuses_new_ones() {
     let (_cluster, system) = start().await;
-    system.limit(|it| (it.idempotency_bytes_max, it.idempotency_retention) = (400, 10 * SECOND)).await;
-    let call = async |key| system.actor::<Counter>("ada").with_idempotency_key(key).request(1).await;
+    system
+        .limit(|it| (it.idempotency_bytes_max, it.idempotency_retention) = (400, 10 * SECOND))
+        .await;
+    let call =
+        async |key| system.actor::<Counter>("ada").with_idempotency_key(key).request(1).await;
     assert_eq!((call("a").await, call("b").await), (Ok(1), Ok(2)));
     sleep(9 * SECOND).await;
     let full = Failure::Overloaded { limit: "idempotency_bytes_max".into() };
-    assert_eq!((call("c").await, call("a").await), (Err(full.into()), Ok(1)), "no key is forgotten early");
+    assert_eq!(
+        (call("c").await, call("a").await),
+        (Err(full.into()), Ok(1)),
+        "no key is forgotten early"
+    );
 
     assert_eq!(system.until(|stats| stats.idempotency_keys == 0).await.idempotency_bytes, 0);
     assert_eq!((call("c").await, call("a").await), (Ok(3), Ok(4)));
@@ -202,11 +216,13 @@ impl Actor for Unordered {
 
 #[tokio::test(start_paused = true)]
 async fn hash_maps_in_states_messages_and_replies_are_not_taken_for_divergence() {
-    let cluster = Cluster::builder(3, Actors::<Unordered>::default).config(config()).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Actors::<Unordered>::default).config(config()).start().await.unwrap();
     let actor = ActorSystem::new(cluster.client()).actor::<Unordered>("ada");
     for round in 0..60 {
         let once = actor.with_idempotency_key((round / 2).to_string());
-        let reply = once.request((0..20).map(|key| (key + round / 2, key)).collect()).await.unwrap();
+        let reply =
+            once.request((0..20).map(|key| (key + round / 2, key)).collect()).await.unwrap();
         assert_eq!(reply.len() as u64, 20 + round / 2);
     }
     cluster.await_convergence().await.unwrap();

@@ -69,7 +69,8 @@ async fn snapshot_at<M: StateMachine>(replica: &Handle<M>, op: vsr_actor::OpNumb
 #[tokio::test(start_paused = true)]
 async fn a_changed_handler_does_not_change_the_log_that_a_crash_has_left() {
     let directory = Directory::new();
-    let cluster = Cluster::builder(3, Shop::<0>::default).data_dir(&directory.0).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Shop::<0>::default).data_dir(&directory.0).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     let ada = system.actor::<Order<0>>("ada");
     assert_eq!(ada.request(5).await, Ok(5));
@@ -81,8 +82,12 @@ async fn a_changed_handler_does_not_change_the_log_that_a_crash_has_left() {
     }
     drop(cluster);
 
-    let cluster = Cluster::builder(3, Shop::<1>::default).data_dir(&directory.0).start().await.unwrap();
-    assert!(cluster.statuses().iter().all(|status| status.protocol.snapshot.0 == 0), "the log is replayed");
+    let cluster =
+        Cluster::builder(3, Shop::<1>::default).data_dir(&directory.0).start().await.unwrap();
+    assert!(
+        cluster.statuses().iter().all(|status| status.protocol.snapshot.0 == 0),
+        "the log is replayed"
+    );
     let system = ActorSystem::new(cluster.client());
     let ada = system.actor::<Order<1>>("ada");
     assert_eq!((keys(&system).await, ada.state().await.unwrap().0.ids), before);
@@ -124,7 +129,10 @@ async fn a_primary_that_holds_deliveries_handles_only_calls() {
     machines.config.hold_deliveries = true;
     let replicas = machines.start_all::<Machine>().await;
     let system = ActorSystem::new(replicas[0].client());
-    assert_eq!(system.run("ada", [Note(1), send("ada", [Note(2)]), timer("t", 1, [Note(3)])]).await, 1);
+    assert_eq!(
+        system.run("ada", [Note(1), send("ada", [Note(2)]), timer("t", 1, [Note(3)])]).await,
+        1
+    );
     let op = replicas[0].status().protocol.op;
     sleep(60 * SECOND).await;
     assert_eq!(replicas[0].status().protocol.op, op, "no tick is logged meanwhile");
@@ -159,7 +167,8 @@ async fn a_new_group_accepts_a_change_right_after_its_start() {
     let cluster = Cluster::in_process(3, Machine::default).await.unwrap();
     let primary = cluster.statuses().iter().position(|it| it.protocol.is_primary).unwrap();
     let handle = cluster.handle(cluster.ids()[primary]).unwrap();
-    let changed =
-        handle.change(handle.members().now.change().without(cluster.ids()[(primary + 1) % 3])).await;
+    let changed = handle
+        .change(handle.members().now.change().without(cluster.ids()[(primary + 1) % 3]))
+        .await;
     assert!(changed.is_ok(), "{changed:?}");
 }

@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 use vsr_actor::{
-    Backup, FileLog, Handle, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, actors::DiskLimits,
-    vsr_core::ClusterId,
+    Backup, FileLog, Handle, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine,
+    actors::DiskLimits, vsr_core::ClusterId,
 };
 
 pub(super) const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v3");
@@ -26,8 +26,12 @@ pub(super) fn cold() -> Config {
 }
 
 async fn group(directory: &Directory) -> (Cluster<Machine>, ActorSystem) {
-    let cluster =
-        Cluster::builder(3, Machine::default).config(cold()).data_dir(&directory.0).start().await.unwrap();
+    let cluster = Cluster::builder(3, Machine::default)
+        .config(cold())
+        .data_dir(&directory.0)
+        .start()
+        .await
+        .unwrap();
     let system = ActorSystem::new(cluster.client());
     (cluster, system)
 }
@@ -79,12 +83,18 @@ async fn fill(system: &ActorSystem) {
 
 pub(super) async fn assert_filled(system: &ActorSystem) {
     let stats = system.stats().await.unwrap();
-    assert_eq!([stats.actors["probe"], stats.timers, stats.idempotency_keys, stats.events / 2], [PROBES; 4]);
+    assert_eq!(
+        [stats.actors["probe"], stats.timers, stats.idempotency_keys, stats.events / 2],
+        [PROBES; 4]
+    );
     let keys = system.list::<Probe>(None).await.unwrap();
     assert_eq!(system.list::<Probe>(Some(&keys[9])).await.unwrap(), keys[10..]);
     for key in &keys {
         let number = key.parse().unwrap();
-        assert_eq!(system.probe(key).with_idempotency_key("once").request(first_steps(number)).await, Ok(1));
+        assert_eq!(
+            system.probe(key).with_idempotency_key("once").request(first_steps(number)).await,
+            Ok(1)
+        );
         assert_eq!(system.notes(key).await, [number, 1000]);
     }
     assert_eq!(take(&mut system.probe("7").watch(Position::START), 2).await.0, [7, PROBES + 7]);
@@ -151,7 +161,8 @@ async fn everything_is_read_from_the_disk_after_all_replicas_crash() {
     assert_filled(&system).await;
     let stats = system.stats().await.unwrap();
     assert!(stats.is_on_disk && stats.stored_bytes > 400 * PROBES, "{stats:?}");
-    let sum = |actors: &Machine| actors.iter::<Probe>().map(|(_, probe)| probe.notes[0]).sum::<u64>();
+    let sum =
+        |actors: &Machine| actors.iter::<Probe>().map(|(_, probe)| probe.notes[0]).sum::<u64>();
     assert_eq!(cluster.client().read_linearizable(sum).await, Ok((0..PROBES).sum()));
     cluster.shutdown().await.unwrap();
 }
@@ -165,7 +176,8 @@ async fn a_checkpoint_has_only_what_has_changed() {
     replica.shutdown().await.unwrap();
     let snapshots = directory.files("", "snapshot-");
     assert!(
-        snapshots.len() == 2 && snapshots.iter().all(|file| file.metadata().unwrap().len() < 100 * PROBES)
+        snapshots.len() == 2
+            && snapshots.iter().all(|file| file.metadata().unwrap().len() < 100 * PROBES)
     );
     let refused = Backup::load(&snapshots[0], Machine::default()).unwrap_err().to_string();
     assert!(refused.contains("only the changes to actors on disk. Use a backup"), "{refused}");
@@ -198,7 +210,11 @@ async fn the_engine_of_a_state_that_a_transfer_has_replaced_is_removed() {
     cluster.heal();
     cluster.await_convergence().await.unwrap();
     pass_checkpoints(&system).await;
-    assert!(before.len() == 1 && names().len() == 1 && names() != before, "{before:?} {:?}", names());
+    assert!(
+        before.len() == 1 && names().len() == 1 && names() != before,
+        "{before:?} {:?}",
+        names()
+    );
     cluster.shutdown().await.unwrap();
 }
 
@@ -226,7 +242,12 @@ async fn a_backup_needs_no_copy_and_is_restored_to_disk_or_to_memory() {
         let (_, actors) = Backup::load(files.0.join(file), Machine::default()).unwrap();
         let stats = actors.stats();
         assert_eq!(
-            [actors.iter::<Probe>().count() as u64, stats.timers, stats.idempotency_keys, stats.events / 2],
+            [
+                actors.iter::<Probe>().count() as u64,
+                stats.timers,
+                stats.idempotency_keys,
+                stats.events / 2
+            ],
             [PROBES; 4]
         );
     }
@@ -264,8 +285,9 @@ async fn keys_and_events_stay_for_their_retention_and_no_longer() {
     let (_replica, system) = alone(&directory.0).await;
     // The limits for memory do not apply.
     system.limit(|it| (it.idempotency_bytes_max, it.event_bytes_max) = (1, 1)).await;
-    let once =
-        async || system.probe("ada").with_idempotency_key("once").request(vec![Note(1), Publish(1)]).await;
+    let once = async || {
+        system.probe("ada").with_idempotency_key("once").request(vec![Note(1), Publish(1)]).await
+    };
     let first_event = async || {
         pass_checkpoints(&system).await;
         next(&mut system.probe("ada").watch(Position::START)).await
@@ -324,7 +346,9 @@ async fn stored_timers_fire_in_order_and_a_cancelled_one_does_not() {
     let (cluster, system) = group(&directory).await;
     system.limit(|it| it.deliveries_per_tick = 3).await;
     for number in 0..PROBES {
-        system.run(&number.to_string(), [timer("t", 60_000 + number, [send("sum", [Note(number)])])]).await;
+        system
+            .run(&number.to_string(), [timer("t", 60_000 + number, [send("sum", [Note(number)])])])
+            .await;
     }
     pass_checkpoints(&system).await;
     for number in (0..PROBES).step_by(2) {
@@ -357,7 +381,10 @@ async fn a_replica_that_needs_a_damaged_actor_stops_and_is_repaired_by_the_other
     cluster.restart(primary).await.unwrap();
     cluster.await_convergence().await.unwrap();
     let notes = |actors: &Machine| actors.get::<Probe>("rotten").unwrap().notes;
-    assert_eq!(cluster.handle(primary).unwrap().client().read_stale(notes).await.unwrap().value, [1, 2]);
+    assert_eq!(
+        cluster.handle(primary).unwrap().client().read_stale(notes).await.unwrap().value,
+        [1, 2]
+    );
     assert_eq!(system.stats().await.unwrap().failures_total, 0);
 }
 
@@ -397,7 +424,10 @@ async fn damage_that_no_call_needs_stops_nothing_but_holds_back_a_new_version() 
 
     fs::remove_dir_all(directory.0.join("actor-records")).unwrap();
     let refused = start_alone::<Machine>(&directory.0, config()).await.unwrap_err().to_string();
-    assert!(refused.ends_with("This group has no other voter: restore it from a backup"), "{refused}");
+    assert!(
+        refused.ends_with("This group has no other voter: restore it from a backup"),
+        "{refused}"
+    );
 }
 
 /// Creates more actors than a start decodes, all of which sort before a probe.
@@ -430,7 +460,8 @@ impl Actor for ChangedProbe {
 #[tokio::test(start_paused = true)]
 async fn a_binary_that_cannot_decode_a_sleeping_actor_stops_before_its_version_is_active() {
     let directory = Directory::new();
-    let replica = start_alone::<Actors<(Crowd, Probe)>>(&directory.0, Config::default()).await.unwrap();
+    let replica =
+        start_alone::<Actors<(Crowd, Probe)>>(&directory.0, Config::default()).await.unwrap();
     let system = ActorSystem::new(replica.client());
     system.run("sleeper", [Note(1)]).await;
     for parent in 0..13 {
@@ -439,11 +470,18 @@ async fn a_binary_that_cannot_decode_a_sleeping_actor_stops_before_its_version_i
     system.until(|stats| stats.queued_messages == 0).await;
     replica.shutdown().await.unwrap();
 
-    let changed =
-        start_alone::<Actors<(Crowd, ChangedProbe), 1>>(&directory.0, Config::default()).await.unwrap();
+    let changed = start_alone::<Actors<(Crowd, ChangedProbe), 1>>(&directory.0, Config::default())
+        .await
+        .unwrap();
     let stopped = changed.join().await.unwrap_err().to_string();
-    assert!(stopped.contains("cannot decode the stored actors") && stopped.contains("sleeper"), "{stopped}");
-    assert_eq!(FileLog::new(&directory.0).record().unwrap().unwrap().membership.unwrap().version, 0);
+    assert!(
+        stopped.contains("cannot decode the stored actors") && stopped.contains("sleeper"),
+        "{stopped}"
+    );
+    assert_eq!(
+        FileLog::new(&directory.0).record().unwrap().unwrap().membership.unwrap().version,
+        0
+    );
 }
 
 /// The log has only a patch, but the checkpoint holds the whole actor.
@@ -466,7 +504,8 @@ async fn small_changes_to_large_cold_actors_stay_within_the_memory_budget() {
     // This takes a checkpoint, all of which is in memory at once.
     drop(replica.backup_reader().await.unwrap());
     replica.shutdown().await.unwrap();
-    let sizes = directory.files("", "snapshot-").into_iter().map(|file| file.metadata().unwrap().len());
+    let sizes =
+        directory.files("", "snapshot-").into_iter().map(|file| file.metadata().unwrap().len());
     let largest = sizes.max().unwrap();
     assert!(largest <= 1 << 20, "one checkpoint has {largest} bytes");
 }
@@ -485,7 +524,9 @@ async fn starts_that_fail_to_load_a_stream_do_not_pile_up_engines() {
     let machine = Actors::<(Crowd, Probe)>::default();
     FileLog::new(&restored.0).force_from(&backup, ID, ClusterId(9), machine).await.unwrap();
     for _ in 0..4 {
-        if let Ok(changed) = start_alone::<Actors<(Crowd, ChangedProbe), 1>>(&restored.0, cold()).await {
+        if let Ok(changed) =
+            start_alone::<Actors<(Crowd, ChangedProbe), 1>>(&restored.0, cold()).await
+        {
             changed.join().await.unwrap_err();
         }
         sleep(SECOND).await;
@@ -500,8 +541,10 @@ async fn two_readers_of_one_checkpoint_both_outlast_it() {
     let (replica, system) = alone(&directory.0).await;
     fill(&system).await;
     sleep(SECOND).await;
-    let readers =
-        [replica.backup_reader().await.unwrap().unwrap(), replica.backup_reader().await.unwrap().unwrap()];
+    let readers = [
+        replica.backup_reader().await.unwrap().unwrap(),
+        replica.backup_reader().await.unwrap().unwrap(),
+    ];
     pass_checkpoints(&system).await;
     for mut reader in readers {
         while reader.left() > 0 {
@@ -572,8 +615,9 @@ async fn replicas_that_all_start_without_their_records_lose_nothing_once_those_a
     for (from, to) in [("actor-records", "../aside"), ("../aside", "actor-records")] {
         for id in cluster.ids() {
             drop(cluster.crash(*id).await);
-            let place =
-                |name: &str| data_of(&directory, *id).join(name.replace("aside", &format!("aside-{}", id.0)));
+            let place = |name: &str| {
+                data_of(&directory, *id).join(name.replace("aside", &format!("aside-{}", id.0)))
+            };
             fs::rename(place(from), place(to)).unwrap();
         }
         for id in cluster.ids() {
@@ -594,5 +638,8 @@ async fn a_disk_is_replaced_although_the_primary_has_damage() {
     cluster.replace(replaced).await.unwrap();
     cluster.await_convergence().await.unwrap();
     let notes = |actors: &Machine| actors.get::<Probe>("rotten").unwrap().notes;
-    assert_eq!(cluster.handle(replaced).unwrap().client().read_stale(notes).await.unwrap().value, [1]);
+    assert_eq!(
+        cluster.handle(replaced).unwrap().client().read_stale(notes).await.unwrap().value,
+        [1]
+    );
 }

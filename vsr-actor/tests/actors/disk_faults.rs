@@ -11,8 +11,8 @@ use std::{
 };
 use tokio::task::JoinSet;
 use vsr_actor::{
-    Appended, Handle, InProcessNetwork, LogStorage, MemoryStorage, Persisted, ReplicaBuilder, ReplicaId,
-    StorageError,
+    Appended, Handle, InProcessNetwork, LogStorage, MemoryStorage, Persisted, ReplicaBuilder,
+    ReplicaId, StorageError,
     vsr_core::{Restored, Write},
 };
 use vsr_disk::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan};
@@ -93,7 +93,8 @@ impl EngineSet for Faulty<Arc<dyn EngineSet>> {
 impl Engine for Faulty<Arc<dyn Engine>> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let Control { fault, changed, reads, .. } = &*self.1;
-        let fault = *changed.wait_while(fault.lock().unwrap(), |fault| *fault == Fault::ReadsHang).unwrap();
+        let fault =
+            *changed.wait_while(fault.lock().unwrap(), |fault| *fault == Fault::ReadsHang).unwrap();
         if fault == Fault::Slow {
             let count = |change: fn(u64) -> u64| {
                 let (now, most) = &mut *reads.lock().unwrap();
@@ -103,8 +104,10 @@ impl Engine for Faulty<Arc<dyn Engine>> {
             std::thread::sleep(Duration::from_millis(1));
             count(|now| now - 1);
         }
-        let failed =
-            || EngineError::Io { directory: "memory".into(), source: io::Error::other("bad sector") };
+        let failed = || EngineError::Io {
+            directory: "memory".into(),
+            source: io::Error::other("bad sector"),
+        };
         if fault == Fault::Unreadable { Err(failed()) } else { self.0.get(key) }
     }
 
@@ -115,11 +118,19 @@ impl Engine for Faulty<Arc<dyn Engine>> {
 
     fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
         let is_full = *self.1.fault.lock().unwrap() == Fault::Full;
-        if is_full { Err(EngineError::Full { directory: "memory".into() }) } else { self.0.commit(changes) }
+        if is_full {
+            Err(EngineError::Full { directory: "memory".into() })
+        } else {
+            self.0.commit(changes)
+        }
     }
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
-        if *self.1.fault.lock().unwrap() == Fault::NoCompaction { Ok(false) } else { self.0.compact(expired) }
+        if *self.1.fault.lock().unwrap() == Fault::NoCompaction {
+            Ok(false)
+        } else {
+            self.0.compact(expired)
+        }
     }
 }
 
@@ -136,12 +147,16 @@ impl Group {
         let (network, ids) = (InProcessNetwork::default(), || (0..count).map(ReplicaId));
         let (mut replicas, mut disks, mut deliveries) = (Vec::new(), Vec::new(), JoinSet::new());
         for id in ids() {
-            let ((transport, mut arrived), disk) = (network.connect(id, 1024), Arc::new(Control::default()));
+            let ((transport, mut arrived), disk) =
+                (network.connect(id, 1024), Arc::new(Control::default()));
             let replica = ReplicaBuilder::new(id, ids(), Machine::default())
                 .config(config.clone())
                 .transport(transport);
-            let replica =
-                replica.storage(Faulty(MemoryStorage::default(), disk.clone())).start().await.unwrap();
+            let replica = replica
+                .storage(Faulty(MemoryStorage::default(), disk.clone()))
+                .start()
+                .await
+                .unwrap();
             replicas.push(replica.clone());
             disks.push(disk);
             deliveries.spawn(async move {
@@ -184,7 +199,10 @@ async fn an_actor_that_cannot_be_read_is_neither_new_nor_a_dead_letter() {
             assert_eq!(system.run("ada", [Note(2)]).await, 2);
         }
         let stall = replicas[0].status().readiness().unwrap_err().to_string();
-        assert!(stall.contains("cannot read the actors on disk") && stall.contains("bad sector"), "{stall}");
+        assert!(
+            stall.contains("cannot read the actors on disk") && stall.contains("bad sector"),
+            "{stall}"
+        );
 
         disks[0].set(Fault::None);
         sleep(2 * SECOND).await;
@@ -280,7 +298,11 @@ async fn timers_that_are_due_together_are_read_about_once() {
     disks[0].scanned.store(0, Relaxed);
     sleep(61 * SECOND).await;
     assert_eq!(system.stats().await.unwrap().timers, 0);
-    assert!((TIMERS..3 * TIMERS).contains(&disks[0].scanned.load(Relaxed)), "{:?}", disks[0].scanned);
+    assert!(
+        (TIMERS..3 * TIMERS).contains(&disks[0].scanned.load(Relaxed)),
+        "{:?}",
+        disks[0].scanned
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -309,7 +331,10 @@ async fn a_page_of_large_actors_scans_few_more_than_it_returns() {
     disks[0].scanned.store(0, Relaxed);
     let page = system.find_all::<Probe>().limit(1000).states().await.unwrap();
     let (rows, scanned) = (page.rows.len() as u64, disks[0].scanned.load(Relaxed));
-    assert!(page.next.is_some() && scanned <= 3 * rows, "{scanned} records were scanned for {rows} rows");
+    assert!(
+        page.next.is_some() && scanned <= 3 * rows,
+        "{scanned} records were scanned for {rows} rows"
+    );
 }
 
 /// The keys of an import expire together, and a quiet group may not compact them for a long time.

@@ -39,7 +39,8 @@ impl DiskGroup {
         let builder = Cluster::builder(replicas, Flows::default).config(config).data_dir(directory);
         let cluster = builder.start().await.unwrap();
 
-        let effects = Effects::new().workflow(async |_: Flow, cx| cx.signal(DAY).await.map(Option::unwrap));
+        let effects =
+            Effects::new().workflow(async |_: Flow, cx| cx.signal(DAY).await.map(Option::unwrap));
         let runner = tokio::spawn(effects.run_in(&cluster));
 
         Self { system: ActorSystem::new(cluster.client()), cluster, runner }
@@ -56,7 +57,10 @@ impl DiskGroup {
     }
 
     pub(super) async fn until_erased(&self, id: ReplicaId, erasure: u64) {
-        wait_until("the erasure ends", async || self.disk(id).await.erased_through >= Some(erasure)).await;
+        wait_until("the erasure ends", async || {
+            self.disk(id).await.erased_through >= Some(erasure)
+        })
+        .await;
     }
 
     pub(super) async fn erase_everywhere(&self) {
@@ -84,7 +88,9 @@ pub(super) async fn wait_until(goal: &str, condition: impl AsyncFn() -> bool) {
 pub(super) fn files_with(text: &str, directory: &Path) -> Vec<String> {
     files_in(directory)
         .iter()
-        .filter(|file| fs::read(file).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text)))
+        .filter(|file| {
+            fs::read(file).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(text))
+        })
         .map(|file| file.display().to_string())
         .collect()
 }

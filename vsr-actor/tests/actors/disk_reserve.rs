@@ -43,7 +43,10 @@ async fn new_work_is_refused_with_its_remedy() {
         let system = &group.system;
 
         let text = system.failure("new", [Note(1)]).await.to_string();
-        assert!(text.contains("its disk is nearly full, so enlarge that or delete actors"), "{text}");
+        assert!(
+            text.contains("its disk is nearly full, so enlarge that or delete actors"),
+            "{text}"
+        );
 
         for step in [Grow(1), Publish(1), Charge(1), send("bob", []), timer("later", 1000, [])] {
             let outcome = system.probe(CUSTOMER).request(vec![step.clone()]).await;
@@ -62,7 +65,8 @@ async fn a_call_that_adds_only_an_idempotency_key_is_refused() {
     let group = nearly_full(1, &directory).await;
     assert_eq!(group.system.run(CUSTOMER, []).await, 1);
 
-    let outcome = group.system.probe(CUSTOMER).with_idempotency_key("new").request(Vec::new()).await;
+    let outcome =
+        group.system.probe(CUSTOMER).with_idempotency_key("new").request(Vec::new()).await;
     assert!(outcome.as_ref().is_err_and(is_refused_for_space), "{outcome:?}");
 }
 
@@ -116,7 +120,8 @@ async fn a_primary_that_alone_is_short_of_space_hands_over() {
         let mut machines = Machines::new();
         let mut replicas = Vec::new();
         for id in IDS {
-            machines.config.disk_reserve_bytes = if id == short { UNREACHABLE_RESERVE } else { Some(0) };
+            machines.config.disk_reserve_bytes =
+                if id == short { UNREACHABLE_RESERVE } else { Some(0) };
             replicas.push(machines.start::<Flows>(id).await);
         }
 

@@ -51,7 +51,8 @@ async fn start_shop(directory: &Directory) -> (Cluster<Actors<Order>>, ActorSyst
 async fn call_each(system: &ActorSystem, numbers: Range<u64>, action: Action) {
     let call = |number| async move {
         let order = system.actor::<Order>(format!("order-{number:09}"));
-        let order = if let Action::Pay = action { order.with_idempotency_key("pay") } else { order };
+        let order =
+            if let Action::Pay = action { order.with_idempotency_key("pay") } else { order };
         order.request(action).await.unwrap();
     };
     stream::iter(numbers).for_each_concurrent(16, call).await;
@@ -77,12 +78,16 @@ async fn idempotency_keys_on_ascending_ids_do_not_fill_the_disk() {
 
     // They end before the weekly erasure, which would free the space too.
     for round in 0..38 {
-        call_each(&system, round * ORDERS_PER_ROUND..(round + 1) * ORDERS_PER_ROUND, Action::Pay).await;
+        call_each(&system, round * ORDERS_PER_ROUND..(round + 1) * ORDERS_PER_ROUND, Action::Pay)
+            .await;
         sleep(4 * HOUR).await;
 
         let used = record_file_bytes(&directory).await;
         let live = system.stats().await.unwrap().stored_bytes;
-        assert!(used <= 3 * live.max(BYTES_PER_DAY), "round {round}: {used} bytes of files for {live}");
+        assert!(
+            used <= 3 * live.max(BYTES_PER_DAY),
+            "round {round}: {used} bytes of files for {live}"
+        );
     }
 }
 

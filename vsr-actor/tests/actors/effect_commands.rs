@@ -50,7 +50,9 @@ async fn more_commands_than_the_table_remembers_all_take_effect() {
     let (cluster, system) = start().await;
     let (mut gateway, effects) = Gateway::new(|it| *it = it.backoff(HOUR, HOUR));
     let once = EffectConfig::new().attempts_max(1).backoff(Duration::ZERO, Duration::ZERO);
-    tokio::spawn(effects.on_with(once, async |_: Letter, _| Err("no such street".into())).run_in(&cluster));
+    tokio::spawn(
+        effects.on_with(once, async |_: Letter, _| Err("no such street".into())).run_in(&cluster),
+    );
     system.run("ada", [vec![Charge(1)], vec![Mail(1); 300]].concat()).await;
     gateway.call().await;
     system.until(|stats| stats.failed_effects == 300).await;
@@ -142,7 +144,10 @@ async fn a_success_without_a_message_is_not_repeated_and_the_largest_effect_can_
     sender.request(Ok(size)).await.unwrap();
     sleep(300 * SECOND).await;
     let status = system.effects(None).await.unwrap().remove(0).status;
-    assert!(matches!(&status, EffectStatus::Failed(why) if why.contains("it has succeeded")), "{status:?}");
+    assert!(
+        matches!(&status, EffectStatus::Failed(why) if why.contains("it has succeeded")),
+        "{status:?}"
+    );
     assert_eq!(count.load(Relaxed), 1);
 
     system.discard_effects(None).await.unwrap();
@@ -227,11 +232,18 @@ async fn a_trace_follows_messages_and_effects() {
         system.run("dan", [send("bob", [Charge(2)])])
     );
     system.until(|stats| stats.pending_effects == 2).await;
-    let remote = ActorSystem::remote(Network::new(&cluster, |port| port).connect::<Machine>().await);
-    assert_eq!(remote.overview("probe", "cy").await.unwrap().effects.first[0].progress.trace, Some(trace));
+    let remote =
+        ActorSystem::remote(Network::new(&cluster, |port| port).connect::<Machine>().await);
+    assert_eq!(
+        remote.overview("probe", "cy").await.unwrap().effects.first[0].progress.trace,
+        Some(trace)
+    );
     tokio::spawn(effects.run_in(&cluster));
     let calls = [gateway.call().await, gateway.call().await];
-    assert_eq!(calls.map(|call| (call.number, call.attempt.trace == Some(trace))), [(2, false), (1, true)]);
+    assert_eq!(
+        calls.map(|call| (call.number, call.attempt.trace == Some(trace))),
+        [(2, false), (1, true)]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -241,7 +253,10 @@ async fn an_overview_has_all_pending_work_of_one_actor_and_of_no_other() {
     for key in ["bob", "ada"] {
         let steps = [vec![Charge(1); 60], (0..70).map(Publish).collect(), vec![send(key, [Panic])]];
         system
-            .run(key, [steps.concat(), vec![SetInterval("daily".into(), 86_400_000, vec![])]].concat())
+            .run(
+                key,
+                [steps.concat(), vec![SetInterval("daily".into(), 86_400_000, vec![])]].concat(),
+            )
             .await;
     }
     system.run("cy", [send("ada", [Charge(2)]), send("ada", [Note(1)])]).await;
@@ -263,15 +278,22 @@ async fn an_overview_has_all_pending_work_of_one_actor_and_of_no_other() {
 async fn format_1_runs_effects_and_refuses_what_release_34a88bf_cannot_decode() {
     let mut machines = founded::<Machine>().await;
     let replicas = machines.start_all::<Machine>().await;
-    let (system, (mut gateway, effects)) = (ActorSystem::new(replicas[0].client()), Gateway::new(|_| ()));
+    let (system, (mut gateway, effects)) =
+        (ActorSystem::new(replicas[0].client()), Gateway::new(|_| ()));
     system.run("ada", [ChargeAndRemember(1)]).await;
     let before = system.position().await.unwrap();
     replicas.iter().for_each(|replica| _ = tokio::spawn(effects.clone().run(replica.clone())));
     let (first, position) = (gateway.call().await, system.position().await.unwrap());
-    assert!(first.attempt.key == system.probe("ada").state().await.unwrap().0.text && position > before);
+    assert!(
+        first.attempt.key == system.probe("ada").state().await.unwrap().0.text && position > before
+    );
     drop(first);
     let second = gateway.call().await;
-    assert_eq!((second.attempt.number, system.position().await), (2, Ok(position)), "no attempt is reported");
+    assert_eq!(
+        (second.attempt.number, system.position().await),
+        (2, Ok(position)),
+        "no attempt is reported"
+    );
 
     let refusals = [
         system.failure("ada", [CancelEffect(position)]).await.into(),

@@ -40,13 +40,19 @@ async fn pending_after_a_rollback_from<const VERSION: u32>() -> u64 {
     let directory = Directory::new();
     started::<Actors<Emitter<Short>, 0>>(&directory, false).await.shutdown().await.unwrap();
     let replica = started::<Actors<Emitter<Long>, VERSION>>(&directory, true).await;
-    ActorSystem::new(replica.client()).actor::<Emitter<Long>>("ada").request(Some(long(1))).await.unwrap();
+    ActorSystem::new(replica.client())
+        .actor::<Emitter<Long>>("ada")
+        .request(Some(long(1)))
+        .await
+        .unwrap();
     replica.shutdown().await.unwrap();
 
     let replica = started::<Actors<Emitter<Short>, 0>>(&directory, false).await;
     let mut config = EffectConfig::default();
     config.attempts_max = Some(3);
-    tokio::spawn(Effects::new().on_with(config, |_: Job<Short>, _| async { Ok(()) }).run(replica.clone()));
+    tokio::spawn(
+        Effects::new().on_with(config, |_: Job<Short>, _| async { Ok(()) }).run(replica.clone()),
+    );
     sleep(600 * SECOND).await;
     ActorSystem::new(replica.client()).stats().await.unwrap().pending_effects
 }

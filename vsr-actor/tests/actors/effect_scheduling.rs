@@ -53,21 +53,30 @@ impl std::error::Error for Opaque {
 async fn a_requested_delay_and_the_count_of_attempts_outlast_a_failover() {
     let (cluster, system) = start().await;
     let (attempts, mut attempted) = mpsc::unbounded_channel();
-    let effects = Effects::new().register(EffectConfig::new(), move |_: Payment, attempt: Attempt| {
-        attempts.send((attempt.number, Instant::now())).unwrap();
-        let retry = if attempt.number == 1 { Retry::after(DELAY, "429") } else { Retry::never("410") };
-        async { Err::<u64, _>(Opaque(retry)) }
-    });
+    let effects =
+        Effects::new().register(EffectConfig::new(), move |_: Payment, attempt: Attempt| {
+            attempts.send((attempt.number, Instant::now())).unwrap();
+            let retry =
+                if attempt.number == 1 { Retry::after(DELAY, "429") } else { Retry::never("410") };
+            async { Err::<u64, _>(Opaque(retry)) }
+        });
     run_beside_each_replica(&effects, &cluster);
     system.run("ada", [Charge(1)]).await;
     let (_, first) = attempted.recv().await.unwrap();
     sleep(60 * SECOND).await;
     let progress = system.failing_effects(None).await.unwrap().remove(0).progress;
-    assert_eq!((progress.attempts, progress.last_error.as_deref()), (1, Some("retry after 300s: 429")));
+    assert_eq!(
+        (progress.attempts, progress.last_error.as_deref()),
+        (1, Some("retry after 300s: 429"))
+    );
 
     cluster.crash(cluster.primary().await.unwrap()).await.unwrap();
     let (number, second) = attempted.recv().await.unwrap();
-    assert!(number == 2 && (second - first).abs_diff(DELAY) < SECOND, "{number} after {:?}", second - first);
+    assert!(
+        number == 2 && (second - first).abs_diff(DELAY) < SECOND,
+        "{number} after {:?}",
+        second - first
+    );
     until_done(&system).await;
     assert_eq!((system.notes("ada").await, attempted.len()), (vec![GAVE_UP], 0));
 }
@@ -85,14 +94,17 @@ async fn a_rate_limit_spaces_the_attempts_of_one_type() {
         gateway.call().await.answer.send(0).unwrap();
         assert_eq!(began.elapsed().as_millis() / 50, number * 5);
     }
-    assert_eq!(system.stats().await.unwrap().effect_types.iter().find(|it| it.name == "letter"), None);
+    assert_eq!(
+        system.stats().await.unwrap().effect_types.iter().find(|it| it.name == "letter"),
+        None
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_actor_with_hanging_effects_does_not_delay_another() {
     let (cluster, system) = start().await;
-    let effects =
-        Effects::new().on(async |Payment(number), _| if number == 0 { pending().await } else { Ok(number) });
+    let effects = Effects::new()
+        .on(async |Payment(number), _| if number == 0 { pending().await } else { Ok(number) });
     tokio::spawn(effects.run_in(&cluster));
     system.run("ada", vec![Charge(0); 2000]).await;
     sleep(SECOND).await;
@@ -105,10 +117,11 @@ async fn one_actor_with_hanging_effects_does_not_delay_another() {
 async fn a_receiver_that_fails_at_once_gets_a_bounded_rate() {
     let ((cluster, system), count) = (start().await, Arc::new(AtomicU64::new(0)));
     let counted = count.clone();
-    let effects = Effects::new().register(EffectConfig::new().concurrency(4), move |_: Letter, _| {
-        counted.fetch_add(1, Relaxed);
-        async { Err(io::Error::from(io::ErrorKind::ConnectionRefused)) }
-    });
+    let effects =
+        Effects::new().register(EffectConfig::new().concurrency(4), move |_: Letter, _| {
+            counted.fetch_add(1, Relaxed);
+            async { Err(io::Error::from(io::ErrorKind::ConnectionRefused)) }
+        });
     tokio::spawn(effects.run_in(&cluster));
     system.run("ada", vec![Mail(0); 1000]).await;
     sleep(2 * SECOND).await;
@@ -144,14 +157,16 @@ async fn a_panic_while_an_attempt_is_dropped_is_a_failed_attempt() {
 #[tokio::test]
 async fn attempts_that_block_stall_neither_the_replica_nor_other_types() {
     let (cluster, system) = start().await;
-    let (gate, (started, mut blocking)) = (Arc::new(std::sync::RwLock::new(())), mpsc::unbounded_channel());
+    let (gate, (started, mut blocking)) =
+        (Arc::new(std::sync::RwLock::new(())), mpsc::unbounded_channel());
     let (shared, test_thread) = (gate.clone(), std::thread::current().id());
-    let effects = Effects::new().on(async |Payment(number), _| Ok(number)).on(move |_: Letter, _| {
-        assert_ne!(std::thread::current().id(), test_thread);
-        started.send(()).unwrap();
-        drop(shared.read());
-        async { Ok(()) }
-    });
+    let effects =
+        Effects::new().on(async |Payment(number), _| Ok(number)).on(move |_: Letter, _| {
+            assert_ne!(std::thread::current().id(), test_thread);
+            started.send(()).unwrap();
+            drop(shared.read());
+            async { Ok(()) }
+        });
     let (open, opened) = std::sync::mpsc::channel::<()>();
     let (closed, is_closed) = oneshot::channel();
     std::thread::spawn(move || {
@@ -171,10 +186,12 @@ async fn attempts_that_block_stall_neither_the_replica_nor_other_types() {
 #[tokio::test(start_paused = true)]
 async fn a_graceful_stop_waits_for_attempts_in_flight_for_a_bounded_time() {
     let (cluster, system) = start().await;
-    let ((mut gateway, effects), (stop, stopped)) = (Gateway::new(|_| ()), oneshot::channel::<()>());
+    let ((mut gateway, effects), (stop, stopped)) =
+        (Gateway::new(|_| ()), oneshot::channel::<()>());
     let replica = cluster.handle(cluster.primary().await.unwrap()).unwrap();
-    let runner =
-        tokio::spawn(effects.shutdown_timeout(8 * SECOND).run_until(replica, async { _ = stopped.await }));
+    let runner = tokio::spawn(
+        effects.shutdown_timeout(8 * SECOND).run_until(replica, async { _ = stopped.await }),
+    );
     system.run("ada", [Charge(1), Charge(2)]).await;
     let (quick, slow) = (gateway.call().await, gateway.call().await);
     drop(stop);
@@ -231,5 +248,8 @@ async fn an_effect_that_keeps_ending_its_runner_is_set_aside_and_its_neighbours_
     }
     assert_eq!((crashes, system.notes("ada").await), (4, vec![1, 3]));
     let status = system.effects(None).await.unwrap().remove(0).status;
-    assert!(matches!(&status, EffectStatus::Failed(why) if why.contains("set aside")), "{status:?}");
+    assert!(
+        matches!(&status, EffectStatus::Failed(why) if why.contains("set aside")),
+        "{status:?}"
+    );
 }

@@ -135,7 +135,8 @@ async fn a_runner_beside_a_lagging_replica_does_not_repeat_finished_effects() {
 async fn a_failing_effect_backs_off_until_it_is_given_up() {
     let (cluster, system) = start().await;
     let (mut gateway, effects) = Gateway::new(|config| {
-        (config.backoff_min, config.backoff_max, config.attempts_max) = (SECOND, 4 * SECOND, Some(5));
+        (config.backoff_min, config.backoff_max, config.attempts_max) =
+            (SECOND, 4 * SECOND, Some(5));
     });
     tokio::spawn(effects.run_in(&cluster));
     system.run("ada", [Charge(1)]).await;
@@ -177,7 +178,8 @@ async fn hanging_effects_time_out_and_hold_up_only_their_own_kind() {
 #[tokio::test(start_paused = true)]
 async fn an_effect_that_is_given_up_without_a_message_waits_for_an_operator() {
     let (cluster, system) = start().await;
-    let (mut config, (attempts, mut attempted)) = (EffectConfig::default(), mpsc::unbounded_channel());
+    let (mut config, (attempts, mut attempted)) =
+        (EffectConfig::default(), mpsc::unbounded_channel());
     config.attempts_max = Some(2);
     let effects = Effects::new().on_with(config, move |Letter(number), _| {
         attempts.send(number).unwrap();
@@ -190,7 +192,8 @@ async fn an_effect_that_is_given_up_without_a_message_waits_for_an_operator() {
     system.run("ada", [Mail(1), Mail(2)]).await;
     system.until(|stats| stats.failed_effects == 2).await;
     let failed = system.effects(None).await.unwrap();
-    let expected = ["panic: out of paper", "no such street"].map(|text| EffectStatus::Failed(text.into()));
+    let expected =
+        ["panic: out of paper", "no such street"].map(|text| EffectStatus::Failed(text.into()));
     assert!(failed.iter().map(|effect| &effect.status).eq(&expected), "{failed:?}");
     assert_eq!(attempted.recv_many(&mut Vec::new(), 100).await, 4);
 
@@ -227,5 +230,8 @@ async fn an_effect_whose_result_is_too_large_waits_for_an_operator() {
     gateway.call().await.answer.send(7).unwrap();
     system.until(|stats| stats.failed_effects == 1).await;
     let status = system.effects(None).await.unwrap().remove(0).status;
-    assert!(matches!(&status, EffectStatus::Failed(why) if why.contains("message_bytes_max")), "{status:?}");
+    assert!(
+        matches!(&status, EffectStatus::Failed(why) if why.contains("message_bytes_max")),
+        "{status:?}"
+    );
 }

@@ -27,7 +27,11 @@ fn spelling(text: &str) -> u64 {
 }
 
 /// Starts a group that has the personal data both in its records and in its logs.
-async fn group_with_personal_data(replicas: usize, directory: &Directory, config: Config) -> DiskGroup {
+async fn group_with_personal_data(
+    replicas: usize,
+    directory: &Directory,
+    config: Config,
+) -> DiskGroup {
     let group = DiskGroup::start(replicas, &directory.0, config).await;
     let reminder = timer("reminder", (30 * DAY).as_millis() as u64, [Pad(TIMER_MESSAGE.into())]);
     let steps = [Note(spelling(ACTOR_STATE)), reminder];
@@ -187,7 +191,9 @@ async fn a_replica_that_was_away_erases_on_its_return() {
 
 #[tokio::test(start_paused = true)]
 async fn an_erasure_continues_after_a_crash_of_all_replicas() {
-    for (replicas, delay) in [(1, Duration::ZERO), (1, SECOND / 8), (3, SECOND / 8), (3, 2 * SECOND)] {
+    for (replicas, delay) in
+        [(1, Duration::ZERO), (1, SECOND / 8), (3, SECOND / 8), (3, 2 * SECOND)]
+    {
         let directory = Directory::new();
         let group = group_with_personal_data(replicas, &directory, calm()).await;
         let ids = group.cluster.ids();
@@ -196,7 +202,10 @@ async fn an_erasure_continues_after_a_crash_of_all_replicas() {
         let erasure = group.system.erase().await.unwrap();
         sleep(delay).await;
         let disks = join_all(ids.iter().map(|id| group.disk(*id))).await;
-        assert!(disks.iter().any(|disk| disk.erased_through < Some(erasure)), "{delay:?} is too late");
+        assert!(
+            disks.iter().any(|disk| disk.erased_through < Some(erasure)),
+            "{delay:?} is too late"
+        );
 
         for id in ids {
             group.cluster.crash(*id).await.unwrap();
@@ -264,7 +273,10 @@ async fn the_last_reply_to_a_client_that_has_gone_leaves_with_the_second_erasure
     sleep(2 * SECOND).await;
 
     group.erase_everywhere().await;
-    assert!(!files_with(ACTOR_STATE, &directory.0).is_empty(), "the client may still want its reply");
+    assert!(
+        !files_with(ACTOR_STATE, &directory.0).is_empty(),
+        "the client may still want its reply"
+    );
 
     group.idle_for(HOUR).await;
     group.erase_everywhere().await;
@@ -332,13 +344,17 @@ async fn a_group_of_an_earlier_release_keeps_its_tree_until_its_next_version() {
     let replica = start_alone::<Machine>(&directory.0, drowsy()).await.unwrap();
     let system = ActorSystem::new(replica.client());
 
-    assert_eq!(system.erase().await, Err(Failure::NeedsFormat6 { feature: "an erasure".into() }.into()));
+    assert_eq!(
+        system.erase().await,
+        Err(Failure::NeedsFormat6 { feature: "an erasure".into() }.into())
+    );
     sleep(8 * DAY).await;
     assert_filled(&system).await;
     assert_eq!(trees_in(&directory.0), ["tree"]);
     replica.shutdown().await.unwrap();
 
-    let replica = start_alone::<Actors<(Probe, Counter, Run<Flow>), 1>>(&directory.0, calm()).await.unwrap();
+    let replica =
+        start_alone::<Actors<(Probe, Counter, Run<Flow>), 1>>(&directory.0, calm()).await.unwrap();
     let system = ActorSystem::new(replica.client());
     system.until(|stats| stats.has_format_6).await;
 

@@ -28,11 +28,16 @@ async fn a_watch_sees_only_its_actor_or_type_and_resumes_from_text() {
     idle(&mut one).await;
     idle(&mut all).await;
     system.actor::<Counter>("ada").request(99).await.unwrap();
-    system.run("ada", [Publish(1), Publish(2), send("bob", [Publish(3), send("ada", [Publish(4)])])]).await;
+    system
+        .run("ada", [Publish(1), Publish(2), send("bob", [Publish(3), send("ada", [Publish(4)])])])
+        .await;
     assert_eq!(take(&mut all, 4).await.0, [1, 2, 3, 4]);
 
     let text = take(&mut one, 1).await.1.to_string();
-    assert!(text.len() <= 48 && text.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-'), "{text}");
+    assert!(
+        text.len() <= 48 && text.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-'),
+        "{text}"
+    );
     assert_eq!(take(&mut one, 2).await.0, [2, 4]);
     assert_eq!(take(&mut system.probe("ada").watch(text.parse().unwrap()), 2).await.0, [2, 4]);
     assert_eq!(take(&mut system.watch::<Probe>(Position::START), 2).await.0, [0, 1]);
@@ -75,7 +80,8 @@ async fn a_watch_at_a_lagging_replica_waits_for_its_position() {
     publish(&system, "ada", 0..5).await;
     let (_, position) = take(&mut system.probe("ada").watch(Position::START), 3).await;
 
-    let mut watch = ActorSystem::new(cluster.handle(lagging).unwrap().client()).probe("ada").watch(position);
+    let mut watch =
+        ActorSystem::new(cluster.handle(lagging).unwrap().client()).probe("ada").watch(position);
     assert!(timeout(5 * SECOND, watch.next()).await.is_err(), "it is not reset");
     cluster.heal();
     assert_eq!(take(&mut watch, 2).await.0, [3, 4]);
@@ -153,10 +159,12 @@ async fn a_watch_leaves_a_replica_that_is_cut_off_or_has_crashed() {
             idle(watch).await;
         }
         let primary = cluster.primary().await.unwrap();
-        if round % 2 == 0 { cluster.isolate(primary) } else { cluster.crash(primary).await }.unwrap();
+        if round % 2 == 0 { cluster.isolate(primary) } else { cluster.crash(primary).await }
+            .unwrap();
         publish(&local, "ada", round * 3..round * 3 + 3).await;
         for watch in &mut watches {
-            let events = timeout(5 * SECOND, take(watch, 3)).await.expect("it moves to another replica").0;
+            let events =
+                timeout(5 * SECOND, take(watch, 3)).await.expect("it moves to another replica").0;
             assert_eq!(events, numbers(round * 3..round * 3 + 3));
         }
         if round % 2 == 0 {
@@ -186,7 +194,8 @@ async fn a_watch_that_is_tied_to_a_cut_off_replica_reports_the_outage_and_can_co
 #[tokio::test(start_paused = true)]
 async fn a_watch_ends_with_an_error_when_its_replica_has_stopped() {
     let id = vsr_actor::ReplicaId(0);
-    let replica = vsr_actor::ReplicaBuilder::new(id, [id], Machine::default()).start().await.unwrap();
+    let replica =
+        vsr_actor::ReplicaBuilder::new(id, [id], Machine::default()).start().await.unwrap();
     let mut watch = ActorSystem::new(replica.client()).watch::<Probe>(Position::START);
     idle(&mut watch).await;
     replica.shutdown().await.unwrap();
@@ -200,7 +209,8 @@ async fn dropping_the_system_and_its_watches_ends_the_feed() {
     let (cluster, system) = start().await;
     system.run("ada", []).await;
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
-    let mut watch = ActorSystem::new(cluster.client()).watch::<Probe>(system.position().await.unwrap());
+    let mut watch =
+        ActorSystem::new(cluster.client()).watch::<Probe>(system.position().await.unwrap());
     idle(&mut watch).await;
     drop(watch);
     sleep(5 * SECOND).await;

@@ -13,7 +13,8 @@ async fn items_of_new_feed(system: &ActorSystem) -> Vec<FeedItem<Probe, u64>> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_actor_from_before_the_first_event_is_copied_although_another_feed_has_started_earlier() {
+async fn an_actor_from_before_the_first_event_is_copied_although_another_feed_has_started_earlier()
+{
     let (_cluster, system) = start().await;
     items_of_new_feed(&system).await;
     system.run("silent", [Note(7)]).await;

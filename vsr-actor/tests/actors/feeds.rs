@@ -24,8 +24,12 @@ impl Database {
         self.cursor = batch.to.to_string();
         for item in batch.items {
             match item {
-                FeedItem::Event { key, event, .. } => self.notes.entry(key).or_default().push(event),
-                FeedItem::Actor { key, state, .. } => assert_eq!(self.notes.insert(key, state.notes), None),
+                FeedItem::Event { key, event, .. } => {
+                    self.notes.entry(key).or_default().push(event)
+                }
+                FeedItem::Actor { key, state, .. } => {
+                    assert_eq!(self.notes.insert(key, state.notes), None)
+                }
                 FeedItem::Reset => (self.notes, self.resets) = (BTreeMap::new(), self.resets + 1),
                 FeedItem::Copied => self.copies += 1,
                 FeedItem::Deleted { key, time, .. } => {
@@ -60,7 +64,10 @@ async fn two_feeders_that_crash_and_fall_behind_keep_a_database_exact() {
             let notes = expected.entry(key.clone()).or_default();
             // A copy of such large actors takes several pages.
             system
-                .run(&key, [Grow(if notes.is_empty() { 100_000 } else { 0 }), Note(note), Publish(note)])
+                .run(
+                    &key,
+                    [Grow(if notes.is_empty() { 100_000 } else { 0 }), Note(note), Publish(note)],
+                )
                 .await;
             notes.push(note);
         }
@@ -74,7 +81,10 @@ async fn two_feeders_that_crash_and_fall_behind_keep_a_database_exact() {
             *feed = system.feed(db.cursor.parse().unwrap());
         }
         rounds_in_copies += db.resets - db.copies;
-        assert!(db.notes.iter().all(|(key, notes)| expected[key].starts_with(notes)), "round {round}");
+        assert!(
+            db.notes.iter().all(|(key, notes)| expected[key].starts_with(notes)),
+            "round {round}"
+        );
     }
     db.catch_up(&system).await;
     assert_eq!((db.notes, db.resets, db.copies), (expected, 3, 3));
@@ -95,7 +105,9 @@ async fn a_feed_starts_over_after_a_restore_and_moves_on_while_it_is_quiet() {
     db.catch_up(&system).await;
     assert_eq!(db.notes, [("kept".into(), vec![1])].into());
     assert_eq!(db.cursor, system.position().await.unwrap().to_string());
-    assert!(["x", "01-1-1", "1-1-1.g", ".61"].iter().all(|text| text.parse::<FeedCursor>().is_err()));
+    assert!(
+        ["x", "01-1-1", "1-1-1.g", ".61"].iter().all(|text| text.parse::<FeedCursor>().is_err())
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,8 +120,13 @@ async fn a_feed_outlasts_an_outage_and_its_events_have_their_time() {
     }
     assert!(timeout(100 * SECOND, feed.next()).await.is_err());
     cluster.restart(cluster.ids()[0]).await.unwrap();
-    let [FeedItem::Event { time: Some(time), .. }] = feed.next().await.unwrap().items[..] else { panic!() };
-    assert_eq!(system.notes("a").await, [time.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64]);
+    let [FeedItem::Event { time: Some(time), .. }] = feed.next().await.unwrap().items[..] else {
+        panic!()
+    };
+    assert_eq!(
+        system.notes("a").await,
+        [time.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64]
+    );
 }
 
 /// Starts a group of one, or starts it again.
@@ -266,7 +283,8 @@ async fn a_restore_undoes_a_deletion_and_later_ones_arrive() {
 #[tokio::test(start_paused = true)]
 async fn watchers_see_no_deletion_whether_they_are_live_or_behind() {
     let (_cluster, system) = start().await;
-    let watches = || [system.probe("a").watch(Position::START), system.watch::<Probe>(Position::START)];
+    let watches =
+        || [system.probe("a").watch(Position::START), system.watch::<Probe>(Position::START)];
     let live = watches().map(|mut watch| tokio::spawn(async move { take(&mut watch, 2).await.0 }));
 
     for step in [Publish(1), Delete, Publish(2)] {

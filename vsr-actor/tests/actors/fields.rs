@@ -14,8 +14,8 @@ pub(super) trait Value:
 {
 }
 
-impl<T: Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static> Value
-    for T
+impl<T: Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static>
+    Value for T
 {
 }
 
@@ -40,7 +40,10 @@ struct Deployed<T: Value, const VERSION: u32> {
     cell: ActorRef<Cell<T>>,
 }
 
-pub(super) async fn started<M: StateMachine + Default>(directory: &Directory, holds: bool) -> Handle<M> {
+pub(super) async fn started<M: StateMachine + Default>(
+    directory: &Directory,
+    holds: bool,
+) -> Handle<M> {
     let (id, mut config) = (ReplicaId(0), config());
     config.hold_version = holds;
     let builder = ReplicaBuilder::new(id, [id], M::default()).config(config);
@@ -50,7 +53,10 @@ pub(super) async fn started<M: StateMachine + Default>(directory: &Directory, ho
     replica
 }
 
-async fn deploy<T: Value, const VERSION: u32>(directory: &Directory, holds: bool) -> Deployed<T, VERSION> {
+async fn deploy<T: Value, const VERSION: u32>(
+    directory: &Directory,
+    holds: bool,
+) -> Deployed<T, VERSION> {
     let replica = started(directory, holds).await;
     Deployed { cell: ActorSystem::new(replica.client()).actor("ada"), replica }
 }
@@ -119,7 +125,10 @@ async fn a_dropped_field_stays_until_the_version_that_drops_it_is_active() {
     assert_eq!(once::<Long, 0>(&directory, false, None).await, Ok(long(2)));
 
     once::<Short, 1>(&directory, false, Some(Short { cents: 3 })).await.unwrap();
-    assert_eq!(once::<Long, 2>(&directory, false, None).await, Ok(Long { cents: 3, owner: String::new() }));
+    assert_eq!(
+        once::<Long, 2>(&directory, false, None).await,
+        Ok(Long { cents: 3, owner: String::new() })
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -218,7 +227,8 @@ struct NewAccount {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_actor_with_a_new_variant_and_a_carried_field_does_not_keep_the_old_binary_from_starting() {
+async fn an_actor_with_a_new_variant_and_a_carried_field_does_not_keep_the_old_binary_from_starting()
+ {
     let directory = Directory::new();
     let old = OldAccount { lock: OldLock::Open, owner: "Ada".into() };
     once::<OldAccount, 0>(&directory, false, Some(old)).await.unwrap();
@@ -270,7 +280,10 @@ async fn the_keys_of_a_flattened_map_count_as_bytes_and_tell_messages_apart() {
     let Deployed { replica, cell } = deploy::<Table, 0>(&directory, false).await;
     ActorSystem::new(replica.client()).limit(|it| it.state_bytes_max = 100).await;
     let too_large = cell.request(table(0..100)).await;
-    assert!(matches!(too_large, Err(ActorError::Failed(Failure::TooLarge { .. }))), "{too_large:?}");
+    assert!(
+        matches!(too_large, Err(ActorError::Failed(Failure::TooLarge { .. }))),
+        "{too_large:?}"
+    );
     let keyed = cell.with_idempotency_key("once");
     keyed.request(table([1])).await.unwrap();
     assert_eq!(keyed.request(table([2])).await, Err(Failure::KeyReused.into()));
@@ -318,7 +331,8 @@ async fn a_repeat_is_recognised_after_its_message_has_gained_a_field() {
     replica.shutdown().await.unwrap();
 
     let Deployed { replica: _replica, cell } = deploy::<WithKind, 1>(&directory, false).await;
-    let (keyed, same) = (cell.with_idempotency_key("once"), WithKind { cents: 1, kind: Tagged::Nothing });
+    let (keyed, same) =
+        (cell.with_idempotency_key("once"), WithKind { cents: 1, kind: Tagged::Nothing });
     assert_eq!(keyed.request(Some(same.clone())).await, Ok(same));
     let other = WithKind { cents: 1, kind: Tagged::Roles { roles: [1].into() } };
     assert_eq!(keyed.request(Some(other)).await, Err(Failure::KeyReused.into()));

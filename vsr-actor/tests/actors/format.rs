@@ -13,7 +13,8 @@ async fn open(directory: &Path) -> (Handle<Machine>, ActorSystem) {
     let (id, log) = (ReplicaId(0), FileLog::new(directory).segment_bytes(1 << 14));
     let mut config = config();
     (config.limits.snapshot_interval_ops, config.limits.operation_bytes_max) = (64, 2048);
-    let replica = ReplicaBuilder::new(id, [id], Machine::default()).config(config).storage(log).start().await;
+    let replica =
+        ReplicaBuilder::new(id, [id], Machine::default()).config(config).storage(log).start().await;
     let replica = replica.unwrap();
     let system = ActorSystem::new(replica.client());
     (replica, system)
@@ -22,8 +23,12 @@ async fn open(directory: &Path) -> (Handle<Machine>, ActorSystem) {
 /// Commits every kind of operation, and leaves something in every table.
 async fn use_everything(replica: &Handle<Machine>, system: &ActorSystem, key: &str) {
     system.limit(|it| it.idempotency_retention = Duration::MAX).await;
-    let steps =
-        vec![NoteRandom, Publish(1), timer("never", u64::MAX, [Note(0)]), timer("soon", 1, [Note(2)])];
+    let steps = vec![
+        NoteRandom,
+        Publish(1),
+        timer("never", u64::MAX, [Note(0)]),
+        timer("soon", 1, [Note(2)]),
+    ];
     system.probe(key).with_idempotency_key("once").request(steps).await.unwrap();
     system.run(key, vec![send(key, [Panic]); 3]).await;
     let letters = system.dead_letters(None).await.unwrap();
@@ -59,7 +64,9 @@ async fn write_the_fixture() {
     use_everything(&replica, &system, "in the log").await;
     // A patch, a deletion, and a result in parts.
     let large = system.probe("large");
-    for steps in [vec![Grow(1000)], vec![Note(1)], vec![Delete], vec![Grow(3000), Note(2)], vec![Note(3)]] {
+    for steps in
+        [vec![Grow(1000)], vec![Note(1)], vec![Delete], vec![Grow(3000), Note(2)], vec![Note(3)]]
+    {
         large.request(steps).await.unwrap();
     }
     // A graceful stop would replace the log with a snapshot.
@@ -79,10 +86,14 @@ async fn write_the_fixture_of_waiting_actors() {
         for _ in 0..calls_before {
             system.actor::<Counter>("ada").request(1).await.unwrap();
         }
-        let (effect, name) = if calls_before == 0 { (Charge(1), "payment") } else { (Mail(1), "letter") };
+        let (effect, name) =
+            if calls_before == 0 { (Charge(1), "payment") } else { (Mail(1), "letter") };
         system.limit(|it| it.effects_max = 2).await;
-        system.run(key, [effect.clone(), effect.clone(), SetInterval("t".into(), u64::MAX, vec![])]).await;
-        let id = system.effects(None).await.unwrap().iter().find(|it| it.name() == name).unwrap().id;
+        system
+            .run(key, [effect.clone(), effect.clone(), SetInterval("t".into(), u64::MAX, vec![])])
+            .await;
+        let id =
+            system.effects(None).await.unwrap().iter().find(|it| it.name() == name).unwrap().id;
         system.with_trace(trace()).run(key, [CancelEffect(id), send(key, [effect])]).await;
     }
     sleep(SECOND).await;
@@ -104,18 +115,19 @@ async fn a_directory_with_waiting_actors_opens_whole() {
     for key in ["in the snapshot", "in the log"] {
         let overview = system.overview("probe", key).await.unwrap();
         assert_eq!(overview.actor.unwrap().timers[0].period, Some(Duration::from_nanos(u64::MAX)));
-        let effects = overview
-            .effects
-            .first
-            .iter()
-            .map(|it| (it.status == EffectStatus::Discarded, it.progress.trace == Some(trace())));
+        let effects =
+            overview.effects.first.iter().map(|it| {
+                (it.status == EffectStatus::Discarded, it.progress.trace == Some(trace()))
+            });
         assert!(effects.eq([(true, false), (false, false), (false, true)]), "{key}");
     }
 }
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
-    for file in fs::read_dir(from).unwrap().map(Result::unwrap).filter(|file| file.file_name() != "lock") {
+    for file in
+        fs::read_dir(from).unwrap().map(Result::unwrap).filter(|file| file.file_name() != "lock")
+    {
         fs::copy(file.path(), to.join(file.file_name())).unwrap();
     }
 }
@@ -123,25 +135,37 @@ fn copy(from: &Path, to: &Path) {
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_format_1_opens_whole() {
     let randoms = [4_661_449_356_349_711_855, 5_546_495_774_591_594_213];
-    assert_opens_whole(FORMAT_1, "380396825d56edbb-100-0", 6_418_991_189_448_095_398, randoms).await;
+    assert_opens_whole(FORMAT_1, "380396825d56edbb-100-0", 6_418_991_189_448_095_398, randoms)
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_format_2_opens_whole() {
     let randoms = [11_420_577_098_311_953_798, 8_818_266_387_653_208_065];
     let large =
-        assert_opens_whole(FORMAT_2, "c5c9fe014a840553-123-0", 1_972_862_561_445_620_681, randoms).await;
+        assert_opens_whole(FORMAT_2, "c5c9fe014a840553-123-0", 1_972_862_561_445_620_681, randoms)
+            .await;
     assert_eq!((large.text.len(), large.notes), (3000, vec![2, 3]));
 }
 
 /// Returns the probe "large".
-async fn assert_opens_whole(fixture: &str, position: &str, digest: u128, randoms: [u64; 2]) -> Probe {
+async fn assert_opens_whole(
+    fixture: &str,
+    position: &str,
+    digest: u128,
+    randoms: [u64; 2],
+) -> Probe {
     let directory = Directory::new();
     copy(fixture.as_ref(), &directory.0);
     let (replica, system) = open(&directory.0).await;
     let stats = system.stats().await.unwrap();
-    let counts =
-        [stats.timers, stats.dead_letters, stats.failed_effects, stats.idempotency_keys, stats.events];
+    let counts = [
+        stats.timers,
+        stats.dead_letters,
+        stats.failed_effects,
+        stats.idempotency_keys,
+        stats.events,
+    ];
     assert_eq!(counts, [2, 4, 2, 2, 66]);
 
     // Replicas of different releases must agree on these.
@@ -149,8 +173,12 @@ async fn assert_opens_whole(fixture: &str, position: &str, digest: u128, randoms
     assert_eq!(replica.client().read_linearizable(Snapshot::digest).await, Ok(Some(digest)));
     assert_eq!(system.list::<Probe>(None).await.unwrap()[..2], ["in the log", "in the snapshot"]);
     for (key, random) in ["in the snapshot", "in the log"].into_iter().zip(randoms) {
-        let steps =
-            vec![NoteRandom, Publish(1), timer("never", u64::MAX, [Note(0)]), timer("soon", 1, [Note(2)])];
+        let steps = vec![
+            NoteRandom,
+            Publish(1),
+            timer("never", u64::MAX, [Note(0)]),
+            timer("soon", 1, [Note(2)]),
+        ];
         assert_eq!(system.probe(key).with_idempotency_key("once").request(steps).await, Ok(1));
         assert_eq!(system.notes(key).await, [random, 2, 3]);
         assert_eq!(take(&mut system.probe(key).watch(Position::START), 1).await.0, [1]);
@@ -179,8 +207,9 @@ fn the_default_limits_are_part_of_the_format() {
 fn a_snapshot_of_another_format_or_machine_or_a_short_one_is_refused() {
     let mut bytes = Vec::new();
     Machine::default().snapshot().write(&mut bytes).unwrap();
-    let restore =
-        |mut bytes: &[u8]| Machine::default().restore(&mut bytes).map_err(|error| error.to_string());
+    let restore = |mut bytes: &[u8]| {
+        Machine::default().restore(&mut bytes).map_err(|error| error.to_string())
+    };
     assert_eq!((&bytes[..11], restore(&bytes)), (&b"vsr-actors\x01"[..], Ok(())));
     assert!((0..bytes.len()).all(|length| restore(&bytes[..length]).is_err()));
     bytes[10] = 7;

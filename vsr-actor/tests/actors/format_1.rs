@@ -82,7 +82,8 @@ async fn a_new_version_switches_the_format_and_keeps_everything() {
     machines.config.replicated.digest_interval_ops = 4;
     let olds = machines.start_all::<Machine>().await;
     let system = ActorSystem::new(olds[2].client());
-    let first = vec![Note(1), Publish(1), Mail(1), send("bob", [Panic]), timer("t", 600_000, [Note(2)])];
+    let first =
+        vec![Note(1), Publish(1), Mail(1), send("bob", [Panic]), timer("t", 600_000, [Note(2)])];
     system.probe("ada").with_idempotency_key("once").request(first.clone()).await.unwrap();
     // Above the limit once the names of its fields count.
     system.run("full", [Grow(1 << 20)]).await;
@@ -93,7 +94,10 @@ async fn a_new_version_switches_the_format_and_keeps_everything() {
         assert!(!logs_results(&old));
         old.shutdown().await.unwrap();
         news.push(machines.start::<Next>(old.id()).await);
-        assert_eq!(ActorSystem::new(news[0].client()).actor::<Counter>("c").request(1).await, Ok(count));
+        assert_eq!(
+            ActorSystem::new(news[0].client()).actor::<Counter>("c").request(1).await,
+            Ok(count)
+        );
     }
     sleep(5 * SECOND).await;
     assert!(news.iter().all(logs_results));
@@ -124,7 +128,8 @@ async fn a_wrapper_whose_actor_replies_with_a_hash_set_starts_after_a_crash() {
     let start = || Cluster::builder(3, Wrapped::default).data_dir(&directory.0).start();
     let cluster = start().await.unwrap();
     // The format, a call to "ada" without an idempotency key, and a list of 15 numbers.
-    let call = [&[1, 0, 3][..], b"ada", &[4], b"cell", &[0, 0x9f], &(1..=15).collect::<Vec<u8>>()].concat();
+    let call = [&[1, 0, 3][..], b"ada", &[4], b"cell", &[0, 0x9f], &(1..=15).collect::<Vec<u8>>()]
+        .concat();
     let call = <Wrapped as StateMachine>::Operation::decode(call.into()).unwrap();
     cluster.client().request(call).await.unwrap();
     sleep(SECOND).await;

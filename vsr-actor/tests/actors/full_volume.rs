@@ -68,7 +68,11 @@ async fn store(system: &ActorSystem, number: u64) -> Result<usize, ActorError> {
 }
 
 /// Returns the number of the first actor that was not acknowledged, and its error.
-async fn store_until_failure(system: &ActorSystem, first: u64, pause: Duration) -> (u64, ActorError) {
+async fn store_until_failure(
+    system: &ActorSystem,
+    first: u64,
+    pause: Duration,
+) -> (u64, ActorError) {
     for number in first..VOLUME_BYTES / ACTOR_BYTES as u64 {
         if let Err(error) = store(system, number).await {
             return (number, error);
@@ -90,7 +94,8 @@ async fn assert_stored(system: &ActorSystem, numbers: Range<u64>) {
 /// Checks that the group takes new work by itself, and has these actors also after a crash.
 async fn assert_recovers(group: DiskGroup, kept: Range<u64>) {
     let newcomer = group.system.probe("newcomer");
-    wait_until("new work is accepted", async || newcomer.request(vec![Note(0)]).await.is_ok()).await;
+    wait_until("new work is accepted", async || newcomer.request(vec![Note(0)]).await.is_ok())
+        .await;
     group.cluster.await_convergence().await.unwrap();
     assert_stored(&group.system, kept.clone()).await;
 

@@ -59,8 +59,10 @@ impl<const BUILD: u32> Index for ByTag<BUILD> {
 
     fn keys(_: &str, post: &Post<BUILD>) -> impl IntoIterator<Item = Self::Key> {
         assert!(BUILD > 1 || post.tags != ["bug"]);
-        let tags =
-            post.tags.iter().map(|tag| if BUILD == FORGETFUL { tag.to_uppercase() } else { tag.clone() });
+        let tags = post
+            .tags
+            .iter()
+            .map(|tag| if BUILD == FORGETFUL { tag.to_uppercase() } else { tag.clone() });
         tags.map(|tag| (tag, Reverse(post.score)))
     }
 }
@@ -131,7 +133,8 @@ async fn ranges_select_keys_and_follow_changes_and_deletions() {
         assert_eq!(keys(listing).await.unwrap(), expected);
     }
     let mut range = TextRange::default();
-    (range.equals, range.from, range.below) = (vec!["rust".into()], Some("1".into()), Some("9".into()));
+    (range.equals, range.from, range.below) =
+        (vec!["rust".into()], Some("1".into()), Some("9".into()));
     assert_eq!(keys(system.find_by_name("post", "by-tag", range)).await.unwrap(), "a d");
 
     // An actor that moves onto an earlier page is missed, but a watch reports it.
@@ -180,13 +183,19 @@ async fn an_index_is_filled_after_a_deploy_and_a_rollback_but_not_after_a_restar
         for number in 0..50 {
             put(system, number, if number == round { "wanted" } else { "other" }, 0).await;
         }
-        assert_eq!(tagged(system, "wanted").await, Err(Failure::UnknownIndex { name: name() }.into()));
+        assert_eq!(
+            tagged(system, "wanted").await,
+            Err(Failure::UnknownIndex { name: name() }.into())
+        );
         replica.shutdown().await.unwrap();
 
         // The pass starts without a call, and outlasts a restart.
         let (replica, system) = &deploy::<1, 0>(&directory).await;
         system.until(|it| it.indexes.iter().any(|index| index.visited > Some(9))).await;
-        assert_eq!(tagged(system, "wanted").await, Err(Failure::IndexNotReady { name: name() }.into()));
+        assert_eq!(
+            tagged(system, "wanted").await,
+            Err(Failure::IndexNotReady { name: name() }.into())
+        );
         put(system, 7, "wanted", -1).await;
         replica.shutdown().await.unwrap();
         let (replica, system) = &deploy::<1, 0>(&directory).await;
@@ -251,15 +260,28 @@ async fn write_the_fixture() {
 #[tokio::test(start_paused = true)]
 async fn a_backup_of_format_5_has_its_index_and_the_times_of_its_events() {
     let mut snapshot = Vec::new();
-    Backup::load(BACKUP, Actors::<Post<1>>::default()).unwrap().1.snapshot().write(&mut snapshot).unwrap();
+    Backup::load(BACKUP, Actors::<Post<1>>::default())
+        .unwrap()
+        .1
+        .snapshot()
+        .write(&mut snapshot)
+        .unwrap();
     let mut actors = Actors::<Post<1>>::default();
     actors.restore(&mut &snapshot[..]).unwrap();
     let replica = ReplicaBuilder::new(ID, [ID], actors).start().await.unwrap();
     let system = &ActorSystem::new(replica.client());
     assert_eq!(tagged(system, "rust").await.unwrap(), "b a d");
-    let items =
-        system.feed::<Post<1>>(Default::default()).without_earlier_actors().next().await.unwrap().items;
-    assert_eq!(items.iter().filter(|it| matches!(it, FeedItem::Event { time: Some(_), .. })).count(), 4);
+    let items = system
+        .feed::<Post<1>>(Default::default())
+        .without_earlier_actors()
+        .next()
+        .await
+        .unwrap()
+        .items;
+    assert_eq!(
+        items.iter().filter(|it| matches!(it, FeedItem::Event { time: Some(_), .. })).count(),
+        4
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -268,7 +290,10 @@ async fn an_index_is_filled_after_the_switch_to_format_2_without_a_call() {
     let olds = machines.start_all::<Actors<Post<1>>>().await;
     let system = &ActorSystem::new(olds[0].client());
     put_four(system).await;
-    assert!(matches!(tagged(system, "go").await, Err(ActorError::Failed(Failure::NeedsFormat2 { .. }))));
+    assert!(matches!(
+        tagged(system, "go").await,
+        Err(ActorError::Failed(Failure::NeedsFormat2 { .. }))
+    ));
     let mut news = Vec::new();
     for old in olds {
         old.shutdown().await.unwrap();
@@ -293,7 +318,8 @@ async fn the_ticks_of_timers_do_not_speed_up_a_pass() {
     }
     replica.shutdown().await.unwrap();
 
-    let builder = ReplicaBuilder::new(ID, [ID], Actors::<(Post<1>, Probe)>::default()).config(config());
+    let builder =
+        ReplicaBuilder::new(ID, [ID], Actors::<(Post<1>, Probe)>::default()).config(config());
     let replica = builder.data_dir(&directory.0).start().await.unwrap();
     let system = &ActorSystem::new(replica.client());
     system.resume_effects().await.unwrap();
@@ -321,7 +347,10 @@ async fn a_pass_waits_while_deliveries_are_held() {
     let system = &ActorSystem::new(replica.client());
     put(system, "e", "go", 2).await;
     sleep(60 * SECOND).await;
-    assert_eq!(tagged(system, "go").await, Err(Failure::IndexNotReady { name: "by-tag".into() }.into()));
+    assert_eq!(
+        tagged(system, "go").await,
+        Err(Failure::IndexNotReady { name: "by-tag".into() }.into())
+    );
     replica.shutdown().await.unwrap();
 
     let (_replica, system) = &deploy::<1, 0>(&directory).await;

@@ -56,7 +56,9 @@ async fn an_effect_can_be_replaced_while_its_type_is_full() {
 #[tokio::test(start_paused = true)]
 async fn failed_effects_have_ten_times_the_room_of_the_others() {
     let (cluster, system) = start().await;
-    tokio::spawn(Effects::new().on(async |_: Letter, _| Err(Retry::never("gone").into())).run_in(&cluster));
+    tokio::spawn(
+        Effects::new().on(async |_: Letter, _| Err(Retry::never("gone").into())).run_in(&cluster),
+    );
     system.limit(|limits| limits.effects_max = 1).await;
     for count in 1..=10 {
         system.run("ada", [Mail(count)]).await;
@@ -69,7 +71,8 @@ async fn failed_effects_have_ten_times_the_room_of_the_others() {
 #[tokio::test(start_paused = true)]
 async fn a_type_is_deleted_with_its_timers_and_dead_letters() {
     let (_cluster, system) = start().await;
-    let sends: Vec<_> = (0..1500).map(|key| send(&key.to_string(), [timer("t", 3_600_000, [])])).collect();
+    let sends: Vec<_> =
+        (0..1500).map(|key| send(&key.to_string(), [timer("t", 3_600_000, [])])).collect();
     system.run("ada", sends).await;
     system.run("ada", [send("ada", [Panic]), send("bob", [Panic])]).await;
     system.actor::<Counter>("ada").request(5).await.unwrap();

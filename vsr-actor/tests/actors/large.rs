@@ -22,7 +22,8 @@ async fn a_handler_may_send_more_than_one_operation_holds() {
 async fn a_small_change_of_a_large_actor_is_logged_as_a_patch() {
     let mut config = Config::default();
     config.limits.snapshot_interval_bytes = 1 << 20;
-    let cluster = Cluster::builder(3, Machine::default).config(config).seed(7).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Machine::default).config(config).seed(7).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     system.run("ada", [Grow(200_000)]).await;
     for note in 0..100 {

@@ -16,7 +16,10 @@ async fn keys_and_names_are_limited() {
     assert_eq!(system.failure("ada", [send(&long, [])]).await, expected);
     assert_eq!(system.failure("ada", [timer(&long, 1, [])]).await, expected);
     assert_eq!(system.probe(&long).exists().await, Err(expected.clone().into()));
-    assert_eq!(system.probe("ada").with_idempotency_key(&long).request(vec![]).await, Err(expected.into()));
+    assert_eq!(
+        system.probe("ada").with_idempotency_key(&long).request(vec![]).await,
+        Err(expected.into())
+    );
     assert_eq!(system.stats().await.unwrap().actors["probe"], 0);
 
     let steps = vec![send(&longest, []), timer(&longest, 1, [])];
@@ -46,7 +49,9 @@ async fn an_actor_is_limited_together_with_its_timers() {
 async fn messages_are_limited() {
     let (_cluster, system) = start().await;
     let failure = system.failure("ada", [Pad("x".repeat(64 << 10))]).await;
-    assert!(matches!(&failure, Failure::TooLarge { limit, max: 65_536, .. } if limit == "message_bytes_max"));
+    assert!(
+        matches!(&failure, Failure::TooLarge { limit, max: 65_536, .. } if limit == "message_bytes_max")
+    );
     system.run("ada", [Pad("x".repeat(63 << 10))]).await;
 
     // A message that a caller sends is as large as one that an actor sends.

@@ -127,7 +127,9 @@ impl Actor for Probe {
         for step in steps {
             match step {
                 Note(note) => self.notes.push(note),
-                NoteTime => self.notes.push(cx.now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64),
+                NoteTime => {
+                    self.notes.push(cx.now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64)
+                }
                 NoteRandom => self.notes.push(cx.random()),
                 NoteSender => self.text += cx.sender().map_or("-", |sender| sender.key()),
                 Grow(bytes) => self.text += &"x".repeat(bytes),
@@ -137,7 +139,9 @@ impl Actor for Probe {
                     let next = if cx.key() == "ping" { "pong" } else { "ping" };
                     (0..copies).for_each(|_| cx.send::<Probe>(next, vec![Bounce(copies)]));
                 }
-                SetTimer(name, delay, steps) => cx.set_timer(name, Duration::from_millis(delay), steps),
+                SetTimer(name, delay, steps) => {
+                    cx.set_timer(name, Duration::from_millis(delay), steps)
+                }
                 SetTimerAt(name, at, steps) => {
                     cx.set_timer_at(name, UNIX_EPOCH + Duration::from_millis(at), steps);
                 }
@@ -157,9 +161,12 @@ impl Actor for Probe {
                 }
                 CancelEffect(id) => cx.cancel_effect(id),
                 RepeatInThePast => cx.set_timer_at("again", UNIX_EPOCH, vec![RepeatInThePast]),
-                RepeatSince(days, steps) => {
-                    cx.set_interval_at("daily", cx.now() - days * 86_400 * SECOND, 86_400 * SECOND, steps)
-                }
+                RepeatSince(days, steps) => cx.set_interval_at(
+                    "daily",
+                    cx.now() - days * 86_400 * SECOND,
+                    86_400 * SECOND,
+                    steps,
+                ),
                 Delete => cx.delete(),
                 Panic => panic!("{SECRET}"),
                 SetBroken(is_broken) => self.is_broken = is_broken,
@@ -232,7 +239,8 @@ fn config() -> Config {
 }
 
 async fn start() -> (Arc<Cluster<Machine>>, ActorSystem) {
-    let cluster = Cluster::builder(3, Machine::default).config(config()).seed(7).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Machine::default).config(config()).seed(7).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     (Arc::new(cluster), system)
 }
@@ -310,7 +318,9 @@ async fn next(watch: &mut Watch<u64>) -> Watched<u64> {
 async fn take(watch: &mut Watch<u64>, count: usize) -> (Vec<u64>, Position) {
     let (mut events, mut last) = (Vec::new(), Position::START);
     for _ in 0..count {
-        let Watched::Event { event, position, .. } = next(watch).await else { panic!("reset at {events:?}") };
+        let Watched::Event { event, position, .. } = next(watch).await else {
+            panic!("reset at {events:?}")
+        };
         assert!(position > last);
         events.push(event);
         last = position;

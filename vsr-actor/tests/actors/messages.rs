@@ -62,7 +62,10 @@ async fn a_state_that_cannot_be_decoded_again_is_not_stored() {
     actor.request(true).await.unwrap();
     let error = actor.request(false).await.unwrap_err();
     assert!(matches!(error, ActorError::Failed(Failure::Unencodable { .. })), "{error}");
-    assert!(error.to_string().contains("Forgetful") && error.to_string().contains("kept"), "{error}");
+    assert!(
+        error.to_string().contains("Forgetful") && error.to_string().contains("kept"),
+        "{error}"
+    );
     assert!(actor.state().await.unwrap().0.kept);
 }
 
@@ -75,7 +78,9 @@ async fn messages_arrive_once_and_in_order_across_failovers_and_snapshots() {
         system.run("ada", sends.collect::<Vec<_>>()).await;
         let primary = cluster.primary().await.unwrap();
         let client = cluster.handle(primary).unwrap().client();
-        assert!(client.read_stale(|all| all.undelivered::<Probe>().count()).await.unwrap().value > 0);
+        assert!(
+            client.read_stale(|all| all.undelivered::<Probe>().count()).await.unwrap().value > 0
+        );
         cluster.crash(primary).await.unwrap();
         system.until(|stats| stats.queued_messages == 0).await;
         cluster.restart(primary).await.unwrap();
@@ -88,7 +93,10 @@ async fn messages_arrive_once_and_in_order_across_failovers_and_snapshots() {
 async fn only_a_message_from_an_actor_has_a_sender() {
     let (_cluster, system) = start().await;
     system
-        .run("bob", [NoteSender, send("ada", [send("bob", [NoteSender, timer("t", 1, [NoteSender])])])])
+        .run(
+            "bob",
+            [NoteSender, send("ada", [send("bob", [NoteSender, timer("t", 1, [NoteSender])])])],
+        )
         .await;
     system.until(|stats| stats.messages_total == 4).await;
     assert_eq!(system.probe("bob").state().await.unwrap().0.text, "-ada-");
@@ -99,19 +107,26 @@ async fn failed_messages_and_timers_become_dead_letters_that_can_be_retried_or_d
     let (_cluster, system) = start().await;
     let fragile = |note| [Note(note), PanicIfBroken];
     system.run("bob", [SetBroken(true), timer("t", 100, fragile(3))]).await;
-    system.run("ada", [send("bob", fragile(1)), send("bob", fragile(2)), send("bob", [Note(9)])]).await;
+    system
+        .run("ada", [send("bob", fragile(1)), send("bob", fragile(2)), send("bob", [Note(9)])])
+        .await;
     system.until(|stats| stats.dead_letters == 3).await;
     assert_eq!(system.notes("bob").await, [9]);
 
     let letters = system.dead_letters(None).await.unwrap();
-    let senders: Vec<_> = letters.iter().map(|it| it.from.as_ref().map(|from| from.key())).collect();
+    let senders: Vec<_> =
+        letters.iter().map(|it| it.from.as_ref().map(|from| from.key())).collect();
     assert_eq!(senders, [Some("ada"), Some("ada"), None]);
     assert!(letters.iter().all(|it| it.to.key() == "bob" && it.reason.contains(SECRET)));
     assert_eq!(letters[0].message.decode::<Vec<Step>>().unwrap(), fragile(1));
     assert_eq!(system.dead_letters(Some(letters[1].id)).await.unwrap(), letters[2..]);
 
     assert_eq!(system.retry_dead_letters(Some(letters[0].id)).await, Ok(1));
-    assert_eq!(system.retry_dead_letters(Some(letters[0].id)).await, Ok(0), "it failed again, with a new id");
+    assert_eq!(
+        system.retry_dead_letters(Some(letters[0].id)).await,
+        Ok(0),
+        "it failed again, with a new id"
+    );
     assert_eq!(system.discard_dead_letters(Some(letters[1].id)).await, Ok(1));
     system.run("bob", [SetBroken(false)]).await;
     assert_eq!(system.retry_dead_letters(None).await, Ok(2));
@@ -124,7 +139,12 @@ async fn too_many_dead_letters_pause_deliveries_and_drop_nothing() {
     let (_cluster, system) = start().await;
     system.limit(|it| (it.dead_letters_max, it.queue_max) = (2, 5)).await;
     system.run("bob", [SetBroken(true), timer("t", 500, [Note(99)])]).await;
-    system.run("ada", (0..10).map(|note| send("bob", [PanicIfBroken, Note(note)])).collect::<Vec<_>>()).await;
+    system
+        .run(
+            "ada",
+            (0..10).map(|note| send("bob", [PanicIfBroken, Note(note)])).collect::<Vec<_>>(),
+        )
+        .await;
     sleep(5 * SECOND).await;
     let stats = system.stats().await.unwrap();
     assert!(stats.deliveries_paused);

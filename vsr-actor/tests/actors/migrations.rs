@@ -33,7 +33,9 @@ impl Actor for Purse {
     }
 }
 
-async fn deploy<const VERSION: u32>(directory: &Directory) -> (Handle<Actors<Purse, VERSION>>, ActorSystem) {
+async fn deploy<const VERSION: u32>(
+    directory: &Directory,
+) -> (Handle<Actors<Purse, VERSION>>, ActorSystem) {
     IS_REMOVED.set(VERSION > 1);
     let replica = started(directory, false).await;
     let system = ActorSystem::new(replica.client());
@@ -45,7 +47,8 @@ async fn purses(count: u64) -> Directory {
     let directory = Directory::new();
     let (replica, system) = deploy::<0>(&directory).await;
     system.limit(|limits| limits.deliveries_per_tick = 1).await;
-    let fill = async |euros: u64| system.actor::<Purse>(euros.to_string()).request(euros).await.unwrap();
+    let fill =
+        async |euros: u64| system.actor::<Purse>(euros.to_string()).request(euros).await.unwrap();
     futures_util::future::join_all((1..=count).map(fill)).await;
     replica.shutdown().await.unwrap();
     directory

@@ -46,7 +46,8 @@ async fn open<T: ActorTypes, const VERSION: u32>(
     let mut config = config();
     (config.cluster, config.limits.snapshot_interval_ops) = (cluster, SNAPSHOT_INTERVAL);
     let log = FileLog::new(directory).segment_bytes(1 << 14);
-    let replica = ReplicaBuilder::new(ID, [ID], Actors::default()).config(config).storage(log).start();
+    let replica =
+        ReplicaBuilder::new(ID, [ID], Actors::default()).config(config).storage(log).start();
     let replica = replica.await.unwrap();
     let system = ActorSystem::new(replica.client());
     let mut members = replica.watch_members();
@@ -119,10 +120,15 @@ async fn assert_whole(system: &ActorSystem) {
     assert_eq!([stats.events, stats.limits.dead_letters_max], [SNAPSHOT_INTERVAL + 2, 1]);
     assert_eq!(system.actor::<Counter>("ada").state().await.unwrap().0.0, SNAPSHOT_INTERVAL);
 
-    let (letters, effects) = (system.dead_letters(None).await.unwrap(), system.effects(None).await.unwrap());
+    let (letters, effects) =
+        (system.dead_letters(None).await.unwrap(), system.effects(None).await.unwrap());
     assert_eq!((letters.len(), effects.len()), (2, 4));
     for (index, key) in KEYS.into_iter().enumerate() {
-        let probe = Probe { notes: vec![RANDOM_NOTES[index]], text: "x".repeat(TEXT_BYTES), is_broken: true };
+        let probe = Probe {
+            notes: vec![RANDOM_NOTES[index]],
+            text: "x".repeat(TEXT_BYTES),
+            is_broken: true,
+        };
         assert_eq!(system.probe(key).state().await.unwrap().0, probe);
 
         let timers = system.inspect("probe", key).await.unwrap().unwrap().timers;
@@ -133,9 +139,11 @@ async fn assert_whole(system: &ActorSystem) {
         assert_eq!(letter.reason, format!("panic: {SECRET}"));
 
         let of_probe = effects.iter().filter(|effect| effect.actor.key() == key);
-        let found: Vec<_> = of_probe.map(|it| (it.name(), it.id.to_string(), it.status.clone())).collect();
+        let found: Vec<_> =
+            of_probe.map(|it| (it.name(), it.id.to_string(), it.status.clone())).collect();
         let payment = ("payment", PAYMENT_KEYS[index].into(), EffectStatus::Active);
-        let mail = ("letter", LETTER_KEYS[index].into(), EffectStatus::Failed("no such street".into()));
+        let mail =
+            ("letter", LETTER_KEYS[index].into(), EffectStatus::Failed("no such street".into()));
         assert_eq!(found, [payment, mail]);
 
         let event = take(&mut system.probe(key).watch(Position::START), 1).await;
@@ -207,7 +215,10 @@ async fn the_directory_opens_whole() {
 #[tokio::test(start_paused = true)]
 async fn the_backup_is_restored_whole() {
     let (directory, cluster) = (Directory::new(), ClusterId(8));
-    FileLog::new(&directory.0).force_from(BACKUP, ID, cluster, Actors::<Types, 1>::default()).await.unwrap();
+    FileLog::new(&directory.0)
+        .force_from(BACKUP, ID, cluster, Actors::<Types, 1>::default())
+        .await
+        .unwrap();
     let (replica, system) = open::<Types, 1>(&directory.0, cluster).await;
     assert_whole(&system).await;
     system.resume_effects().await.unwrap();
@@ -247,7 +258,9 @@ async fn switch(directory: &Path, cluster: ClusterId) -> (Handle<Actors<Types, 2
 async fn crash<M: StateMachine>(replica: Handle<M>) {
     let mut statuses = replica.watch_status();
     drop(replica);
-    timeout(60 * SECOND, async { while statuses.next().await.is_some() {} }).await.expect("no clone is left");
+    timeout(60 * SECOND, async { while statuses.next().await.is_some() {} })
+        .await
+        .expect("no clone is left");
 }
 
 #[tokio::test(start_paused = true)]
@@ -285,7 +298,10 @@ async fn changed_handlers_do_not_replay_the_log_of_format_1_after_the_switch() {
 #[tokio::test(start_paused = true)]
 async fn a_backup_that_is_restored_with_the_next_version_switches_too() {
     let (directory, cluster) = (Directory::new(), ClusterId(8));
-    FileLog::new(&directory.0).force_from(BACKUP, ID, cluster, Actors::<Types, 2>::default()).await.unwrap();
+    FileLog::new(&directory.0)
+        .force_from(BACKUP, ID, cluster, Actors::<Types, 2>::default())
+        .await
+        .unwrap();
     let (replica, system) = switch(&directory.0, cluster).await;
     assert_whole(&system).await;
     system.resume_effects().await.unwrap();

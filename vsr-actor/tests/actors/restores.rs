@@ -10,7 +10,8 @@ const ID: ReplicaId = ReplicaId(7);
 async fn open(directory: &Path, cluster: ClusterId) -> (Handle<Machine>, ActorSystem) {
     let mut config = config();
     config.cluster = cluster;
-    let builder = ReplicaBuilder::new(ID, [ID], Machine::default()).config(config).data_dir(directory);
+    let builder =
+        ReplicaBuilder::new(ID, [ID], Machine::default()).config(config).data_dir(directory);
     let replica = builder.start().await.unwrap();
     let system = ActorSystem::new(replica.client());
     (replica, system)
@@ -20,7 +21,12 @@ async fn open(directory: &Path, cluster: ClusterId) -> (Handle<Machine>, ActorSy
 pub(super) async fn back_up(cluster: &Cluster<Machine>) -> Directory {
     let directory = Directory::new();
     std::fs::create_dir_all(&directory.0).unwrap();
-    cluster.handle(cluster.ids()[0]).unwrap().backup(directory.0.join("backup"), |_| ()).await.unwrap();
+    cluster
+        .handle(cluster.ids()[0])
+        .unwrap()
+        .backup(directory.0.join("backup"), |_| ())
+        .await
+        .unwrap();
     directory
 }
 
@@ -41,7 +47,8 @@ async fn a_copy_runs_no_effect_until_it_is_resumed_and_its_new_keys_are_its_own(
     original.run("ada", [Charge(1), timer("t", 1000, [Charge(2)])]).await;
     let directory = back_up(&cluster).await;
     original.until(|stats| stats.pending_effects == 2).await;
-    let mut keys: Vec<_> = original.effects(None).await.unwrap().iter().map(|it| it.id.to_string()).collect();
+    let mut keys: Vec<_> =
+        original.effects(None).await.unwrap().iter().map(|it| it.id.to_string()).collect();
 
     for copy in [8, 9] {
         let (replica, system) = restore(&directory, copy).await;
@@ -53,7 +60,10 @@ async fn a_copy_runs_no_effect_until_it_is_resumed_and_its_new_keys_are_its_own(
         system.resume_effects().await.unwrap();
         let mut calls = [gateway.call().await, gateway.call().await];
         calls.sort_by_key(|call| call.number);
-        assert_eq!(calls[0].attempt.key, keys[0], "the receiver can tell that it is the same effect");
+        assert_eq!(
+            calls[0].attempt.key, keys[0],
+            "the receiver can tell that it is the same effect"
+        );
         assert!(!keys.contains(&calls[1].attempt.key));
         keys.push(calls[1].attempt.key.clone());
         replica.shutdown().await.unwrap();
@@ -129,17 +139,20 @@ async fn a_group_seeded_from_a_backup_loses_no_write() {
     let system = ActorSystem::new(second.client());
     // A large result ends a work. On the real clock, a millisecond does too.
     let ada = system.probe("ada");
-    let replies = tokio::join!(ada.request(vec![Note(1), Grow(300_000)]), ada.request(vec![Note(2)]));
+    let replies =
+        tokio::join!(ada.request(vec![Note(1), Grow(300_000)]), ada.request(vec![Note(2)]));
     assert_eq!((replies, system.notes("ada").await), ((Ok(1), Ok(2)), vec![1, 2]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_force_with_uncommitted_calls_reuses_no_key_or_position_of_the_lost_majority() {
     let directory = Directory::new();
-    let cluster = Cluster::builder(3, Machine::default).data_dir(&directory.0).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Machine::default).data_dir(&directory.0).start().await.unwrap();
     let old = cluster.primary().await.unwrap();
     let other = *cluster.ids().iter().find(|id| **id != old).unwrap();
-    let [here, there] = [old, other].map(|id| ActorSystem::new(cluster.handle(id).unwrap().client()));
+    let [here, there] =
+        [old, other].map(|id| ActorSystem::new(cluster.handle(id).unwrap().client()));
     for system in [&here, &there] {
         system.run("ada", []).await;
     }
@@ -150,7 +163,13 @@ async fn a_force_with_uncommitted_calls_reuses_no_key_or_position_of_the_lost_ma
         async move { ada.request(vec![Publish(number), Charge(number)]).await }
     };
     assert!(
-        (0..8).map(call).collect::<tokio::task::JoinSet<_>>().join_all().await.iter().all(Result::is_err)
+        (0..8)
+            .map(call)
+            .collect::<tokio::task::JoinSet<_>>()
+            .join_all()
+            .await
+            .iter()
+            .all(Result::is_err)
     );
     for number in 10..13 {
         there.run("ada", [Publish(number), Charge(number)]).await;
@@ -160,10 +179,14 @@ async fn a_force_with_uncommitted_calls_reuses_no_key_or_position_of_the_lost_ma
 
     let data = directory.0.join(format!("replica-{}", old.0));
     FileLog::new(&data).force(Machine::default()).await.unwrap();
-    let replica = ReplicaBuilder::new(old, [old], Machine::default()).data_dir(data).start().await.unwrap();
+    let replica =
+        ReplicaBuilder::new(old, [old], Machine::default()).data_dir(data).start().await.unwrap();
     let system = ActorSystem::new(replica.client());
     let kept = system.effects(None).await.unwrap();
-    assert!(kept.len() == 8 && kept.iter().all(|it| used.iter().all(|other| other.id != it.id)), "{kept:?}");
+    assert!(
+        kept.len() == 8 && kept.iter().all(|it| used.iter().all(|other| other.id != it.id)),
+        "{kept:?}"
+    );
     assert_eq!(next(&mut system.probe("ada").watch(lost)).await, Watched::Reset);
     assert_eq!(take(&mut system.probe("ada").watch(shared), 8).await.0.len(), 8);
 }

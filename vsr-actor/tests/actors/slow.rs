@@ -31,7 +31,11 @@ impl Drop for Visitor {
 thread_local!(static VISITS: RefCell<Vec<Visitor>> = const { RefCell::new(Vec::new()) });
 
 static GATES: [Gate; 8] = [const {
-    Gate { state: Mutex::new((0, false)), opened: Condvar::new(), thread_ended: Notify::const_new() }
+    Gate {
+        state: Mutex::new((0, false)),
+        opened: Condvar::new(),
+        thread_ended: Notify::const_new(),
+    }
 }; 8];
 
 impl Gate {
@@ -97,7 +101,8 @@ async fn start(handler_timeout: Duration) -> (Cluster<Actors<Slow>>, ActorSystem
     let mut config = Config::default();
     // A busy machine must not cause a failover, after which the handler would run again.
     (config.handler_timeout, config.heartbeat_timeout) = (handler_timeout, 600 * SECOND);
-    let cluster = Cluster::builder(3, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, Actors::<Slow>::default).config(config).start().await.unwrap();
     let system = ActorSystem::new(cluster.client()).with_deadline(120 * SECOND);
     (cluster, system)
 }
@@ -152,7 +157,9 @@ async fn a_timer_whose_handler_never_returns_becomes_a_dead_letter() {
 #[tokio::test]
 async fn a_repeat_gets_the_first_reply_while_an_equal_message_has_timed_out() {
     let (_cluster, system) = start(SECOND).await;
-    let call = async |key| system.actor::<Slow>("ada").with_idempotency_key(key).request(Ask::Pass(3)).await;
+    let call = async |key| {
+        system.actor::<Slow>("ada").with_idempotency_key(key).request(Ask::Pass(3)).await
+    };
     GATES[3].set_open(true);
     assert_eq!(call("first").await, Ok(1));
     GATES[3].set_open(false);
@@ -178,8 +185,10 @@ async fn a_message_runs_again_once_its_overdue_thread_has_ended() {
 async fn a_replica_with_128_lost_threads_stops_with_an_error_that_a_restart_cures() {
     let mut config = Config::default();
     config.handler_timeout = SECOND / 50;
-    let cluster = Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
-    let (replica, system) = (cluster.handle(cluster.ids()[0]).unwrap(), ActorSystem::new(cluster.client()));
+    let cluster =
+        Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let (replica, system) =
+        (cluster.handle(cluster.ids()[0]).unwrap(), ActorSystem::new(cluster.client()));
     for key in 0..256 {
         let actor = system.with_deadline(600 * SECOND).actor::<Slow>(key.to_string());
         tokio::spawn(async move { actor.request(Ask::Pass(6)).await });
@@ -193,7 +202,8 @@ async fn a_replica_with_128_lost_threads_stops_with_an_error_that_a_restart_cure
 async fn many_callers_of_a_query_that_hangs_take_four_threads_and_a_listing_names_its_actor() {
     let mut config = Config::default();
     config.handler_timeout = SECOND;
-    let cluster = Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let cluster =
+        Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
     let system = ActorSystem::new(cluster.client()).with_deadline(120 * SECOND);
     let ada = system.actor::<Slow>("ada");
     ada.request(Ask::Count).await.unwrap();
@@ -205,6 +215,9 @@ async fn many_callers_of_a_query_that_hangs_take_four_threads_and_a_listing_name
     assert_eq!(system.actor::<Slow>("bob").query(7).await, Ok(()));
 
     let error = system.find_all::<Slow>().query(7).await.unwrap_err();
-    assert!(matches!(&error, ActorError::Failed(Failure::RowFailed { key, .. }) if key == "ada"), "{error}");
+    assert!(
+        matches!(&error, ActorError::Failed(Failure::RowFailed { key, .. }) if key == "ada"),
+        "{error}"
+    );
     GATES[7].set_open(true);
 }

@@ -114,12 +114,21 @@ fn each_timer_fires_at_its_own_time_from_the_date_that_was_set() -> Result<(), F
     plan.set_time(start);
     assert_eq!(plan.request(Message::Subscribe)?, start);
     plan.advance(DAY - Duration::from_nanos(1))?;
-    assert_eq!((plan.take_events(), plan.timers()), (vec![start], vec![("bill".into(), start + DAY)]));
+    assert_eq!(
+        (plan.take_events(), plan.timers()),
+        (vec![start], vec![("bill".into(), start + DAY)])
+    );
     plan.advance(DAY + Duration::from_nanos(1))?;
-    assert_eq!((plan.take_events(), plan.now()), (vec![start + DAY, start + 2 * DAY], start + 2 * DAY));
+    assert_eq!(
+        (plan.take_events(), plan.now()),
+        (vec![start + DAY, start + 2 * DAY], start + 2 * DAY)
+    );
     assert_eq!(billed(&mut plan), ["bank Deposit(1)"; 2]);
     assert!(billed(&mut plan).is_empty());
-    assert_eq!(plan.take_sent::<Plan>(), [("ada".into(), Message::Charge), ("ada".into(), Message::Charge)]);
+    assert_eq!(
+        plan.take_sent::<Plan>(),
+        [("ada".into(), Message::Charge), ("ada".into(), Message::Charge)]
+    );
     assert!(plan.effects::<Charge>().is_empty(), "a message to itself is not delivered");
     Ok(())
 }
@@ -131,7 +140,10 @@ fn a_jump_in_time_is_an_outage() -> Result<(), Failure> {
     plan.set_time(start + 3 * DAY);
     assert!(billed(&mut plan).is_empty());
     plan.advance(Duration::ZERO)?;
-    assert_eq!((billed(&mut plan), plan.timers()[0].1), (vec!["bank Deposit(3)".into()], start + 4 * DAY));
+    assert_eq!(
+        (billed(&mut plan), plan.timers()[0].1),
+        (vec!["bank Deposit(3)".into()], start + 4 * DAY)
+    );
     Ok(())
 }
 
@@ -141,7 +153,9 @@ fn effects_have_the_ids_that_the_actor_saw_and_end_in_any_order() -> Result<(), 
     for message in [Message::Charge, Message::Charge, Message::CancelCharge] {
         plan.request(message)?;
     }
-    let [(first, _), (second, Charge(ref key))] = plan.effects()[..] else { panic!("two were requested") };
+    let [(first, _), (second, Charge(ref key))] = plan.effects()[..] else {
+        panic!("two were requested")
+    };
     assert_eq!((plan.state().charge, key.as_str()), (Some(second), "ada"));
     assert_eq!([first, second].map(|id| plan.is_cancelled(id)), [false, true]);
     let attempt = plan.attempt(second);
@@ -168,15 +182,26 @@ fn a_failed_message_changes_nothing() -> Result<(), Failure> {
     plan.set_limits(limits);
     for (bytes, name) in [(100, "state_bytes_max"), (100_000, "message_bytes_max")] {
         let failed = plan.request(Message::Note("x".repeat(bytes)));
-        assert!(matches!(&failed, Err(Failure::TooLarge { limit, .. }) if limit == name), "{failed:?}");
+        assert!(
+            matches!(&failed, Err(Failure::TooLarge { limit, .. }) if limit == name),
+            "{failed:?}"
+        );
     }
-    assert_eq!(plan.state(), Plan { notes: vec!["account \"bob\": hello".into()], ..Plan::default() });
-    assert!(plan.take_events().is_empty() && plan.effects::<Charge>().is_empty() && plan.timers().is_empty());
+    assert_eq!(
+        plan.state(),
+        Plan { notes: vec!["account \"bob\": hello".into()], ..Plan::default() }
+    );
+    assert!(
+        plan.take_events().is_empty()
+            && plan.effects::<Charge>().is_empty()
+            && plan.timers().is_empty()
+    );
     Ok(())
 }
 
 #[test]
-fn a_deleted_actor_loses_its_timers_and_the_result_of_an_effect_creates_it_again() -> Result<(), Failure> {
+fn a_deleted_actor_loses_its_timers_and_the_result_of_an_effect_creates_it_again()
+-> Result<(), Failure> {
     let mut plan = TestActor::<Plan>::new("ada");
     assert!(!plan.exists());
     for message in [Message::Subscribe, Message::Charge, Message::Close] {
@@ -200,7 +225,10 @@ fn an_old_state_is_upgraded_once_when_the_version_rises() -> Result<(), Failure>
     assert_eq!(plan.request(Message::New), Err(Failure::NotActive { needed: 2, active: 0 }));
     plan.set_version(2);
     plan.request(Message::New)?;
-    assert_eq!(plan.state(), Plan { notes: vec!["old".into()], upgrades: vec![1, 2], ..Plan::default() });
+    assert_eq!(
+        plan.state(),
+        Plan { notes: vec!["old".into()], upgrades: vec![1, 2], ..Plan::default() }
+    );
     Ok(())
 }
 
@@ -252,7 +280,8 @@ fn an_effect_stays_while_its_message_cannot_be_committed() {
 }
 
 #[test]
-fn an_effect_that_is_given_up_without_a_message_stays_unless_it_is_cancelled() -> Result<(), Failure> {
+fn an_effect_that_is_given_up_without_a_message_stays_unless_it_is_cancelled() -> Result<(), Failure>
+{
     let (mut plan, id) = charging("silent");
     plan.fail_effect::<Charge>(id, "down")?;
     assert_eq!(plan.effects::<Charge>().len(), 1);
@@ -284,7 +313,10 @@ fn a_dropped_field_needs_a_deploy_of_a_higher_version() -> Result<(), Failure> {
     plan.deploy(1);
     plan.request(Message::Bill)?;
     plan.deploy(0);
-    assert!(plan.request(Message::Bill).unwrap_err().to_string().contains("dropped"), "it is still stored");
+    assert!(
+        plan.request(Message::Bill).unwrap_err().to_string().contains("dropped"),
+        "it is still stored"
+    );
     Ok(())
 }
 

@@ -19,12 +19,16 @@ async fn a_timer_is_replaced_and_cancelled_by_its_name() {
     system.run("ada", names.map(|name| timer(name, 2000, [Note(0)]))).await;
     system.run("bob", [timer("cancelled", 2000, [Note(3)])]).await;
     let cancel = |name: &str| CancelTimer(name.into());
-    let changes = [timer("later", 3000, [Note(2)]), timer("earlier", 1000, [Note(1)]), cancel("cancelled")];
+    let changes =
+        [timer("later", 3000, [Note(2)]), timer("earlier", 1000, [Note(1)]), cancel("cancelled")];
     system.run("ada", changes).await;
     system.run("ada", [cancel("unknown"), timer("brief", 1, [Note(0)]), cancel("brief")]).await;
 
     let timers = system.inspect("probe", "ada").await.unwrap().unwrap().timers;
-    assert_eq!(timers.iter().map(|timer| timer.name.as_str()).collect::<Vec<_>>(), ["earlier", "later"]);
+    assert_eq!(
+        timers.iter().map(|timer| timer.name.as_str()).collect::<Vec<_>>(),
+        ["earlier", "later"]
+    );
     assert_eq!(system.stats().await.unwrap().timers, 3);
     system.until(|stats| stats.timers == 0).await;
     assert_eq!((system.notes("ada").await, system.notes("bob").await), (vec![1, 2], vec![3]));
@@ -34,7 +38,10 @@ async fn a_timer_is_replaced_and_cancelled_by_its_name() {
 async fn timers_in_the_past_and_in_the_far_future_are_accepted() {
     let (_cluster, system) = start().await;
     system
-        .run("ada", [SetTimerAt("past".into(), 0, vec![Note(1)]), timer("never", u64::MAX, [Note(2)])])
+        .run(
+            "ada",
+            [SetTimerAt("past".into(), 0, vec![Note(1)]), timer("never", u64::MAX, [Note(2)])],
+        )
         .await;
     sleep(5 * SECOND).await;
     assert_eq!((system.notes("ada").await, system.stats().await.unwrap().timers), (vec![1], 1));
@@ -62,9 +69,12 @@ async fn after_an_outage_a_fixed_number_of_timers_fire_per_tick_by_time_key_and_
     system.limit(|it| it.deliveries_per_tick = 2).await;
     system.run("clock", [NoteTime]).await;
     let now = system.notes("clock").await[0];
-    let timers = [(3, "a", "a", 5), (2, "b", "b", 4), (2, "b", "a", 3), (2, "a", "z", 2), (1, "c", "a", 1)];
+    let timers =
+        [(3, "a", "a", 5), (2, "b", "b", 4), (2, "b", "a", 3), (2, "a", "z", 2), (1, "c", "a", 1)];
     for (seconds, key, name, event) in timers {
-        system.run(key, [SetTimerAt(name.into(), now + seconds * 1000, vec![Publish(event)])]).await;
+        system
+            .run(key, [SetTimerAt(name.into(), now + seconds * 1000, vec![Publish(event)])])
+            .await;
     }
     let mut watch = system.watch::<Probe>(system.position().await.unwrap());
     for id in cluster.ids() {
@@ -90,7 +100,10 @@ async fn deleting_an_actor_removes_its_timers_but_not_its_messages() {
     system.run("ada", [Delete, timer("new", 1000, [Note(3)]), send("bob", [Note(4)])]).await;
     assert_eq!(system.stats().await.unwrap().timers, 0);
     sleep(3 * SECOND).await;
-    assert_eq!((system.probe("ada").exists().await, system.notes("bob").await), (Ok(false), vec![4]));
+    assert_eq!(
+        (system.probe("ada").exists().await, system.notes("bob").await),
+        (Ok(false), vec![4])
+    );
     assert_eq!(system.run("ada", [Note(5)]).await, 1, "it starts from the default again");
 }
 
@@ -120,8 +133,10 @@ async fn a_replica_that_caught_up_by_snapshot_fires_the_timers() {
 #[tokio::test(start_paused = true)]
 async fn timers_for_past_times_fire_in_the_order_of_those_times() {
     let (_cluster, system) = start().await;
-    let past =
-        || [("open", 1000), ("close", 2000)].map(|(name, at)| SetTimerAt(name.into(), at, vec![Note(at)]));
+    let past = || {
+        [("open", 1000), ("close", 2000)]
+            .map(|(name, at)| SetTimerAt(name.into(), at, vec![Note(at)]))
+    };
     system.run("call", past()).await;
     system.run("timer", [timer("first", 10, past())]).await;
     system.until(|stats| stats.timers == 0).await;
@@ -145,7 +160,9 @@ async fn a_timer_that_keeps_setting_itself_into_the_past_starves_no_other() {
 #[tokio::test(start_paused = true)]
 async fn a_repeating_timer_does_not_drift_and_fires_once_for_the_rounds_of_an_outage() {
     let (cluster, system) = start().await;
-    system.run("ada", [NoteTime, SetInterval("t".into(), 10_000, vec![NoteTime, NoteMissedRounds])]).await;
+    system
+        .run("ada", [NoteTime, SetInterval("t".into(), 10_000, vec![NoteTime, NoteMissedRounds])])
+        .await;
     sleep(25 * SECOND).await;
     for id in cluster.ids() {
         cluster.crash(*id).await.unwrap();
@@ -158,20 +175,29 @@ async fn a_repeating_timer_does_not_drift_and_fires_once_for_the_rounds_of_an_ou
     system.run("ada", [CancelTimer("t".into())]).await;
     sleep(20 * SECOND).await;
     let notes = system.notes("ada").await;
-    let rounds: Vec<_> = notes[1..].chunks(2).map(|round| ((round[0] - notes[0]) / 100, round[1])).collect();
-    assert!(matches!(rounds[..], [(100, 0), (200, 0), (630..660, 3), (700, 0), (800, 0)]), "{rounds:?}");
+    let rounds: Vec<_> =
+        notes[1..].chunks(2).map(|round| ((round[0] - notes[0]) / 100, round[1])).collect();
+    assert!(
+        matches!(rounds[..], [(100, 0), (200, 0), (630..660, 3), (700, 0), (800, 0)]),
+        "{rounds:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_repeating_timer_continues_after_a_failed_round_and_needs_a_period() {
     let (_cluster, system) = start().await;
-    system.run("ada", [SetBroken(true), SetInterval("t".into(), 1000, vec![PanicIfBroken, Note(1)])]).await;
+    system
+        .run("ada", [SetBroken(true), SetInterval("t".into(), 1000, vec![PanicIfBroken, Note(1)])])
+        .await;
     system.until(|stats| stats.dead_letters == 2).await;
     system.run("ada", [SetBroken(false)]).await;
     // Between two rounds, because a read at the instant of a round can come before or after it.
     sleep(SECOND * 3 / 2).await;
     assert_eq!(system.notes("ada").await, [1]);
-    assert_eq!(system.failure("ada", [SetInterval("t".into(), 0, vec![])]).await, Failure::Panicked);
+    assert_eq!(
+        system.failure("ada", [SetInterval("t".into(), 0, vec![])]).await,
+        Failure::Panicked
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -148,7 +148,9 @@ async fn binaries_agree_at_the_size_limit_of_format_1_and_new_messages_wait_for_
     assert!(news.iter().all(|replica| replica.status().health.is_running()));
 }
 
-async fn alone<M: StateMachine + Default>(directory: &Directory) -> Result<Handle<M>, ReplicaError> {
+async fn alone<M: StateMachine + Default>(
+    directory: &Directory,
+) -> Result<Handle<M>, ReplicaError> {
     let builder = ReplicaBuilder::new(IDS[0], [IDS[0]], M::default()).config(config());
     builder.data_dir(&directory.0).start().await
 }
@@ -215,9 +217,14 @@ impl Actor for Careless {
 async fn a_binary_that_cannot_decode_the_stored_actors_stops() {
     let directory = directory_with_an_old_note().await;
     let text = |error: ReplicaError| vsr_actor::ErrorChain(&error).to_string();
-    let error = text(alone::<Actors<Careless, 1>>(&directory).await.unwrap().join().await.unwrap_err());
-    assert!(["note \"ada\"", "owner", "#[serde(default)]"].iter().all(|it| error.contains(it)), "{error}");
-    let error = text(alone::<Actors<Counter, 1>>(&directory).await.unwrap().join().await.unwrap_err());
+    let error =
+        text(alone::<Actors<Careless, 1>>(&directory).await.unwrap().join().await.unwrap_err());
+    assert!(
+        ["note \"ada\"", "owner", "#[serde(default)]"].iter().all(|it| error.contains(it)),
+        "{error}"
+    );
+    let error =
+        text(alone::<Actors<Counter, 1>>(&directory).await.unwrap().join().await.unwrap_err());
     assert!(error.contains("no actor type \"note\""), "{error}");
 
     let replica = alone::<Old>(&directory).await.unwrap();

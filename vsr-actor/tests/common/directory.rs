@@ -17,8 +17,9 @@ impl Directory {
     pub(crate) fn files(&self, replica: &str, prefix: &str) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(self.0.join(replica)).expect("it was made");
         let paths = entries.map(|entry| entry.expect("it can be read").path());
-        let named =
-            |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix));
+        let named = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
+        };
         let mut paths: Vec<_> = paths.filter(named).collect();
         paths.sort();
         paths

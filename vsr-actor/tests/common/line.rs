@@ -33,7 +33,12 @@ impl Line {
     pub(crate) fn new(megabits: u64, round_trip: Duration) -> Self {
         let direction = || {
             let (bytes_per_second, busy_until) = (megabits * 125_000, Mutex::new(Instant::now()));
-            Arc::new(Direction { bytes_per_second, delay: round_trip / 2, busy_until, carried: 0.into() })
+            Arc::new(Direction {
+                bytes_per_second,
+                delay: round_trip / 2,
+                busy_until,
+                carried: 0.into(),
+            })
         };
         Self { up: direction(), down: direction() }
     }
@@ -54,7 +59,11 @@ impl Line {
 }
 
 impl Direction {
-    async fn carry(self: Arc<Self>, mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
+    async fn carry(
+        self: Arc<Self>,
+        mut from: impl AsyncRead + Unpin,
+        mut to: impl AsyncWrite + Unpin,
+    ) {
         let (sender, mut in_flight) = mpsc::channel(1024);
         let send = async move {
             let mut packet = vec![0; PACKET_BYTES];

@@ -35,8 +35,11 @@ impl Machines {
     ) -> Result<Handle<M>, vsr_actor::ReplicaError> {
         let (transport, arrived) = self.network.connect(id, 1024);
         let builder = ReplicaBuilder::new(id, IDS, M::default()).config(self.config.clone());
-        let replica =
-            builder.transport(transport).data_dir(self.directory.0.join(id.to_string())).start().await?;
+        let replica = builder
+            .transport(transport)
+            .data_dir(self.directory.0.join(id.to_string()))
+            .start()
+            .await?;
         deliver(&mut self.pumps, arrived, &replica);
         Ok(replica)
     }

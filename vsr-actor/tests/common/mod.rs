@@ -13,7 +13,9 @@ use std::{
     task::Poll,
 };
 use tokio::{sync::mpsc, task::JoinSet};
-use vsr_actor::{Client, Cluster, Config, Handle, Message, RequestError, linearizability::Model, prelude::*};
+use vsr_actor::{
+    Client, Cluster, Config, Handle, Message, RequestError, linearizability::Model, prelude::*,
+};
 
 /// Keeps what it is given, in order, and shows it when asked: loss, repetition and disorder are visible.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -87,7 +87,8 @@ impl Network {
     pub(crate) fn serving(
         serve: impl Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send + 'static,
     ) -> Self {
-        let state = State { serve: Box::new(serve), rule: Box::new(|_| Fault::None), connections: 0 };
+        let state =
+            State { serve: Box::new(serve), rule: Box::new(|_| Fault::None), connections: 0 };
         Self(Arc::new(Mutex::new(state)), Access::default())
     }
 
@@ -119,7 +120,8 @@ impl Network {
                 ready.get(turn % ready.len().max(1)).cloned()
             });
             tokio::spawn(
-                port(ClientPort::new(&replica.ok_or(io::ErrorKind::ConnectionRefused)?)).serve(stream),
+                port(ClientPort::new(&replica.ok_or(io::ErrorKind::ConnectionRefused)?))
+                    .serve(stream),
             );
             Ok(())
         });
@@ -127,7 +129,8 @@ impl Network {
 
     /// Refuses new connections.
     pub(crate) fn close(&self) {
-        self.0.lock().unwrap().serve = Box::new(|_, _| Err(io::ErrorKind::ConnectionRefused.into()));
+        self.0.lock().unwrap().serve =
+            Box::new(|_, _| Err(io::ErrorKind::ConnectionRefused.into()));
     }
 
     pub(crate) fn set_rule(&self, rule: impl FnMut(Frame) -> Fault + Send + 'static) {
@@ -157,7 +160,8 @@ impl Network {
         let (from_client, to_client) = split(theirs);
         let connection = self.connections();
         self.0.lock().unwrap().connections += 1;
-        let (network, frame) = (self.clone(), move |to_port| Frame { connection, replica, to_port, tag: 0 });
+        let (network, frame) =
+            (self.clone(), move |to_port| Frame { connection, replica, to_port, tag: 0 });
         tokio::spawn(async move {
             let (mut from_client, mut to_client, mut from_port, mut to_port) =
                 (from_client, to_client, from_port, to_port);
@@ -196,7 +200,8 @@ impl Network {
             bytes.resize(4 + length.min(1024) as usize, 0);
             from.read_exact(&mut bytes[4..]).await?;
             let tag = bytes[4..].first_chunk().map(|tag| u32::from_le_bytes(*tag));
-            let fault = tag.map_or(Fault::None, |tag| (self.0.lock().unwrap().rule)(Frame { tag, ..frame }));
+            let fault = tag
+                .map_or(Fault::None, |tag| (self.0.lock().unwrap().rule)(Frame { tag, ..frame }));
             match fault {
                 Fault::None => {}
                 Fault::Delay(delay) => sleep(delay).await,
@@ -204,7 +209,9 @@ impl Network {
                     from.take(rest).read_to_end(&mut bytes).await?;
                     return to.write_all(&bytes[..count.min(bytes.len())]).await.map(|()| None);
                 }
-                Fault::HalfOpen => return tokio::io::copy(from, &mut tokio::io::sink()).await.map(|_| None),
+                Fault::HalfOpen => {
+                    return tokio::io::copy(from, &mut tokio::io::sink()).await.map(|_| None);
+                }
                 Fault::Late(delay) => {
                     from.take(rest).read_to_end(&mut bytes).await?;
                     return Ok(Some((delay, bytes)));
@@ -221,7 +228,8 @@ impl Network {
         &self,
         builder: RemoteClientBuilder<M>,
     ) -> Result<RemoteClient<M>, ConnectError> {
-        let (network, seed) = (self.clone(), if self.1.is_balanced { BALANCER } else { ReplicaId(0) });
+        let (network, seed) =
+            (self.clone(), if self.1.is_balanced { BALANCER } else { ReplicaId(0) });
         builder
             .seed(self.connections() as u64)
             .over([seed], move |id| std::future::ready(network.dial(id)))

@@ -20,7 +20,8 @@ use vsr_actor::actors::{
     workflows::{Run, Workflow, WorkflowContext, WorkflowError},
 };
 
-pub(crate) type Bank<const VERSION: u32> = Actors<(Account, Run<Audit>, Gauge, Run<Calibration>), VERSION>;
+pub(crate) type Bank<const VERSION: u32> =
+    Actors<(Account, Run<Audit>, Gauge, Run<Calibration>), VERSION>;
 
 /// Counts the messages of each kind that it has handled.
 #[derive(Serialize, Deserialize)]
@@ -66,9 +67,12 @@ impl Account {
         // Under load, a kill then usually finds a handler running.
         thread::sleep(Duration::from_millis(5));
 
-        for message in
-            [Message::Deposit, Message::SetTimer, Message::TransferTo(self.key.clone()), Message::SendMail]
-        {
+        for message in [
+            Message::Deposit,
+            Message::SetTimer,
+            Message::TransferTo(self.key.clone()),
+            Message::SendMail,
+        ] {
             self.handle_commit(cx, message);
         }
     }
@@ -99,7 +103,9 @@ impl Actor for Account {
             Message::SetTimer => {
                 cx.set_timer(self.deposits.to_string(), Duration::from_millis(20), Message::Timer);
             }
-            Message::TransferTo(receiver) => cx.send::<Self>(receiver, Message::Transfer { id: fresh_id() }),
+            Message::TransferTo(receiver) => {
+                cx.send::<Self>(receiver, Message::Transfer { id: fresh_id() })
+            }
             Message::SendMail => cx.effect(Mail { key: self.key.clone() }),
             Message::MailSent => self.mails += 1,
             Message::PrintStatement => cx.effect(Statement),
@@ -117,7 +123,8 @@ impl Actor for Account {
 
     fn reads() -> Reads<Self> {
         let reads = Reads::new().query::<Deposits>();
-        let has_index = Place::IndexInCall.has_bug() || (Place::IndexPass.has_bug() && release() == 2);
+        let has_index =
+            Place::IndexInCall.has_bug() || (Place::IndexPass.has_bug() && release() == 2);
 
         if has_index { reads.index::<ByDeposits>() } else { reads }
     }

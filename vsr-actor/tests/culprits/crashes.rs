@@ -13,7 +13,8 @@ use vsr_test_support::{Directory, PATIENCE};
 #[tokio::test]
 async fn effect_that_crashes_after_its_timeout_is_set_aside() {
     let directory = Directory::default();
-    let group = Group::start(&directory, Some(Bug { place: Place::Effect, fault: Fault::Overflow }));
+    let group =
+        Group::start(&directory, Some(Bug { place: Place::Effect, fault: Fault::Overflow }));
 
     let scenario = async {
         let system = group.connect().await;
@@ -39,7 +40,8 @@ async fn effect_that_crashes_after_its_timeout_is_set_aside() {
 #[tokio::test]
 async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
     let directory = Directory::default();
-    let group = Group::start(&directory, Some(Bug { place: Place::WorkflowCode, fault: Fault::Overflow }));
+    let group =
+        Group::start(&directory, Some(Bug { place: Place::WorkflowCode, fault: Fault::Overflow }));
 
     let scenario = async {
         let client = group.client().await;

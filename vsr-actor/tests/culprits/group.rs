@@ -48,7 +48,10 @@ impl<'a> Group<'a> {
     fn spawn(&self, id: ReplicaId) -> Process {
         let mut command = Command::new("sh");
         command
-            .args(["-c", r#"ulimit -c 0 && exec "$0" --ignored --nocapture --exact server::replica"#])
+            .args([
+                "-c",
+                r#"ulimit -c 0 && exec "$0" --ignored --nocapture --exact server::replica"#,
+            ])
             .arg(env::current_exe().unwrap())
             .current_dir(self.directory)
             .env("CULPRITS_ID", id.0.to_string())
@@ -64,7 +67,12 @@ impl<'a> Group<'a> {
     }
 
     /// Runs `scenario` while restarting processes. Panics if it takes too long, or too many processes end.
-    pub(crate) async fn supervise(&self, scenario: impl Future, patience: Duration, ended_max: usize) {
+    pub(crate) async fn supervise(
+        &self,
+        scenario: impl Future,
+        patience: Duration,
+        ended_max: usize,
+    ) {
         let began = Instant::now();
         let mut scenario = pin!(scenario);
 
@@ -72,7 +80,10 @@ impl<'a> Group<'a> {
             self.restart_ended();
 
             let goal = self.goal.borrow();
-            assert!(self.ended() <= ended_max, "over {ended_max} processes ended while waiting until {goal}");
+            assert!(
+                self.ended() <= ended_max,
+                "over {ended_max} processes ended while waiting until {goal}"
+            );
             assert!(began.elapsed() < patience, "timed out waiting until {goal}");
         }
     }
@@ -132,8 +143,10 @@ impl<'a> Group<'a> {
         self.begin("every replica commits");
         let highest = eventually(async || self.commits()?.into_iter().max()).await;
 
-        until(async || self.commits().is_some_and(|commits| commits.iter().all(|&commit| commit > highest)))
-            .await;
+        until(async || {
+            self.commits().is_some_and(|commits| commits.iter().all(|&commit| commit > highest))
+        })
+        .await;
     }
 
     fn commits(&self) -> Option<Vec<u64>> {

@@ -120,7 +120,10 @@ impl Workflow for Calibration {
     type Output = ();
 }
 
-async fn calibrate(calibration: Calibration, _: WorkflowContext<Calibration>) -> Result<(), WorkflowError> {
+async fn calibrate(
+    calibration: Calibration,
+    _: WorkflowContext<Calibration>,
+) -> Result<(), WorkflowError> {
     hang_if(calibration.hangs);
     Ok(())
 }
@@ -150,7 +153,10 @@ async fn start<const VERSION: u32>(directory: &Directory) -> (Handle<Bank<VERSIO
 const BYSTANDER: &str = "zoe";
 
 /// Stores culprits and a bystander in version 1, and returns when the migration to version 2 has ended.
-async fn deploy_hanging_upgrade(directory: &Directory, culprits: usize) -> (Handle<Bank<2>>, ActorSystem) {
+async fn deploy_hanging_upgrade(
+    directory: &Directory,
+    culprits: usize,
+) -> (Handle<Bank<2>>, ActorSystem) {
     let (replica, system) = start::<1>(directory).await;
     for key in (0..culprits).map(culprit) {
         system.actor::<Gauge>(key).request(Reading::HangsUpgrade).await.unwrap();
@@ -161,7 +167,8 @@ async fn deploy_hanging_upgrade(directory: &Directory, culprits: usize) -> (Hand
     let (replica, system) = start::<2>(directory).await;
     // The first result of version 2 starts the migration.
     system.actor::<Gauge>("ada").request(Reading::Empty).await.unwrap();
-    wait_until("the migration ends", async || system.stats().await.unwrap().migrations.is_empty()).await;
+    wait_until("the migration ends", async || system.stats().await.unwrap().migrations.is_empty())
+        .await;
 
     (replica, system)
 }
@@ -195,7 +202,10 @@ async fn an_actor_that_is_recreated_after_a_hanging_upgrade_handles_calls() {
     let directory = Directory::default();
     let (_replica, system) = deploy_hanging_upgrade(&directory, 1).await;
     let gauge = system.actor::<Gauge>(culprit(0));
-    assert_eq!(gauge.request(Reading::Empty).await, Err(Failure::TimedOut { after: TIMEOUT }.into()));
+    assert_eq!(
+        gauge.request(Reading::Empty).await,
+        Err(Failure::TimedOut { after: TIMEOUT }.into())
+    );
 
     assert!(system.delete_actor(Gauge::NAME, &culprit(0)).await.unwrap());
 
@@ -242,7 +252,8 @@ async fn a_new_run_completes_under_the_key_of_a_deleted_workflow_that_hangs() {
     let (replica, system) = start::<1>(&directory).await;
     tokio::spawn(Effects::new().workflow(calibrate).run(replica));
     let workflow = system.workflow::<Calibration>(CULPRIT);
-    let counts = async || system.stats().await.unwrap().workflows.remove(Calibration::NAME).unwrap();
+    let counts =
+        async || system.stats().await.unwrap().workflows.remove(Calibration::NAME).unwrap();
 
     assert!(workflow.start(Calibration { hangs: true }).await.unwrap());
     wait_until("the first run is stuck", async || counts().await.stuck == 1).await;
@@ -260,7 +271,8 @@ async fn a_new_run_completes_under_the_key_of_a_deleted_workflow_that_hangs() {
 async fn an_effect_has_a_tokio_task_id() {
     let directory = Directory::default();
     let (replica, system) = start::<1>(&directory).await;
-    let effects = Effects::new().on(|_: ReadTaskId, _| async { Ok(tokio::task::try_id().is_some()) });
+    let effects =
+        Effects::new().on(|_: ReadTaskId, _| async { Ok(tokio::task::try_id().is_some()) });
     tokio::spawn(effects.run(replica));
 
     let gauge = system.actor::<Gauge>("ada");

@@ -54,7 +54,11 @@ async fn kill_primaries(group: &Group<'_>, is_over: &Cell<bool>) {
         group.await_progress_of_all().await;
 
         // A reply tells the client which replica is the primary now.
-        system.actor::<Account>("other").request(Message::Deposit).await.expect("no call is blamed");
+        system
+            .actor::<Account>("other")
+            .request(Message::Deposit)
+            .await
+            .expect("no call is blamed");
         group.kill_and_restart(eventually(async || client.primary_hint()).await.replica);
     }
 

@@ -68,7 +68,8 @@ pub(crate) async fn run(group: &Group<'_>, cell: table::Cell) {
 impl Scenario<'_> {
     async fn open_accounts(&self) {
         // `Default` runs only for an actor that does not exist yet.
-        let culprits = self.culprits.iter().map(String::as_str).filter(|_| self.place != Place::Default);
+        let culprits =
+            self.culprits.iter().map(String::as_str).filter(|_| self.place != Place::Default);
         let keys = culprits.chain([BUSY, PROBE, SENDER]);
 
         join_all(keys.map(async |key| self.deposit(&self.caller, key).await.unwrap())).await;
@@ -133,7 +134,11 @@ impl Scenario<'_> {
 
     async fn provoke(&self, key: &str) {
         let call = async |key: &str, message| {
-            self.caller.actor::<Account>(key).request(message).await.expect("a call without a bug succeeds");
+            self.caller
+                .actor::<Account>(key)
+                .request(message)
+                .await
+                .expect("a call without a bug succeeds");
         };
 
         match self.place {
@@ -207,7 +212,8 @@ impl Scenario<'_> {
     /// Waits until the group has served for a while in which no process has ended. One success proves
     /// little, because a group that crashes in a loop also serves between its crashes.
     async fn await_steady_service(&self) {
-        let recheck = if self.place == Place::WorkflowCode { WORKFLOW_RECHECK } else { Duration::ZERO };
+        let recheck =
+            if self.place == Place::WorkflowCode { WORKFLOW_RECHECK } else { Duration::ZERO };
         let mut steady_since = Instant::now();
         let mut round = 0;
 
@@ -228,7 +234,8 @@ impl Scenario<'_> {
         let probe = self.caller.actor::<Account>(PROBE);
 
         self.group.begin("a bystander's call is answered");
-        let receipt = probe.request(Message::Everything).await.expect("a bystander's call succeeds");
+        let receipt =
+            probe.request(Message::Everything).await.expect("a bystander's call succeeds");
         self.ledger.borrow_mut().entry(PROBE.into()).and_modify(|tally| {
             tally.sent += 1;
             tally.acknowledged += 1;
@@ -243,14 +250,22 @@ impl Scenario<'_> {
         self.group.begin("a bystander's workflow completes");
         let workflow = self.caller.workflow::<Audit>(format!("{PROBE}-{round}"));
         workflow.start(Audit).await.expect("a bystander's workflow starts");
-        eventually(async || workflow.result().await.ok()).await.expect("a bystander's workflow completes");
+        eventually(async || workflow.result().await.ok())
+            .await
+            .expect("a bystander's workflow completes");
     }
 
     async fn check_nothing_is_lost(&self) {
         let blamed = set_aside(&self.bystander).await;
-        assert!(blamed.iter().all(|key| key.starts_with(CULPRIT)), "a bystander is blamed: {blamed:?}");
+        assert!(
+            blamed.iter().all(|key| key.starts_with(CULPRIT)),
+            "a bystander is blamed: {blamed:?}"
+        );
         if self.has_stored_work() {
-            assert!(blamed == self.culprits, "not every culprit's work is kept exactly once: {blamed:?}");
+            assert!(
+                blamed == self.culprits,
+                "not every culprit's work is kept exactly once: {blamed:?}"
+            );
         }
 
         // The restart frees the threads that hang, and leaves only what is on disk.

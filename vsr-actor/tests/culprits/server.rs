@@ -6,7 +6,8 @@ use crate::{
 };
 use std::{env, fs, io, net::SocketAddr, process, str::FromStr, thread, time::Duration};
 use vsr_actor::{
-    ClientPort, ClientSecurity, Config, Handle, ReplicaBuilder, ReplicaId, StaticAddresses, Tcp, TcpConfig,
+    ClientPort, ClientSecurity, Config, Handle, ReplicaBuilder, ReplicaId, StaticAddresses, Tcp,
+    TcpConfig,
 };
 
 pub(crate) const REPLICAS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
@@ -61,10 +62,12 @@ async fn serve<const VERSION: u32>(id: ReplicaId) {
     let first_port = setting("CULPRITS_FIRST_PORT").unwrap();
     let tcp = bind(first_port, id).await;
     let builder = ReplicaBuilder::new(id, REPLICAS, Bank::<VERSION>::default());
-    let replica = tcp.start(builder.config(config()).data_dir(format!("data-{}", id.0))).await.unwrap();
+    let replica =
+        tcp.start(builder.config(config()).data_dir(format!("data-{}", id.0))).await.unwrap();
 
     let port = ClientPort::new(&replica);
-    let _listener = port.listen(client_address(first_port, id), ClientSecurity::none()).await.unwrap();
+    let _listener =
+        port.listen(client_address(first_port, id), ClientSecurity::none()).await.unwrap();
     tokio::spawn(effects().run(replica.clone()));
     tokio::spawn(report_commits(replica.clone()));
 
@@ -91,7 +94,8 @@ pub(crate) fn config() -> Config {
 /// Lets the test notice a backup that hangs, which no client would.
 async fn report_commits<const VERSION: u32>(replica: Handle<Bank<VERSION>>) {
     loop {
-        fs::write(commit_file(replica.id()), replica.status().protocol.commit.0.to_string()).unwrap();
+        fs::write(commit_file(replica.id()), replica.status().protocol.commit.0.to_string())
+            .unwrap();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -31,7 +31,8 @@ pub(crate) fn run(cells: impl IntoIterator<Item = Cell>) -> usize {
     let next_cell = || queue.lock().unwrap().next();
 
     let failed: Vec<_> = thread::scope(|scope| {
-        let workers = [(); PARALLEL_CELLS].map(|()| scope.spawn(|| failures(std::iter::from_fn(next_cell))));
+        let workers =
+            [(); PARALLEL_CELLS].map(|()| scope.spawn(|| failures(std::iter::from_fn(next_cell))));
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
     });
 
@@ -57,12 +58,15 @@ impl Cell {
         let seconds = began.elapsed().as_secs_f64();
         let verdict = match &result {
             Ok(()) => "ok".into(),
-            Err(panic) => format!("FAILED: {} (logs in {})", text_of(&**panic), directory.display()),
+            Err(panic) => {
+                format!("FAILED: {} (logs in {})", text_of(&**panic), directory.display())
+            }
         };
 
         // Unlike `eprintln!`, this is not captured, so a long run shows its progress.
         let mut output = io::stderr();
-        writeln!(output, "{:30} {:3} ended {seconds:5.1} s  {verdict}", self.name(), group.ended()).unwrap();
+        writeln!(output, "{:30} {:3} ended {seconds:5.1} s  {verdict}", self.name(), group.ended())
+            .unwrap();
 
         // The directory is kept only if it is dropped during a panic.
         result.unwrap_or_else(|panic| resume_unwind(panic));
@@ -72,11 +76,16 @@ impl Cell {
     async fn run(self, group: &Group<'_>) {
         let patience = if self.culprits == 1 { PATIENCE } else { 5 * PATIENCE };
 
-        group.supervise(scenario::run(group, self), patience, ENDED_PER_CULPRIT_MAX * self.culprits).await;
+        group
+            .supervise(scenario::run(group, self), patience, ENDED_PER_CULPRIT_MAX * self.culprits)
+            .await;
     }
 }
 
 fn text_of(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
+    let text = panic
+        .downcast_ref::<String>()
+        .map(String::as_str)
+        .or_else(|| panic.downcast_ref().copied());
     text.and_then(|text| text.lines().next()).unwrap_or_default()
 }

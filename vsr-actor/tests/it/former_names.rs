@@ -6,7 +6,8 @@ use vsr_actor::{Builder, NodeNetwork, ReplicaId, ReplyTo, doc_example::Counter};
 #[tokio::test(start_paused = true)]
 async fn deprecated_names_still_work() {
     let id = ReplicaId(0);
-    let replica = Builder::new(id, [id], Counter::default()).start().await.expect("a valid configuration");
+    let replica =
+        Builder::new(id, [id], Counter::default()).start().await.expect("a valid configuration");
     replica.submit(5, ReplyTo::Nobody).expect("there is room");
     assert_eq!(replica.client().request(2).await, Ok(7));
     assert_eq!(NodeNetwork::default().node(id).strays(), 0);

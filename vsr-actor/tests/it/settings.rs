@@ -52,7 +52,10 @@ fn fields(debug: &str) -> Vec<(&str, &str)> {
         }
     }
     parts.push(&body[start..]);
-    parts.into_iter().map(|part| part.trim().split_once(": ").expect("a field has a name")).collect()
+    parts
+        .into_iter()
+        .map(|part| part.trim().split_once(": ").expect("a field has a name"))
+        .collect()
 }
 
 /// Returns the rustdoc of the public field or the builder method `field` of the type `owner`, on one line.
@@ -111,7 +114,8 @@ fn format_default(field: &str, value: &str) -> String {
 /// Returns the table rows for the type of `default`, which is defined in the file `path`.
 fn rows(path: &str, default: &dyn Debug) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
-    let source = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    let source =
+        fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let debug = format!("{default:?}");
     let (owner, _) = debug.split_once(' ').expect("the value is a struct");
     let mut text = String::new();
@@ -128,9 +132,12 @@ fn rows(path: &str, default: &dyn Debug) -> String {
         text += &format!("| `{name}` | {shown} | {} |\n", first_sentence(&doc));
     }
     // A hand-written `Debug` could omit a field.
-    let definition = source.split(&format!("pub struct {owner} {{")).nth(1).expect("the type is defined");
+    let definition =
+        source.split(&format!("pub struct {owner} {{")).nth(1).expect("the type is defined");
     for line in definition.lines().take_while(|line| *line != "}") {
-        if let Some((field, _)) = line.trim().strip_prefix("pub ").and_then(|rest| rest.split_once(':')) {
+        if let Some((field, _)) =
+            line.trim().strip_prefix("pub ").and_then(|rest| rest.split_once(':'))
+        {
             assert!(text.contains(&format!("`{owner}::{field}`")), "{owner}::{field} is missing");
         }
     }
@@ -166,5 +173,8 @@ fn the_settings_page_is_up_to_date() {
     }
     let actual = fs::read_to_string(&path).unwrap_or_default();
     let difference = actual.lines().zip(expected.lines()).find(|(old, new)| old != new);
-    assert!(actual == expected, "docs/settings.md is stale; UPDATE_EXPECT=1 rewrites it: {difference:?}");
+    assert!(
+        actual == expected,
+        "docs/settings.md is stale; UPDATE_EXPECT=1 rewrites it: {difference:?}"
+    );
 }

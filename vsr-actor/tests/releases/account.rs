@@ -83,7 +83,9 @@ impl<R: Release> Account<R> {
         match route {
             Route::Call => self.enter(number, Ok(terms)),
             Route::Queue => cx.send::<Self>(key, arrival(terms)),
-            Route::Timer { seconds } => cx.set_timer(number.to_string(), seconds * SECOND, arrival(terms)),
+            Route::Timer { seconds } => {
+                cx.set_timer(number.to_string(), seconds * SECOND, arrival(terms))
+            }
             Route::Reply => cx.ask::<Echo<R>>(key, terms, Message::EnterReply(number)),
             Route::Then => cx.ask::<Echo<R>>(key, R::Terms::default(), arrival(terms)),
             Route::Effect => cx.effect(Parcel::<R> { number, terms }),

@@ -127,7 +127,11 @@ async fn an_actor_with_a_removed_field_serves_after_a_rollback_and_a_second_depl
     sleep(60 * SECOND).await;
     assert_eq!(group.active_version(), 2);
 
-    group.actor::<NewCustomer>("ada").request(None).await.expect("the active version may drop `fax`");
+    group
+        .actor::<NewCustomer>("ada")
+        .request(None)
+        .await
+        .expect("the active version may drop `fax`");
     assert_eq!(group.state::<NewCustomer>("ada").await.visits, 4);
 }
 

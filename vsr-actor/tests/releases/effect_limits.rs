@@ -67,7 +67,9 @@ impl Effect for Payment {
 async fn pay(payment: Payment, _: Attempt) -> Result<(), EffectError> {
     match payment {
         Payment::Accepted => Ok(()),
-        Payment::Declined if !IS_ISSUER_DOWN.get() => Err(Retry::never("the card is declined").into()),
+        Payment::Declined if !IS_ISSUER_DOWN.get() => {
+            Err(Retry::never("the card is declined").into())
+        }
         Payment::Declined | Payment::Unreachable => Err("the issuer is down".into()),
     }
 }
@@ -99,7 +101,11 @@ async fn decline_payments(group: &Group, invoices: u64) {
 
 async fn assert_each_is_paid_once(group: &Group, invoices: u64) {
     for number in 0..invoices {
-        assert_eq!(group.state::<Invoice>(&number.to_string()).await.times_paid, 1, "invoice {number}");
+        assert_eq!(
+            group.state::<Invoice>(&number.to_string()).await.times_paid,
+            1,
+            "invoice {number}"
+        );
     }
 }
 

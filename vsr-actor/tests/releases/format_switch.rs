@@ -90,7 +90,9 @@ async fn a_late_joiner_does_not_charge_a_new_fee_on_deposits_from_before_the_swi
 
     roll_out(&mut group, V1).await;
     sleep(30 * SECOND).await;
-    assert!(group.members().any(|members| members.now.logs_results() && members.replaying.is_empty()));
+    assert!(
+        group.members().any(|members| members.now.logs_results() && members.replaying.is_empty())
+    );
 
     roll_out(&mut group, UNRAISED).await;
     group.admit_joiner(UNRAISED).await;

@@ -5,8 +5,8 @@ use futures_util::future::LocalBoxFuture;
 use std::collections::BTreeMap;
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{
-    Change, Config, ErrorChain, Handle, Health, InProcessNetwork, Members, ReplicaBuilder, ReplicaError,
-    ReplicaId, StateMachine, Status, WatchStatus,
+    Change, Config, ErrorChain, Handle, Health, InProcessNetwork, Members, ReplicaBuilder,
+    ReplicaError, ReplicaId, StateMachine, Status, WatchStatus,
     actors::{ActorRef, ActorTypes, prelude::*},
 };
 use vsr_test_support::Directory;
@@ -142,8 +142,10 @@ impl Group {
         tasks: &mut JoinSet<()>,
     ) -> Result<Handle<M>, ReplicaError> {
         let (transport, mut arrived) = self.network.connect(id, 1024);
-        let create = if FOUNDERS.contains(&id) { ReplicaBuilder::new } else { ReplicaBuilder::join };
-        let builder = create(id, FOUNDERS, M::default()).config(self.config.clone()).transport(transport);
+        let create =
+            if FOUNDERS.contains(&id) { ReplicaBuilder::new } else { ReplicaBuilder::join };
+        let builder =
+            create(id, FOUNDERS, M::default()).config(self.config.clone()).transport(transport);
         let handle = builder.data_dir(self.directory.join(id.to_string())).start().await?;
 
         let receiver = handle.clone();
@@ -156,7 +158,8 @@ impl Group {
     }
 
     async fn start(&mut self, id: ReplicaId, binary: Binary) -> Result<(), String> {
-        let replica = (binary.start)(self, id).await.map_err(|error| ErrorChain(&error).to_string())?;
+        let replica =
+            (binary.start)(self, id).await.map_err(|error| ErrorChain(&error).to_string())?;
         self.replicas.insert(id, replica);
         Ok(())
     }
@@ -184,7 +187,8 @@ impl Group {
     /// Waits until all replicas are ready, or returns why one has refused to start.
     pub(crate) async fn until_ready(&mut self) -> Result<(), String> {
         for _ in 0..6000 {
-            let probes: Result<Vec<_>, _> = self.replicas.values_mut().map(Replica::probe).collect();
+            let probes: Result<Vec<_>, _> =
+                self.replicas.values_mut().map(Replica::probe).collect();
             if !probes?.contains(&false) {
                 return Ok(());
             }
@@ -194,7 +198,12 @@ impl Group {
     }
 
     /// Takes one step of a rolling deploy.
-    pub(crate) async fn restart(&mut self, id: ReplicaId, binary: Binary, exit: Exit) -> Result<(), String> {
+    pub(crate) async fn restart(
+        &mut self,
+        id: ReplicaId,
+        binary: Binary,
+        exit: Exit,
+    ) -> Result<(), String> {
         self.stop(id, exit).await;
         self.start(id, binary).await?;
         self.until_ready().await
@@ -252,7 +261,9 @@ impl Group {
 
     async fn hand_over(&self, to: ReplicaId) {
         for replica in self.replicas.values().cycle().take(200) {
-            if self.replicas[&to].status().protocol.is_primary || replica.handle.try_hand_over(to).await {
+            if self.replicas[&to].status().protocol.is_primary
+                || replica.handle.try_hand_over(to).await
+            {
                 return;
             }
             sleep(SECOND / 10).await;
@@ -298,7 +309,8 @@ impl Group {
 
     /// Returns the status and the members of each replica.
     pub(crate) fn report(&self) -> String {
-        let reports = self.replicas.values().map(|replica| (replica.status(), replica.handle.members()));
+        let reports =
+            self.replicas.values().map(|replica| (replica.status(), replica.handle.members()));
         format!("{:?}", reports.collect::<Vec<_>>())
     }
 }

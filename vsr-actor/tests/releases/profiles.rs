@@ -75,7 +75,12 @@ fn is_default_expiry(days: &Option<u64>) -> bool {
 
 impl Default for NewProfile {
     fn default() -> Self {
-        Self { logins: 0, limits: BTreeMap::new(), contacts: HashSet::new(), expiry_days: DEFAULT_EXPIRY }
+        Self {
+            logins: 0,
+            limits: BTreeMap::new(),
+            contacts: HashSet::new(),
+            expiry_days: DEFAULT_EXPIRY,
+        }
     }
 }
 
@@ -108,11 +113,19 @@ async fn a_rollback_keeps_none_in_a_new_field_whose_default_is_some() {
     let mut group = Group::founded_by(V1).await;
     group.try_out(V2).await;
     let profile = NewProfile { expiry_days: None, ..Default::default() };
-    group.actor::<NewProfile>("ada").request(profile.clone()).await.expect("a group on trial serves");
+    group
+        .actor::<NewProfile>("ada")
+        .request(profile.clone())
+        .await
+        .expect("a group on trial serves");
 
     group.deploy(V1).await.expect("the active version starts");
     let login = OldProfile { logins: 1, ..Default::default() };
-    group.actor::<OldProfile>("ada").request(login).await.expect("the old binary carries an empty field");
+    group
+        .actor::<OldProfile>("ada")
+        .request(login)
+        .await
+        .expect("the old binary carries an empty field");
 
     group.deploy(V2).await.unwrap();
     assert_eq!(group.state::<NewProfile>("ada").await, NewProfile { logins: 1, ..profile });
@@ -138,7 +151,11 @@ async fn a_removed_field_in_the_elements_of_a_hash_set_survives_a_trial_and_its_
 
 #[tokio::test(start_paused = true)]
 async fn an_old_primary_does_not_drop_none_in_a_new_field_whose_default_is_some() {
-    assert_an_old_primary_stores_all_or_nothing(NewProfile { expiry_days: None, ..Default::default() }).await;
+    assert_an_old_primary_stores_all_or_nothing(NewProfile {
+        expiry_days: None,
+        ..Default::default()
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -46,7 +46,10 @@ async fn a_rollback_keeps_some_zero_in_a_new_field() {
 #[tokio::test(start_paused = true)]
 async fn a_rollback_keeps_a_new_variant_despite_serde_other() {
     let terms = v2::Terms { standing: Some(v2::Standing::Stolen), ..Default::default() };
-    assert_eq!(after_a_deposit_in_a_rollback("standing", terms).await.standing, Some(v2::Standing::Stolen));
+    assert_eq!(
+        after_a_deposit_in_a_rollback("standing", terms).await.standing,
+        Some(v2::Standing::Stolen)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -54,7 +57,11 @@ async fn an_unreadable_timer_of_the_same_version_does_not_prevent_a_rollback() {
     let mut group = Group::founded_by(V1).await;
     group.deploy(UNRAISED).await.unwrap();
     let terms = v2::Terms { shipping: Some(v2::Shipping::Courier), ..Default::default() };
-    group.actor::<New>("ada").request(Message::Enter(0, Route::Timer { seconds: 30 }, terms)).await.unwrap();
+    group
+        .actor::<New>("ada")
+        .request(Message::Enter(0, Route::Timer { seconds: 30 }, terms))
+        .await
+        .unwrap();
 
     group.deploy(V1).await.expect("the active version starts");
     group.actor::<Old>("bob").request(Message::Deposit(1)).await.unwrap();
@@ -74,7 +81,11 @@ async fn an_old_primary_does_not_acknowledge_a_call_without_its_new_field() {
     let outcome = ada.request(Message::Set(overdraft(500))).await;
 
     group.deploy(V2).await.unwrap();
-    assert_eq!(group.state::<New>("ada").await.0.overdraft, outcome.is_ok().then_some(500), "{outcome:?}");
+    assert_eq!(
+        group.state::<New>("ada").await.0.overdraft,
+        outcome.is_ok().then_some(500),
+        "{outcome:?}"
+    );
 }
 
 /// Lets first the old and then the new binary run effects, and returns the overdraft that `into_message` has seen.

@@ -25,7 +25,11 @@ impl TryFrom<u32> for Expiry {
     type Error = &'static str;
 
     fn try_from(year: u32) -> Result<Self, Self::Error> {
-        if year < YEAR.load(Ordering::SeqCst) { Err("the card has expired") } else { Ok(Self(year)) }
+        if year < YEAR.load(Ordering::SeqCst) {
+            Err("the card has expired")
+        } else {
+            Ok(Self(year))
+        }
     }
 }
 
@@ -119,7 +123,11 @@ async fn a_workflow_type_can_be_removed_while_ended_runs_are_retained() {
 /// Stores a variant that release 4 cannot read, and lets the backups apply it.
 async fn store_fax_shipping(group: &Group, key: &str) {
     let terms = v3::Terms { shipping: Some(v3::Shipping::Fax), ..Default::default() };
-    group.actor::<Account<v3::State>>(key).request(Message::Enter(0, Route::Call, terms)).await.unwrap();
+    group
+        .actor::<Account<v3::State>>(key)
+        .request(Message::Enter(0, Route::Call, terms))
+        .await
+        .unwrap();
     sleep(2 * SECOND).await;
 }
 
@@ -128,7 +136,8 @@ async fn a_refused_binary_starts_once_the_unreadable_actor_is_deleted() {
     let mut group = Group::founded_by(V3).await;
     store_fax_shipping(&group, "ada").await;
 
-    let refusal = group.restart(FOUNDERS[2], V4, Exit::Graceful).await.expect_err("an actor is unreadable");
+    let refusal =
+        group.restart(FOUNDERS[2], V4, Exit::Graceful).await.expect_err("an actor is unreadable");
     assert!(refusal.contains("ada"), "{refusal}");
 
     // The stopped replica misses the deletion, so its own files still have the actor.
@@ -149,7 +158,10 @@ async fn an_upgraded_backup_restarts_after_the_old_primary_stores_an_unreadable_
     sleep(5 * SECOND).await;
 
     store_fax_shipping(&group, "ada").await;
-    group.restart(FOUNDERS[1], V4, Exit::Crash).await.expect("a binary that has served starts again");
+    group
+        .restart(FOUNDERS[1], V4, Exit::Crash)
+        .await
+        .expect("a binary that has served starts again");
 }
 
 /// Opens more accounts than a start decodes, and returns the key that is stored last.

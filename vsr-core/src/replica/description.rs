@@ -36,7 +36,9 @@ impl Message {
     pub fn as_crash_report(&self) -> Option<&[u8]> {
         let Body::NewState(body) = &self.body else { return None };
         match &body.part {
-            Part::Snapshot(piece) if body.nonce == CRASH_REPORT && piece.header.protocol_bytes == 0 => {
+            Part::Snapshot(piece)
+                if body.nonce == CRASH_REPORT && piece.header.protocol_bytes == 0 =>
+            {
                 Some(piece.bytes.here())
             }
             _ => None,
@@ -93,8 +95,14 @@ impl Replica {
 
     fn carrying(&self, nonce: Nonce, bytes: Bytes) -> Message {
         let (op, view, state_bytes) = (OpNumber(0), self.durability.view(), bytes.len() as u64);
-        let header =
-            SnapshotHeader { op, hash: Hash(0), timestamp: 0, protocol_bytes: 0, state_bytes, digest: 0 };
+        let header = SnapshotHeader {
+            op,
+            hash: Hash(0),
+            timestamp: 0,
+            protocol_bytes: 0,
+            state_bytes,
+            digest: 0,
+        };
         let part = Part::Snapshot(Piece { header, offset: 0, bytes: bytes.into() });
         let body = NewState { view, nonce, normal: false, start_op: op, commit: op, part };
         self.host_message(Body::NewState(Box::new(body)))

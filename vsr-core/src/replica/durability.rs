@@ -86,7 +86,14 @@ impl Durability {
             log_view,
             op,
         };
-        Self { boot, sequence: 0, durable, in_flight: VecDeque::new(), dirty: Dirty::default(), formation }
+        Self {
+            boot,
+            sequence: 0,
+            durable,
+            in_flight: VecDeque::new(),
+            dirty: Dirty::default(),
+            formation,
+        }
     }
 
     /// Returns the random id of this start of the replica.
@@ -136,7 +143,11 @@ impl Durability {
     /// The op of the newest snapshot that is not durable yet.
     pub(crate) fn snapshot_in_flight(&self) -> OpNumber {
         let in_flight = self.in_flight.iter().filter_map(|write| write.snapshot.as_ref());
-        in_flight.chain(&self.dirty.snapshot).map(|snapshot| snapshot.op()).max().unwrap_or_default()
+        in_flight
+            .chain(&self.dirty.snapshot)
+            .map(|snapshot| snapshot.op())
+            .max()
+            .unwrap_or_default()
     }
 
     pub(crate) fn record_changed(&mut self) {
@@ -231,7 +242,8 @@ impl Replica {
         let log_view = (!matches!(self.mode, Mode::Recovering(_))).then_some(self.log_view);
         let Durability { boot, sequence, dirty, formation, .. } = &mut self.durability;
         *sequence += 1;
-        let Dirty { reset, snapshot, truncate_above, entries, trim_through, .. } = core::mem::take(dirty);
+        let Dirty { reset, snapshot, truncate_above, entries, trim_through, .. } =
+            core::mem::take(dirty);
         let write = InFlight {
             sequence: *sequence,
             state: Durable { formation: *formation, view: self.view, log_view, op: self.log.op() },
@@ -326,7 +338,8 @@ impl Replica {
 
     fn log_is_oversized(&self) -> bool {
         let limits = &self.config.limits;
-        let too_large = self.log.bytes() > limits.log_bytes_max && !self.mutated(Mutation::BoundByOpsAlone);
+        let too_large =
+            self.log.bytes() > limits.log_bytes_max && !self.mutated(Mutation::BoundByOpsAlone);
         self.log.op().0 - self.log.base().0 > limits.log_ops_max || too_large
     }
 
@@ -366,7 +379,11 @@ impl Replica {
 
     /// Returns how much of its own log the primary counts towards a quorum.
     pub(super) fn own_acknowledgement(&self) -> OpNumber {
-        if self.mutated(Mutation::OwnVoteBeforePersisted) { self.log.op() } else { self.durability.op() }
+        if self.mutated(Mutation::OwnVoteBeforePersisted) {
+            self.log.op()
+        } else {
+            self.durability.op()
+        }
     }
 
     fn record(&self) -> Record {

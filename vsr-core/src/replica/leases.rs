@@ -41,7 +41,8 @@ impl Replica {
     pub(super) fn hold_lease(&mut self, asked_at: Time) {
         let (lease, now) = (self.lease(), self.now.monotonic);
         let from = if self.mutated(Mutation::LeaseFromAnswer) { now } else { asked_at };
-        let margin = if self.mutated(Mutation::LeaseToTheEnd) { Duration::ZERO } else { lease / 10 };
+        let margin =
+            if self.mutated(Mutation::LeaseToTheEnd) { Duration::ZERO } else { lease / 10 };
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.leased_until = primary.leased_until.max(from.after(lease - margin));
     }
@@ -51,7 +52,8 @@ impl Replica {
     pub(super) fn read_under_lease(&mut self) -> bool {
         let (now, floor, half) = (self.now.monotonic, self.commit, self.lease() / 2);
         let Mode::Primary(primary) = &self.mode else { return false };
-        let inherited = if self.mutated(Mutation::LeaseWithoutFloor) { OpNumber(0) } else { self.start_op };
+        let inherited =
+            if self.mutated(Mutation::LeaseWithoutFloor) { OpNumber(0) } else { self.start_op };
         if now >= primary.leased_until || primary.abdicated || floor < inherited {
             return false;
         }

@@ -64,19 +64,27 @@ impl Replica {
             return Err(Ignored::NoVote);
         }
         if matches!(self.mode, Mode::Recovering(_)) && !self.concerns_recovery(&message.body) {
-            if matches!(message.body, Body::StartViewChange) && self.mutated(Mutation::VoteWhileRecovering) {
+            if matches!(message.body, Body::StartViewChange)
+                && self.mutated(Mutation::VoteWhileRecovering)
+            {
                 self.cast_vote();
             }
             return Err(Ignored::Recovering);
         }
         match message.body {
-            Body::Prepare { entry, commit, beat } => self.on_prepare(sender, view, entry, commit, beat),
+            Body::Prepare { entry, commit, beat } => {
+                self.on_prepare(sender, view, entry, commit, beat)
+            }
             Body::PrepareOk { op, hash } => self.on_prepare_ok(sender, view, op, hash),
             Body::Bootstrap(body) => self.on_bootstrap(sender, message.incarnation, *body),
             Body::Request(run) => self.on_forwarded(sender, view, &run),
-            Body::Commit { commit, beat, pace, heard } => {
-                self.on_commit(sender, view, commit, beat, HeartbeatInfo { pace, heard: Some(heard) })
-            }
+            Body::Commit { commit, beat, pace, heard } => self.on_commit(
+                sender,
+                view,
+                commit,
+                beat,
+                HeartbeatInfo { pace, heard: Some(heard) },
+            ),
             Body::StartViewChange => self.on_start_view_change(sender, view),
             Body::DoViewChange(body) => self.on_do_view_change(sender, view, *body),
             Body::StartView(body) => self.on_start_view(sender, view, *body),
@@ -89,8 +97,12 @@ impl Replica {
             Body::RecoveryResponse(body) => self.on_recovery_response(sender, view, *body),
             Body::Probe { id } => self.on_probe(sender, view, id),
             Body::ProbeOk { id } => self.on_probe_ok(sender, view, id),
-            Body::ReadIndex { nonce, id, leased } => self.on_read_index(sender, view, nonce, id, leased),
-            Body::ReadIndexOk { nonce, id, index } => self.on_read_index_ok(sender, view, nonce, id, index),
+            Body::ReadIndex { nonce, id, leased } => {
+                self.on_read_index(sender, view, nonce, id, leased)
+            }
+            Body::ReadIndexOk { nonce, id, index } => {
+                self.on_read_index_ok(sender, view, nonce, id, index)
+            }
             Body::Wake => self.on_wake(view),
         }
     }
@@ -101,7 +113,8 @@ impl Replica {
 
     pub(super) fn send_to(&mut self, to: ReplicaId, body: Body) {
         assert!(
-            self.durability.view() >= self.view || self.mutated(Mutation::DoViewChangeBeforePersisted),
+            self.durability.view() >= self.view
+                || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
         );
         let message = Message {

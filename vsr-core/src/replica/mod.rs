@@ -23,8 +23,8 @@ use crate::{
     effect::Effect,
     event::Event,
     id::{
-        ClientId, EpochNumber, Hash, Incarnation, Now, OpNumber, ReplicaId, RequestNumber, SessionId,
-        StageId, ViewNumber,
+        ClientId, EpochNumber, Hash, Incarnation, Now, OpNumber, ReplicaId, RequestNumber,
+        SessionId, StageId, ViewNumber,
     },
     input::{Input, LogState, Restored},
     log::{Log, Point},
@@ -70,7 +70,9 @@ use readiness::Following;
 pub use readiness::Unready;
 use reads::Reads;
 use reconfiguration::{epochs::Roles, membership_gossip::Gossip, versions::Activation};
-use repair::{catch_up::Served, recovery::Recovering, snapshot_receive::Incoming, transfer::Transfer};
+use repair::{
+    catch_up::Served, recovery::Recovering, snapshot_receive::Incoming, transfer::Transfer,
+};
 pub use status::Status;
 
 /// One replica of a group.
@@ -190,8 +192,11 @@ impl Replica {
         // The remainder of a lost log cannot be trusted.
         let rolled_back = repair::rollback::is_rolled_back(&restored);
         let lost = restored.log == LogState::Lost || rolled_back;
-        let restored =
-            if lost { Restored { record: restored.record, ..Restored::default() } } else { restored };
+        let restored = if lost {
+            Restored { record: restored.record, ..Restored::default() }
+        } else {
+            restored
+        };
         let record = match restored.record {
             Some(record) => check_record(&mut config, record)?,
             None => Record {
@@ -214,10 +219,16 @@ impl Replica {
         let since = record.membership.as_ref().map_or(OpNumber(0), |it| it.since);
         let commit = restored.commit.max(base.op).max(if lost { OpNumber(0) } else { since });
         if commit > log.op() {
-            return Err(StartError::Broken { at: commit, what: "the commit-number is above the log" });
+            return Err(StartError::Broken {
+                at: commit,
+                what: "the commit-number is above the log",
+            });
         }
         if log.point_at(commit).is_none() {
-            return Err(StartError::Broken { at: commit, what: "the commit-number is inside an entry" });
+            return Err(StartError::Broken {
+                at: commit,
+                what: "the commit-number is inside an entry",
+            });
         }
         if !record.formed && (commit > OpNumber(0) || log.op() > OpNumber(0)) {
             return Err(StartError::Broken {
@@ -298,8 +309,9 @@ impl Replica {
         }
         // It may have granted a lease just before it went down, unless it was the primary.
         let by_view = replica.mutated(Mutation::ExemptPrimaryToBe);
-        let led = log_view
-            .is_some_and(|view| replica.primary_of(if by_view { replica.view } else { view }) == roles.me);
+        let led = log_view.is_some_and(|view| {
+            replica.primary_of(if by_view { replica.view } else { view }) == roles.me
+        });
         if formation == Formation::Formed && !led && !replica.mutated(Mutation::ForgetLease) {
             replica.grant_lease();
         }
@@ -327,7 +339,12 @@ impl Replica {
     ///
     /// # Panics
     /// Panics in the same cases as [`step`](Self::step).
-    pub fn step_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>, effects: &mut Vec<Effect>) {
+    pub fn step_all(
+        &mut self,
+        now: Now,
+        inputs: impl IntoIterator<Item = Input>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.within(now, effects, |replica| {
             for input in inputs {
                 replica.postpone_repeat_if_idle();
@@ -382,11 +399,18 @@ impl Replica {
     /// Returns the session table's answer to a request, or `None` if its outcome is not decided yet.
     /// `checksum` is the checksum of its operation.
     #[must_use]
-    pub fn answer_for(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Option<Answer> {
+    pub fn answer_for(
+        &self,
+        session: SessionId,
+        request: RequestNumber,
+        checksum: u64,
+    ) -> Option<Answer> {
         match self.sessions.lookup(session, request, checksum) {
             Lookup::New | Lookup::Pending => None,
             // Registered by an operation that was not applied here yet, or evicted.
-            Lookup::NoSession => (session.number <= self.commits.last_applied()).then_some(Answer::Evicted),
+            Lookup::NoSession => {
+                (session.number <= self.commits.last_applied()).then_some(Answer::Evicted)
+            }
             Lookup::Reply(reply) => Some(Answer::Reply(reply)),
             Lookup::Gone => Some(Answer::ReplyGone),
             Lookup::Conflict if self.mutated(Mutation::AnswerConflicts) => Some(Answer::ReplyGone),
@@ -413,8 +437,14 @@ impl Replica {
     }
 
     fn within(&mut self, now: Now, effects: &mut Vec<Effect>, act: impl FnOnce(&mut Self)) {
-        assert!(!self.commits.owes_replies(), "all replies of a turn are handed in before the next input");
-        assert!(!self.digests.are_owed(), "all digests of a turn are handed in before the next input");
+        assert!(
+            !self.commits.owes_replies(),
+            "all replies of a turn are handed in before the next input"
+        );
+        assert!(
+            !self.digests.are_owed(),
+            "all digests of a turn are handed in before the next input"
+        );
         self.now = Now { monotonic: now.monotonic.max(self.now.monotonic), unix: now.unix };
         core::mem::swap(&mut self.out, effects);
         if !matches!(self.mode, Mode::Stopped) {

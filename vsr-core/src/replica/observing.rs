@@ -45,7 +45,8 @@ mod tests {
     fn effects(observed: bool) -> Vec<Effect> {
         let (now, mut effects, mut all) = (Now::default(), Vec::new(), Vec::new());
         let config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
-        let mut replica = Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
+        let mut replica =
+            Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
         replica.set_observed(observed);
         let origin = Origin::Register { client: ClientId(1) };
         for input in [Input::Timer, Input::Request(Request::new(origin, bytes::Bytes::new()))] {

@@ -83,7 +83,8 @@ impl Replica {
         let following = &mut self.following;
         following.heard_at = now;
         if following.view != Some(self.view) {
-            *following = Following { view: Some(self.view), until: target, late_at: now, ..*following };
+            *following =
+                Following { view: Some(self.view), until: target, late_at: now, ..*following };
         } else if applied >= following.until {
             following.until = target;
             following.late_at = now.after(self.config.heartbeat_timeout);
@@ -114,7 +115,8 @@ impl Replica {
         let is_recent = |time: Time| self.now.monotonic < time.after(patience);
         match &self.mode {
             Mode::Primary(primary) => {
-                let is_heard = |place: &usize| primary.progress[*place].heard.is_some_and(is_recent);
+                let is_heard =
+                    |place: &usize| primary.progress[*place].heard.is_some_and(is_recent);
                 let heard = 1 + self.other_voters().filter(is_heard).count();
                 2 * heard <= self.replicas() && !is_recent(self.timers.normal_since)
             }
@@ -137,10 +139,14 @@ impl Replica {
             Mode::Primary(primary) if primary.abdicated => return Some(Unready::Abdicated),
             Mode::Primary(primary) if !primary.announced => return Some(Unready::NoPrimary),
             Mode::Primary(_) if self.is_cut_off_while_paused() => return Some(Unready::Abdicated),
-            Mode::Backup(_) if self.is_cut_off_while_paused() => return Some(Unready::PrimarySilent),
+            Mode::Backup(_) if self.is_cut_off_while_paused() => {
+                return Some(Unready::PrimarySilent);
+            }
             // Reads wait until the view's initial log is applied.
             Mode::Primary(_) => applied < self.start_op,
-            Mode::Backup(_) if self.following.view != Some(self.view) || self.votes.has(self.roles.me) => {
+            Mode::Backup(_)
+                if self.following.view != Some(self.view) || self.votes.has(self.roles.me) =>
+            {
                 return Some(Unready::PrimarySilent);
             }
             Mode::Backup(_) if !self.following.is_heard => return Some(Unready::NotHeard),

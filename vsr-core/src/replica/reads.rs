@@ -124,7 +124,9 @@ impl Reads {
     /// Takes all reads that are not confirmed yet.
     fn take_unconfirmed(&mut self) -> impl Iterator<Item = Reader> + use<> {
         let rounds = core::mem::take(&mut self.rounds);
-        core::mem::take(&mut self.fresh).into_iter().chain(rounds.into_iter().flat_map(|round| round.readers))
+        core::mem::take(&mut self.fresh)
+            .into_iter()
+            .chain(rounds.into_iter().flat_map(|round| round.readers))
     }
 
     pub(crate) fn check(&self, view_is_open: bool) {
@@ -152,7 +154,9 @@ impl Replica {
         let served = match &self.mode {
             Mode::Primary(primary) => !primary.abdicated,
             Mode::Backup(_) => !self.leaving,
-            Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => false,
+            Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {
+                false
+            }
         };
         if served {
             self.reads.fresh.push(Reader {
@@ -192,20 +196,33 @@ impl Replica {
         let may_ask = match &self.mode {
             Mode::Primary(primary) => primary.announced && !primary.abdicated,
             Mode::Backup(_) => self.durability.view() >= self.view,
-            Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => false,
+            Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {
+                false
+            }
         };
-        if !may_ask || self.reads.fresh.is_empty() && !renews_lease || self.reads.rounds.len() >= ROUNDS_MAX {
+        if !may_ask
+            || self.reads.fresh.is_empty() && !renews_lease
+            || self.reads.rounds.len() >= ROUNDS_MAX
+        {
             return;
         }
         // Every answered operation is either committed in this view, or in the log that the view started
         // with.
-        let inherited = if self.mutated(Mutation::ReadWithoutFloor) { OpNumber(0) } else { self.start_op };
+        let inherited =
+            if self.mutated(Mutation::ReadWithoutFloor) { OpNumber(0) } else { self.start_op };
         let floor = self.commit.max(inherited);
         self.reads.last_round += 1;
         let (id, readers) = (self.reads.last_round, core::mem::take(&mut self.reads.fresh));
         let reads = readers.len();
-        let leased = readers.iter().all(|it| it.leased) && self.reads.rounds.iter().all(|it| it.leased);
-        self.reads.rounds.push_back(Round { id, asked_at: self.now.monotonic, leased, floor, readers });
+        let leased =
+            readers.iter().all(|it| it.leased) && self.reads.rounds.iter().all(|it| it.leased);
+        self.reads.rounds.push_back(Round {
+            id,
+            asked_at: self.now.monotonic,
+            leased,
+            floor,
+            readers,
+        });
         self.observe_step(Event::ReadsAsked { round: id, reads });
         self.send_round(id);
     }
@@ -213,7 +230,8 @@ impl Replica {
     /// A primary probes the voters that have not answered yet. A backup asks the primary for a read index.
     fn send_round(&mut self, id: u64) {
         if let Mode::Primary(primary) = &self.mode {
-            let missing: Vec<_> = self.other_voters().filter(|to| primary.probes.0[*to] < id).collect();
+            let missing: Vec<_> =
+                self.other_voters().filter(|to| primary.probes.0[*to] < id).collect();
             missing.into_iter().for_each(|to| self.send(to, Body::Probe { id }));
         } else {
             let (to, nonce) = (self.primary_of(self.view), self.read_nonce());
@@ -224,11 +242,20 @@ impl Replica {
 
     /// Distinguishes this boot's rounds from earlier ones, whose responses may still be in flight.
     fn read_nonce(&self) -> Nonce {
-        if self.mutated(Mutation::ReadIndexAcrossBoots) { Nonce(0) } else { Nonce(self.durability.boot()) }
+        if self.mutated(Mutation::ReadIndexAcrossBoots) {
+            Nonce(0)
+        } else {
+            Nonce(self.durability.boot())
+        }
     }
 
     /// Answered at the end of the turn, if this replica is normal in exactly that view then.
-    pub(super) fn on_probe(&mut self, from: usize, view: ViewNumber, id: u64) -> Result<(), Ignored> {
+    pub(super) fn on_probe(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        id: u64,
+    ) -> Result<(), Ignored> {
         if from != self.primary_of(view) {
             return Err(Ignored::NotFromPrimary);
         }
@@ -263,7 +290,12 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_probe_ok(&mut self, from: usize, view: ViewNumber, id: u64) -> Result<(), Ignored> {
+    pub(super) fn on_probe_ok(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        id: u64,
+    ) -> Result<(), Ignored> {
         let any_view = self.mutated(Mutation::ProbeAcrossViews);
         if view < self.view && !any_view {
             return Err(Ignored::OldView);
@@ -359,11 +391,17 @@ impl Replica {
         if self.mutated(Mutation::ReadWithoutQuorum) {
             confirmed = u64::MAX;
         }
-        let asked_at =
-            self.reads.rounds.iter().take_while(|it| it.id <= confirmed).last().map(|it| it.asked_at);
+        let asked_at = self
+            .reads
+            .rounds
+            .iter()
+            .take_while(|it| it.id <= confirmed)
+            .last()
+            .map(|it| it.asked_at);
         asked_at.into_iter().for_each(|asked_at| self.hold_lease(asked_at));
         let commit = self.commit;
-        while let Some(round) = self.reads.take_round(|round| round.id <= confirmed && round.floor <= commit)
+        while let Some(round) =
+            self.reads.take_round(|round| round.id <= confirmed && round.floor <= commit)
         {
             round.readers.into_iter().for_each(|reader| self.give_index(reader, round.floor));
         }
@@ -372,7 +410,9 @@ impl Replica {
     pub(super) fn give_index(&mut self, reader: Reader, index: OpNumber) {
         match reader.source {
             ReadSource::Own(id) => drop(self.reads.indexed.insert((index, id), reader.since)),
-            ReadSource::Backup { from, nonce, id } => self.send(from, Body::ReadIndexOk { nonce, id, index }),
+            ReadSource::Backup { from, nonce, id } => {
+                self.send(from, Body::ReadIndexOk { nonce, id, index })
+            }
         }
     }
 

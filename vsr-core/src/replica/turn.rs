@@ -89,7 +89,9 @@ impl Replica {
                 self.ends_epoch || !self.durability.is_clean()
             }
             // The primary cannot commit before the backups respond.
-            Mode::Primary(_) if views_are_durable && self.replicas() > 1 => !self.durability.is_clean(),
+            Mode::Primary(_) if views_are_durable && self.replicas() > 1 => {
+                !self.durability.is_clean()
+            }
             _ => true,
         };
         self.write_last_if_mutated();

@@ -61,7 +61,10 @@ impl Network for Switch {
         tasks.spawn(switch(output, self.inputs.clone()));
         let (to, mut input) = mpsc::channel(PEERS_MAX);
         let me = id.0 as usize;
-        self.inputs.lock().expect("the lock is not poisoned").insert(self.names[me].to_string(), to);
+        self.inputs
+            .lock()
+            .expect("the lock is not poisoned")
+            .insert(self.names[me].to_string(), to);
         tasks.spawn(async move {
             while let Some(line) = input.recv().await {
                 let envelope = Envelope::parse(&line).expect("a node writes messages");

@@ -28,7 +28,9 @@ impl Envelope {
         let mut message: Value = serde_json::from_slice(line).map_err(NoMessage::NotJson)?;
         let mut field = |name| message.get_mut(name).map(Value::take);
         let Some(Value::String(src)) = field("src") else { return Err(NoMessage::Without("src")) };
-        let Some(Value::String(dest)) = field("dest") else { return Err(NoMessage::Without("dest")) };
+        let Some(Value::String(dest)) = field("dest") else {
+            return Err(NoMessage::Without("dest"));
+        };
         // A missing body has no type, so the sender receives an error.
         let body = match field("body") {
             Some(Value::Object(body)) => body,

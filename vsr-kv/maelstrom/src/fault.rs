@@ -51,7 +51,10 @@ impl Fault {
     }
 
     pub(super) fn not_yet() -> Self {
-        Self::new(Code::TemporarilyUnavailable, "this node has not been initialised: send \"init\" first")
+        Self::new(
+            Code::TemporarilyUnavailable,
+            "this node has not been initialised: send \"init\" first",
+        )
     }
 
     pub(super) fn overloaded() -> Self {
@@ -60,7 +63,10 @@ impl Fault {
 
     /// The replica stopped while the request was in flight.
     pub(super) fn replica_ended() -> Self {
-        Self::new(Code::Crash, "the replica has stopped; whether the request was executed is unknown")
+        Self::new(
+            Code::Crash,
+            "the replica has stopped; whether the request was executed is unknown",
+        )
     }
 }
 
@@ -68,9 +74,10 @@ impl From<RequestError> for Fault {
     /// Uses a definite code only if the request was certainly not executed and never will be.
     fn from(error: RequestError) -> Self {
         let code = match (error.outcome(), &error) {
-            (Outcome::Unknown, RequestError::Deadline { .. } | RequestError::ReplicaFailed { .. }) => {
-                Code::Timeout
-            }
+            (
+                Outcome::Unknown,
+                RequestError::Deadline { .. } | RequestError::ReplicaFailed { .. },
+            ) => Code::Timeout,
             (Outcome::Unknown, _) => Code::Crash,
             (Outcome::NotExecuted, RequestError::TooLarge { .. }) => Code::Malformed,
             (Outcome::NotExecuted, error) if error.is_retryable() => Code::TemporarilyUnavailable,

@@ -66,7 +66,8 @@ mod tests {
     #[tokio::test]
     async fn lines_end_with_their_end_or_with_the_input() {
         for buffer in [1, 2, 100] {
-            let input = BufReader::with_capacity(buffer, &b"ab\n\nabcd\nabcde\n\xff\nabcdefghijk\nx"[..]);
+            let input =
+                BufReader::with_capacity(buffer, &b"ab\n\nabcd\nabcde\n\xff\nabcdefghijk\nx"[..]);
             let mut lines = Lines::new(input, 4);
             let mut got = Vec::new();
             while let Some(line) = lines.next().await.expect("memory has no errors") {

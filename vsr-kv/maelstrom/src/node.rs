@@ -109,7 +109,10 @@ async fn ended(member: Option<&Member>) -> ReplicaError {
 
 impl Node {
     /// Handles lines until the input ends or the replica stops.
-    async fn serve(&mut self, mut lines: Lines<impl AsyncBufRead + Unpin>) -> Result<(), NodeError> {
+    async fn serve(
+        &mut self,
+        mut lines: Lines<impl AsyncBufRead + Unpin>,
+    ) -> Result<(), NodeError> {
         loop {
             let line = tokio::select! {
                 biased;
@@ -142,7 +145,9 @@ impl Node {
         let place = place(&self.answers).ok_or_else(Fault::overloaded);
         let answered = match (Request::parse(envelope.body), &mut self.member) {
             (Err(fault), _) => Err(fault),
-            (Ok(Request::Init(init)), _) => self.init(init).await.map(|()| json!({ "type": "init_ok" })),
+            (Ok(Request::Init(init)), _) => {
+                self.init(init).await.map(|()| json!({ "type": "init_ok" }))
+            }
             (Ok(_), None) => Err(Fault::not_yet()),
             (Ok(Request::Echo(echo)), Some(_)) => Ok(json!({ "type": "echo_ok", "echo": echo })),
             (Ok(Request::Read(key)), Some(member)) => match place {
@@ -171,7 +176,9 @@ impl Node {
         let from = member.init.node_ids.iter().position(|id| id == src);
         match (from, peer_message(body)) {
             (_, Err(error)) => warn!(src, error = %&error, "ignored an invalid peer message"),
-            (Some(from), Ok(message)) if message.from.0 as usize == from => member.handle.deliver(message),
+            (Some(from), Ok(message)) if message.from.0 as usize == from => {
+                member.handle.deliver(message)
+            }
             (_, Ok(message)) => {
                 warn!(src, from = %message.from, "ignored a peer message with a wrong sender")
             }
@@ -181,17 +188,20 @@ impl Node {
     /// Starts the replica. A repeated `init` with the same names has no effect.
     async fn init(&mut self, init: Init) -> Result<(), Fault> {
         if let Some(member) = &self.member {
-            let text =
-                format!("this node is already {:?} of {:?}", member.init.node_id, member.init.node_ids);
+            let text = format!(
+                "this node is already {:?} of {:?}",
+                member.init.node_id, member.init.node_ids
+            );
             return if member.init == init { Ok(()) } else { Err(Fault::new(Code::Abort, text)) };
         }
         let names: Arc<[Arc<str>]> = init.node_ids.iter().map(|id| id.as_str().into()).collect();
         let ids = (0..).map(ReplicaId).take(names.len());
         let pending = PendingRequests::default();
-        let mut builder = ReplicaBuilder::new(ReplicaId(init.index as u32), ids, Registers::default())
-            .config(self.config.clone())
-            .transport(Peers { names, me: init.index, sender: self.peers.clone() })
-            .replies(pending.clone());
+        let mut builder =
+            ReplicaBuilder::new(ReplicaId(init.index as u32), ids, Registers::default())
+                .config(self.config.clone())
+                .transport(Peers { names, me: init.index, sender: self.peers.clone() })
+                .replies(pending.clone());
         if let Some(data) = &self.data {
             builder = builder.data_dir(data.join(format!("replica-{}", init.index)));
         }
@@ -199,7 +209,8 @@ impl Node {
             ReplicaError::Config(_) | ReplicaError::Start(_) => Fault::malformed(error.to_string()),
             error => Fault::new(Code::Crash, error.to_string()),
         })?;
-        self.member = Some(Member { init, reader: handle.client(), handle, reads: JoinSet::new(), pending });
+        self.member =
+            Some(Member { init, reader: handle.client(), handle, reads: JoinSet::new(), pending });
         Ok(())
     }
 }

@@ -46,12 +46,15 @@ impl Request {
                 value: field("value")?.into(),
             })),
             "cas" => {
-                let (key, from, to) = (field("key")?.into(), field("from")?.into(), field("to")?.into());
+                let (key, from, to) =
+                    (field("key")?.into(), field("from")?.into(), field("to")?.into());
                 let create = match body.get("create_if_not_exists") {
                     None => false,
                     Some(Value::Bool(create)) => *create,
                     Some(_) => {
-                        return Err(Fault::malformed("\"create_if_not_exists\" is neither true nor false"));
+                        return Err(Fault::malformed(
+                            "\"create_if_not_exists\" is neither true nor false",
+                        ));
                     }
                 };
                 Ok(Self::Change(Operation::Cas { key, from, to, create }))
@@ -72,7 +75,9 @@ impl Init {
             .iter()
             .position(|id| *id == node_id)
             .ok_or_else(|| Fault::malformed(format!("{node_id:?} is not among \"node_ids\"")))?;
-        if let Some(twice) = node_ids.iter().enumerate().find(|(at, id)| node_ids[..*at].contains(id)) {
+        if let Some(twice) =
+            node_ids.iter().enumerate().find(|(at, id)| node_ids[..*at].contains(id))
+        {
             return Err(Fault::malformed(format!("{:?} appears twice in \"node_ids\"", twice.1)));
         }
         Ok(Self { node_id, node_ids, index })
@@ -95,14 +100,17 @@ mod tests {
 
     #[test]
     fn requests_hold_any_json() {
-        for value in [json!(null), json!(false), json!(0), json!(""), json!([1, {"b": 2, "a": [null]}])] {
+        for value in
+            [json!(null), json!(false), json!(0), json!(""), json!([1, {"b": 2, "a": [null]}])]
+        {
             let read = parse(json!({ "type": "read", "key": value }));
             assert_eq!(read, Ok(Request::Read(json(value.clone()))));
-            let write = parse(json!({ "type": "write", "msg_id": 1, "key": value, "value": value }));
-            let operation = Operation::Write { key: json(value.clone()), value: json(value.clone()) };
+            let write =
+                parse(json!({ "type": "write", "msg_id": 1, "key": value, "value": value }));
+            let operation =
+                Operation::Write { key: json(value.clone()), value: json(value.clone()) };
             assert_eq!(write, Ok(Request::Change(operation)));
-            let cas =
-                json!({ "type": "cas", "key": 0, "from": value, "to": value, "create_if_not_exists": true });
+            let cas = json!({ "type": "cas", "key": 0, "from": value, "to": value, "create_if_not_exists": true });
             let operation = Operation::Cas {
                 key: json(json!(0)),
                 from: json(value.clone()),
@@ -123,7 +131,10 @@ mod tests {
             (json!({ "type": "read", "key": 1, "msg_id": 1.5 }), "msg_id"),
             (json!({ "type": "write", "key": 1 }), "value"),
             (json!({ "type": "cas", "key": 1, "from": 1 }), "to"),
-            (json!({ "type": "cas", "key": 1, "from": 1, "to": 2, "create_if_not_exists": 1 }), "create"),
+            (
+                json!({ "type": "cas", "key": 1, "from": 1, "to": 2, "create_if_not_exists": 1 }),
+                "create",
+            ),
             (json!({ "type": "echo" }), "echo"),
             (json!({ "type": "init", "node_id": 1, "node_ids": ["n1"] }), "node_id"),
             (json!({ "type": "init", "node_id": "n1", "node_ids": "n1" }), "node_ids"),

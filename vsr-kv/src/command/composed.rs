@@ -41,7 +41,8 @@ pub(super) fn set_many_if_missing(words: &[Bytes], draft: &mut Draft<'_>) -> Com
 /// Copies the source's value and expiry to the target. Returns `None` if the source does not exist.
 fn duplicate(source: &Bytes, target: &Bytes, draft: &mut Draft<'_>) -> Result<Option<()>, Stop> {
     let Some(value) = get(source, draft)? else { return Ok(None) };
-    let end = draft.execute(Operation::ExpiryTime { key: source.clone(), unit: TimeUnit::Milliseconds })?;
+    let end = draft
+        .execute(Operation::ExpiryTime { key: source.clone(), unit: TimeUnit::Milliseconds })?;
     let end = match end {
         Reply::Int(at) if at >= 0 => Some(at),
         _ => None,
@@ -102,7 +103,8 @@ pub(super) fn copy(words: &[Bytes], draft: &mut Draft<'_>) -> Composed {
 }
 
 pub(super) fn get_range(words: &[Bytes], draft: &mut Draft<'_>) -> Composed {
-    let (start, end) = (integer(&words[2]).map_err(Stop::Failed)?, integer(&words[3]).map_err(Stop::Failed)?);
+    let (start, end) =
+        (integer(&words[2]).map_err(Stop::Failed)?, integer(&words[3]).map_err(Stop::Failed)?);
     let value = get(&words[1], draft)?.unwrap_or_default();
     if start < 0 && end < 0 && start > end {
         return Ok(Reply::Bulk(Bytes::new()));

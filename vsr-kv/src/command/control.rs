@@ -32,7 +32,8 @@ pub(super) fn partition(words: &[Bytes]) -> Result<Control, ErrorText> {
     let mut named = Vec::new();
     let mut groups = Vec::new();
     for word in &words[1..] {
-        let group = word.split(|byte| *byte == b',').map(replica).collect::<Result<Vec<u64>, _>>()?;
+        let group =
+            word.split(|byte| *byte == b',').map(replica).collect::<Result<Vec<u64>, _>>()?;
         for id in &group {
             if named.contains(id) {
                 return Err(format!("ERR replica {id} is named twice").into());
@@ -52,7 +53,8 @@ fn address(word: &[u8]) -> Result<String, ErrorText> {
     match check_address(&text) {
         Ok(()) => Ok(text.to_string()),
         Err(what) => {
-            Err(format!("ERR '{text}' is not a HOST:PORT address such as 10.0.0.4:7400: {what}").into())
+            Err(format!("ERR '{text}' is not a HOST:PORT address such as 10.0.0.4:7400: {what}")
+                .into())
         }
     }
 }

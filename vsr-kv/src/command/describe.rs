@@ -33,7 +33,10 @@ pub(crate) fn command(words: &[Bytes], writer: &mut Writer<'_>) -> Result<(), Er
             keys.into_iter().for_each(|key| writer.bulk(key));
         }
         b"INFO" | b"DOCS" if named.len() > NAMES_MAX => {
-            return Err(format!("ERR COMMAND INFO and COMMAND DOCS take at most {NAMES_MAX} names").into());
+            return Err(format!(
+                "ERR COMMAND INFO and COMMAND DOCS take at most {NAMES_MAX} names"
+            )
+            .into());
         }
         b"INFO" if named.is_empty() => {
             writer.array(TABLE.len());
@@ -72,7 +75,9 @@ fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
                 || [&b"MODULE"[..], b"ACLCAT"].iter().any(|known| what.eq_ignore_ascii_case(known));
             if is_known {
                 let wanted = listing::pattern(wanted)?.to_ascii_lowercase();
-                return Ok(move |row: &&Command| is_pattern && glob::matches(&wanted, row.name.as_bytes()));
+                return Ok(move |row: &&Command| {
+                    is_pattern && glob::matches(&wanted, row.name.as_bytes())
+                });
             }
             Err(SYNTAX.into())
         }

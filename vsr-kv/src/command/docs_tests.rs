@@ -15,7 +15,8 @@ const END: &str = "<!-- End of the rows. -->\n";
 
 /// Returns the operation for the shortest request of a command.
 fn sample(row: &Command) -> Operation {
-    parse(&format!("{}{}", row.name, " 1".repeat(row.arity.unsigned_abs() as usize - 1))).expect(row.name)
+    parse(&format!("{}{}", row.name, " 1".repeat(row.arity.unsigned_abs() as usize - 1)))
+        .expect(row.name)
 }
 
 fn answered_by(row: &Command) -> &'static str {
@@ -66,7 +67,10 @@ fn the_page_has_every_command_as_the_table_says() {
     if env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&path, &wanted).expect("docs/vsr-kv.md can be written");
     } else {
-        assert!(page == wanted, "docs/vsr-kv.md is out of date: run this test with UPDATE_EXPECT=1");
+        assert!(
+            page == wanted,
+            "docs/vsr-kv.md is out of date: run this test with UPDATE_EXPECT=1"
+        );
     }
 }
 
@@ -93,7 +97,8 @@ fn changes(row: &Command, present: &[&str]) -> usize {
 #[test]
 fn flags_say_whether_composed_commands_change_anything() {
     for row in TABLE.iter().filter(|row| matches!(row.run, Handler::Composed(_))) {
-        let writes = [&[][..], &["1"], &["1", "2"]].into_iter().any(|present| changes(row, present) > 0);
+        let writes =
+            [&[][..], &["1"], &["1", "2"]].into_iter().any(|present| changes(row, present) > 0);
         assert_eq!(row.flags.contains(&"write"), writes, "{}", row.name);
         assert_eq!(row.flags.contains(&"readonly"), !writes, "{}", row.name);
     }

@@ -41,11 +41,12 @@ impl KeyState {
             Reply::Bulk(value) => Some(value),
             _ => None,
         };
-        let deadline =
-            match store.read(&Operation::ExpiryTime { key: key.clone(), unit: TimeUnit::Milliseconds }) {
-                Reply::Int(at) => u64::try_from(at).ok(),
-                _ => None,
-            };
+        let deadline = match store
+            .read(&Operation::ExpiryTime { key: key.clone(), unit: TimeUnit::Milliseconds })
+        {
+            Reply::Int(at) => u64::try_from(at).ok(),
+            _ => None,
+        };
         Self { value, deadline, version: store.version(key) }
     }
 }
@@ -178,7 +179,12 @@ impl<'a> Draft<'a> {
     }
 
     /// Sets a key with the given deadline.
-    pub(crate) fn set_until(&mut self, key: Bytes, value: Bytes, deadline: Option<i64>) -> Result<(), Stop> {
+    pub(crate) fn set_until(
+        &mut self,
+        key: Bytes,
+        value: Bytes,
+        deadline: Option<i64>,
+    ) -> Result<(), Stop> {
         self.load(&[&key])?;
         self.has_set_ends |= deadline.is_some();
         let expiry = deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at)));
@@ -212,7 +218,8 @@ impl<'a> Draft<'a> {
             return Err(Stop::Refused(text.into()));
         }
         if let Some(value) = &seen.value {
-            let expiry = seen.deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at.cast_signed())));
+            let expiry =
+                seen.deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at.cast_signed())));
             let (key, value, condition) = (key.clone(), value.clone(), Condition::Always);
             self.apply(&Operation::Set { key, value, condition, get: false, expiry });
         }
@@ -249,8 +256,11 @@ impl<'a> Draft<'a> {
     /// Returns whether the reply depends on the log's time. A TTL that this draft has set does not, because
     /// it is relative.
     fn needs_time(&self, operation: &Operation, touched: &[&Bytes]) -> bool {
-        let ends =
-            || touched.iter().any(|key| self.keys.get(*key).is_some_and(|seen| seen.deadline.is_some()));
+        let ends = || {
+            touched
+                .iter()
+                .any(|key| self.keys.get(*key).is_some_and(|seen| seen.deadline.is_some()))
+        };
         match operation {
             Operation::TimeToLive { .. } => self.has_set_ends || ends(),
             Operation::ExpiryTime { .. } => !self.changes.is_empty(),

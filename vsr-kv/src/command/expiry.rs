@@ -69,7 +69,9 @@ pub(super) fn set(words: &[Bytes]) -> Parsed {
             b"NX" if condition != Condition::Present => condition = Condition::Missing,
             b"XX" if condition != Condition::Missing => condition = Condition::Present,
             b"GET" => get = true,
-            b"KEEPTTL" if expiry.is_none_or(|known| known == Expiry::Keep) => expiry = Some(Expiry::Keep),
+            b"KEEPTTL" if expiry.is_none_or(|known| known == Expiry::Keep) => {
+                expiry = Some(Expiry::Keep)
+            }
             name if is_time(name) && expiry.is_none() && !rest.is_empty() => {
                 expiry = Some(option(name, &rest[0], b"set")?);
                 rest = &rest[1..];
@@ -129,9 +131,13 @@ fn condition(options: &[Bytes]) -> Result<ExpiryCondition, ErrorText> {
         }
     }
     match (missing, present, later, sooner) {
-        (false, _, true, true) => Err("ERR GT and LT options at the same time are not compatible".into()),
+        (false, _, true, true) => {
+            Err("ERR GT and LT options at the same time are not compatible".into())
+        }
         (true, false, false, false) => Ok(ExpiryCondition::Missing),
-        (true, ..) => Err("ERR NX and XX, GT or LT options at the same time are not compatible".into()),
+        (true, ..) => {
+            Err("ERR NX and XX, GT or LT options at the same time are not compatible".into())
+        }
         (false, false, false, false) => Ok(ExpiryCondition::Always),
         (false, true, false, false) => Ok(ExpiryCondition::Present),
         (false, _, true, false) => Ok(ExpiryCondition::Later),
@@ -181,9 +187,16 @@ mod tests {
         assert_eq!(parse("SETEX k 10 v"), until(When::In(10_000)));
         assert_eq!(parse("psetex k 10 v"), until(When::In(10)));
         assert_eq!(parse("GETSET k v"), plain(Condition::Always, true));
-        for line in
-            ["NX XX", "BLA", "EX", "EX 1 PX 1", "KEEPTTL EX 1", "EX 1 KEEPTTL", "EX 1 EX 1", "PERSIST"]
-        {
+        for line in [
+            "NX XX",
+            "BLA",
+            "EX",
+            "EX 1 PX 1",
+            "KEEPTTL EX 1",
+            "EX 1 KEEPTTL",
+            "EX 1 EX 1",
+            "PERSIST",
+        ] {
             assert_eq!(refused(&format!("SET k v {line}")), SYNTAX, "{line}");
         }
     }
@@ -204,9 +217,15 @@ mod tests {
             ("PEXPIRE k 9223372036854775807", "pexpire"),
             ("EXPIREAT k 9223372036854776", "expireat"),
         ] {
-            assert_eq!(refused(line), format!("ERR invalid expire time in '{command}' command"), "{line}");
+            assert_eq!(
+                refused(line),
+                format!("ERR invalid expire time in '{command}' command"),
+                "{line}"
+            );
         }
-        for line in ["SET k v EX x", "EXPIRE k 1.5", "PEXPIREAT k 9223372036854775808", "SETEX k x v"] {
+        for line in
+            ["SET k v EX x", "EXPIRE k 1.5", "PEXPIREAT k 9223372036854775808", "SETEX k x v"]
+        {
             assert_eq!(refused(line), "ERR value is not an integer or out of range", "{line}");
         }
     }
@@ -245,8 +264,17 @@ mod tests {
         }
         let (seconds, milliseconds) = (TimeUnit::Seconds, TimeUnit::Milliseconds);
         assert_eq!(parse("TTL k"), Ok(Operation::TimeToLive { key: "k".into(), unit: seconds }));
-        assert_eq!(parse("pttl k"), Ok(Operation::TimeToLive { key: "k".into(), unit: milliseconds }));
-        assert_eq!(parse("EXPIRETIME k"), Ok(Operation::ExpiryTime { key: "k".into(), unit: seconds }));
-        assert_eq!(parse("PEXPIRETIME k"), Ok(Operation::ExpiryTime { key: "k".into(), unit: milliseconds }));
+        assert_eq!(
+            parse("pttl k"),
+            Ok(Operation::TimeToLive { key: "k".into(), unit: milliseconds })
+        );
+        assert_eq!(
+            parse("EXPIRETIME k"),
+            Ok(Operation::ExpiryTime { key: "k".into(), unit: seconds })
+        );
+        assert_eq!(
+            parse("PEXPIRETIME k"),
+            Ok(Operation::ExpiryTime { key: "k".into(), unit: milliseconds })
+        );
     }
 }

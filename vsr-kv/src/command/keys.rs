@@ -18,7 +18,13 @@ pub(super) fn get(words: &[Bytes]) -> Parsed {
 
 pub(super) fn get_set(words: &[Bytes]) -> Parsed {
     let (key, value) = (words[1].clone(), words[2].clone());
-    Ok(Operation::Set { key, value, condition: Condition::Always, get: true, expiry: Expiry::Clear })
+    Ok(Operation::Set {
+        key,
+        value,
+        condition: Condition::Always,
+        get: true,
+        expiry: Expiry::Clear,
+    })
 }
 
 pub(super) fn set_if_missing(words: &[Bytes]) -> Parsed {
@@ -92,7 +98,11 @@ pub(super) fn flush(words: &[Bytes]) -> Parsed {
 }
 
 pub(super) fn compare_and_set(words: &[Bytes]) -> Parsed {
-    Ok(Operation::CompareAndSet { key: words[1].clone(), old: words[2].clone(), new: words[3].clone() })
+    Ok(Operation::CompareAndSet {
+        key: words[1].clone(),
+        old: words[2].clone(),
+        new: words[3].clone(),
+    })
 }
 
 #[cfg(test)]
@@ -104,8 +114,14 @@ mod tests {
     fn numbers_and_counts() {
         assert_eq!(parse("DECRBY n 5"), Ok(Operation::Add { key: "n".into(), delta: -5 }));
         assert_eq!(parse("INCRBY n x"), Err("ERR value is not an integer or out of range".into()));
-        assert_eq!(parse("DECRBY n -9223372036854775808"), Err("ERR decrement would overflow".into()));
-        assert_eq!(parse("MSET a 1 b"), Err("ERR wrong number of arguments for 'mset' command".into()));
+        assert_eq!(
+            parse("DECRBY n -9223372036854775808"),
+            Err("ERR decrement would overflow".into())
+        );
+        assert_eq!(
+            parse("MSET a 1 b"),
+            Err("ERR wrong number of arguments for 'mset' command".into())
+        );
         assert_eq!(parse("FLUSHDB async"), Ok(Operation::Flush));
         assert_eq!(parse("FLUSHALL sync"), Ok(Operation::Flush));
         assert_eq!(parse("FLUSHDB now"), Err(SYNTAX.into()));

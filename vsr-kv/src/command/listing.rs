@@ -65,7 +65,10 @@ mod tests {
         assert_eq!(parse("SCAN 0"), scan(0, COUNT, None, true));
         assert_eq!(parse("scan 7 match a* count 100"), scan(7, 100, Some("a*"), true));
         assert_eq!(parse("SCAN 0 TYPE hash"), scan(0, COUNT, None, false));
-        assert_eq!(parse("SCAN 18446744073709551615 TYPE STRING"), scan(u64::MAX, COUNT, None, true));
+        assert_eq!(
+            parse("SCAN 18446744073709551615 TYPE STRING"),
+            scan(u64::MAX, COUNT, None, true)
+        );
         for (line, error) in [
             ("SCAN x", "ERR invalid cursor"),
             ("SCAN -1", "ERR invalid cursor"),
@@ -77,7 +80,10 @@ mod tests {
             assert_eq!(parse(line), Err(error.into()), "{line}");
         }
         let long = "a".repeat(PATTERN_BYTES_MAX + 1);
-        assert!(parse(&format!("KEYS {long}")).is_err() && parse(&format!("SCAN 0 MATCH {long}")).is_err());
+        assert!(
+            parse(&format!("KEYS {long}")).is_err()
+                && parse(&format!("SCAN 0 MATCH {long}")).is_err()
+        );
     }
 
     #[test]

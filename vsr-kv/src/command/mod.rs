@@ -110,7 +110,8 @@ const fn row(
 }
 
 use Handler::{
-    Composed, Control as Group, Local as Here, Order as Members, Script, Store, Transaction as Steps,
+    Composed, Control as Group, Local as Here, Order as Members, Script, Store,
+    Transaction as Steps,
 };
 
 /// Sorted by name.
@@ -212,7 +213,8 @@ fn find(name: &[u8]) -> Option<&'static Command> {
 /// Returns the command for a non-empty request, or the error to reply with.
 pub(crate) fn look_up(request: &[Bytes]) -> Result<&'static Command, ErrorText> {
     let name = request.first().map_or(&[][..], |name| name);
-    let command = find(name).ok_or_else(|| unsupported::look_up(name).unwrap_or_else(|| unknown(request)))?;
+    let command =
+        find(name).ok_or_else(|| unsupported::look_up(name).unwrap_or_else(|| unknown(request)))?;
     if !takes(command.arity, request.len()) {
         return Err(wrong_arity(command.name));
     }
@@ -230,7 +232,8 @@ pub(crate) fn wrong_arity(name: &str) -> ErrorText {
 fn unknown(request: &[Bytes]) -> ErrorText {
     let (name, arguments) =
         request.split_first().map_or((&[][..], &[][..]), |(name, rest)| (&name[..], rest));
-    let mut text = format!("ERR unknown command '{}', with args beginning with: ", readable(name, 128));
+    let mut text =
+        format!("ERR unknown command '{}', with args beginning with: ", readable(name, 128));
     for argument in arguments {
         if text.len() >= 256 {
             break;
@@ -274,7 +277,10 @@ pub(crate) mod tests {
         assert!(TABLE.windows(2).all(|rows| rows[0].name < rows[1].name));
         assert!(TABLE.iter().all(|row| row.name.len() <= NAME_BYTES_MAX));
         for row in TABLE {
-            assert_eq!(find(row.name.to_uppercase().as_bytes()).map(|found| found.name), Some(row.name));
+            assert_eq!(
+                find(row.name.to_uppercase().as_bytes()).map(|found| found.name),
+                Some(row.name)
+            );
         }
         assert!(find(&[b'x'; 100]).is_none());
         assert!(find(b"").is_none());
@@ -287,7 +293,10 @@ pub(crate) mod tests {
         assert_eq!(refusal("MSET a"), "ERR wrong number of arguments for 'mset' command");
         assert_eq!(refusal("CLIENT NOPE"), "ERR unknown subcommand 'NOPE'. Try CLIENT HELP.");
         assert_eq!(refusal("client id x"), "ERR wrong number of arguments for 'client|id' command");
-        assert_eq!(refusal("nope a b"), "ERR unknown command 'nope', with args beginning with: 'a' 'b' ");
+        assert_eq!(
+            refusal("nope a b"),
+            "ERR unknown command 'nope', with args beginning with: 'a' 'b' "
+        );
     }
 
     #[test]
@@ -296,7 +305,8 @@ pub(crate) mod tests {
             assert_eq!(refusal(line).contains("not supported yet"), line != "MGETX", "{line}");
         }
         // Clients that probe for a command match the first words.
-        let text = "ERR unknown command 'blpop': this server has no lists, only keys with byte strings";
+        let text =
+            "ERR unknown command 'blpop': this server has no lists, only keys with byte strings";
         assert_eq!(refusal("blpop a 0"), text);
     }
 

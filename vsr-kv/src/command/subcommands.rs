@@ -14,7 +14,12 @@ struct Subcommand {
     summary: &'static str,
 }
 
-const fn row(name: &'static str, arity: i32, arguments: &'static str, summary: &'static str) -> Subcommand {
+const fn row(
+    name: &'static str,
+    arity: i32,
+    arguments: &'static str,
+    summary: &'static str,
+) -> Subcommand {
     Subcommand { name, arity, arguments, summary }
 }
 
@@ -81,7 +86,10 @@ pub(super) fn check(command: Local, words: &[Bytes]) -> Result<(), ErrorText> {
         Some(row) if super::takes(row.arity, words.len()) => Ok(()),
         Some(row) => Err(wrong(row.name)),
         None if second.eq_ignore_ascii_case(b"HELP") => Err(wrong("help")),
-        None => Err(format!("ERR unknown subcommand '{}'. Try {name} HELP.", readable(second, 128)).into()),
+        None => {
+            Err(format!("ERR unknown subcommand '{}'. Try {name} HELP.", readable(second, 128))
+                .into())
+        }
     }
 }
 

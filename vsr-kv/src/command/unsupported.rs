@@ -40,15 +40,20 @@ const TYPES: &[(&str, &[&str])] = &[
 ];
 
 pub(super) fn look_up(name: &[u8]) -> Option<ErrorText> {
-    let known = |names: &[&str]| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
+    let known =
+        |names: &[&str]| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
     let shown = readable(name, 32);
     if let Some((why, _)) = NOT_YET.iter().find(|(_, names)| known(names)) {
-        return Some(format!("ERR {} is not supported yet: {why}", shown.to_ascii_uppercase()).into());
+        return Some(
+            format!("ERR {} is not supported yet: {why}", shown.to_ascii_uppercase()).into(),
+        );
     }
     let (kind, _) = TYPES.iter().find(|(_, names)| known(names))?;
     // Clients that probe for a command match the first words.
     Some(
-        format!("ERR unknown command '{shown}': this server has no {kind}, only keys with byte strings")
-            .into(),
+        format!(
+            "ERR unknown command '{shown}': this server has no {kind}, only keys with byte strings"
+        )
+        .into(),
     )
 }

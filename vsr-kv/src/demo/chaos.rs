@@ -57,10 +57,13 @@ impl Chaos {
         self.report(format!("{primary} is back"));
         self.cluster.heal();
         next().await;
-        let view = self.cluster.statuses().iter().map(|status| status.protocol.view.0).max().unwrap_or(0);
+        let view =
+            self.cluster.statuses().iter().map(|status| status.protocol.view.0).max().unwrap_or(0);
         let primary = self.primary().await?;
         if let Some(backup) = self.cluster.ids().iter().find(|id| **id != primary) {
-            self.report(format!("{backup}, a backup, loses its disk and is replaced by an empty replica"));
+            self.report(format!(
+                "{backup}, a backup, loses its disk and is replaced by an empty replica"
+            ));
             self.cluster.replace(*backup).await?;
         }
         sleep_until(began + total).await;

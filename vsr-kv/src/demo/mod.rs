@@ -65,7 +65,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// # Errors
 /// See [`DemoError`].
 pub async fn run(demo: Demo) -> Result<bool, DemoError> {
-    let cluster = Arc::new(Cluster::builder(3, Store::default).config(Config::default()).start().await?);
+    let cluster =
+        Arc::new(Cluster::builder(3, Store::default).config(Config::default()).start().await?);
     cluster.primary().await?;
     let bar = progress_bar(demo);
     let stats = Arc::new(Stats::default());
@@ -74,7 +75,8 @@ pub async fn run(demo: Demo) -> Result<bool, DemoError> {
     let mut workers = JoinSet::new();
     for number in 0..demo.clients {
         let home = cluster.ids()[number as usize % cluster.ids().len()];
-        let worker = Worker::new(number, demo.clients, cluster.client_at(home)?, stats.clone(), began);
+        let worker =
+            Worker::new(number, demo.clients, cluster.client_at(home)?, stats.clone(), began);
         workers.spawn(worker.run(stop.clone()));
     }
     let chaos = Chaos::new(cluster.clone(), bar.clone());
@@ -115,18 +117,23 @@ fn progress_bar(demo: Demo) -> ProgressBar {
 }
 
 fn show(bar: &ProgressBar, stats: &Stats, cluster: &Cluster<Store>, began: Instant) {
-    let view = cluster.statuses().iter().map(|status| status.protocol.view).max().unwrap_or_default();
+    let view =
+        cluster.statuses().iter().map(|status| status.protocol.view).max().unwrap_or_default();
     let (rate, p99) = stats.recent(began.elapsed());
     bar.set_position(u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX));
     bar.set_message(format!("{rate:.0} ops/s, p99 {}, {view}", report::duration(p99)));
 }
 
 /// Reads the final values of all counters and logs that the clients wrote to.
-async fn read_back(reader: &Client<Store>, record: &Record) -> Result<verify::FinalState, RequestError> {
+async fn read_back(
+    reader: &Client<Store>,
+    record: &Record,
+) -> Result<verify::FinalState, RequestError> {
     let mut state = verify::FinalState::default();
     for counter in record.counters.keys() {
         let value = get(reader, workload::counter_key(*counter)).await?;
-        let number = if value.is_empty() { Some(0) } else { crate::store::parse_integer(value.as_bytes()) };
+        let number =
+            if value.is_empty() { Some(0) } else { crate::store::parse_integer(value.as_bytes()) };
         state.counters.insert(*counter, number);
     }
     for writer in record.tokens.keys() {

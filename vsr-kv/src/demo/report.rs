@@ -15,7 +15,12 @@ pub(super) fn duration(duration: Duration) -> String {
     }
 }
 
-pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worked: Duration) -> String {
+pub(super) fn text(
+    stats: &Stats,
+    verdict: &Verdict,
+    failovers: Failovers,
+    worked: Duration,
+) -> String {
     let done = stats.done.load(Ordering::Relaxed);
     let Failovers { crashes, partitions, disks, view } = failovers;
     let rows = [
@@ -25,14 +30,20 @@ pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worke
         ("latency, p99", duration(stats.latencies.percentile(99.0))),
         (
             "failovers",
-            format!("{} ({crashes} crashes, {partitions} partition; view {view})", crashes + partitions),
+            format!(
+                "{} ({crashes} crashes, {partitions} partition; view {view})",
+                crashes + partitions
+            ),
         ),
         ("replaced disks", disks.to_string()),
         ("longest pause", duration(stats.longest_pause())),
         ("unknown outcomes", stats.unknown.load(Ordering::Relaxed).to_string()),
         ("refused, not executed", stats.refused.load(Ordering::Relaxed).to_string()),
         ("writes checked", verdict.writes_checked.to_string()),
-        ("linearizable history", format!("{} operations on {} keys", verdict.history, verdict.registers)),
+        (
+            "linearizable history",
+            format!("{} operations on {} keys", verdict.history, verdict.registers),
+        ),
     ];
     let mut text = String::new();
     for (name, value) in rows {
@@ -78,7 +89,9 @@ mod tests {
         let bad = Verdict { problems, ..Verdict::default() };
         let bad = text(&stats, &bad, failovers, Duration::from_secs(1));
         assert!(
-            bad.contains("FAILED, 20 problems") && bad.contains("problem 9") && !bad.contains("problem 10")
+            bad.contains("FAILED, 20 problems")
+                && bad.contains("problem 9")
+                && !bad.contains("problem 10")
         );
     }
 }

@@ -26,7 +26,8 @@ impl Default for Histogram {
 
 impl Histogram {
     pub(super) fn add(&self, duration: Duration) {
-        let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX).clamp(1, u32::MAX.into());
+        let micros =
+            u64::try_from(duration.as_micros()).unwrap_or(u64::MAX).clamp(1, u32::MAX.into());
         let doublings = u64::from(micros.ilog2());
         // The bits after the highest one select the bucket within a doubling.
         let rest = ((micros - (1 << doublings)) * CLASSES_PER_DOUBLING) >> doublings;
@@ -103,7 +104,8 @@ impl Stats {
         let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
         let counts = self.latencies.counts();
         let old = |class: usize| shown.counts.get(class).copied().unwrap_or(0);
-        let new: Vec<u64> = counts.iter().enumerate().map(|(class, count)| count - old(class)).collect();
+        let new: Vec<u64> =
+            counts.iter().enumerate().map(|(class, count)| count - old(class)).collect();
         let seconds = now.saturating_sub(shown.at).as_secs_f64().max(0.001);
         *shown = Shown { at: now, counts };
         (new.iter().sum::<u64>() as f64 / seconds, percentile(&new, 99.0))

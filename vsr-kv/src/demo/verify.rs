@@ -29,11 +29,19 @@ pub(super) fn verify(record: &Record, state: &FinalState) -> Verdict {
     let mut writes_checked = 0;
     for (counter, increments) in &record.counters {
         writes_checked += increments.acknowledged.len() as u64;
-        problems.extend(check_counter(*counter, increments, state.counters.get(counter).copied().flatten()));
+        problems.extend(check_counter(
+            *counter,
+            increments,
+            state.counters.get(counter).copied().flatten(),
+        ));
     }
     for (writer, tokens) in &record.tokens {
         writes_checked += tokens.acknowledged.len() as u64;
-        problems.extend(check_log(*writer, tokens, state.logs.get(writer).map_or("", String::as_str)));
+        problems.extend(check_log(
+            *writer,
+            tokens,
+            state.logs.get(writer).map_or("", String::as_str),
+        ));
     }
     if let Err((key, violation)) = register::check(&record.history) {
         problems.push(format!("register {key}: {violation}"));
@@ -69,8 +77,9 @@ fn check_counter(counter: u64, increments: &Increments, end: Option<i64>) -> Vec
             problems.push(format!("two increments of counter {counter} both returned {number}"));
         }
         if !(1..=end).contains(number) {
-            problems
-                .push(format!("an increment of counter {counter} returned {number}, but it ends at {end}"));
+            problems.push(format!(
+                "an increment of counter {counter} returned {number}, but it ends at {end}"
+            ));
         }
     }
     problems
@@ -89,8 +98,12 @@ fn check_log(writer: u64, tokens: &Tokens, log: &str) -> Vec<String> {
     for token in &tokens.acknowledged {
         match found.remove(token) {
             Some(1) => {}
-            Some(times) => problems.push(format!("token {token} of log {writer} occurs {times} times")),
-            None => problems.push(format!("token {token} of log {writer} was acknowledged and is lost")),
+            Some(times) => {
+                problems.push(format!("token {token} of log {writer} occurs {times} times"))
+            }
+            None => {
+                problems.push(format!("token {token} of log {writer} was acknowledged and is lost"))
+            }
         }
     }
     for token in &tokens.unknown {
@@ -102,7 +115,9 @@ fn check_log(writer: u64, tokens: &Tokens, log: &str) -> Vec<String> {
             ));
         }
     }
-    problems.extend(found.keys().map(|token| format!("token {token} of log {writer} was never written")));
+    problems.extend(
+        found.keys().map(|token| format!("token {token} of log {writer} was never written")),
+    );
     problems
 }
 

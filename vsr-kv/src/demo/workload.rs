@@ -140,7 +140,8 @@ impl Worker {
 
     async fn increment(&mut self) {
         let counter = self.below(COUNTERS);
-        let (_, result) = self.request(Operation::Add { key: counter_key(counter).into(), delta: 1 }).await;
+        let (_, result) =
+            self.request(Operation::Add { key: counter_key(counter).into(), delta: 1 }).await;
         let increments = self.record.counters.entry(counter).or_default();
         match result {
             Ok(Reply::Int(number)) => increments.acknowledged.push(number),
@@ -153,7 +154,8 @@ impl Worker {
     async fn append(&mut self) {
         let token = self.requests;
         let value = format!("{token};").into();
-        let (_, result) = self.request(Operation::Append { key: log_key(self.number).into(), value }).await;
+        let (_, result) =
+            self.request(Operation::Append { key: log_key(self.number).into(), value }).await;
         let tokens = self.record.tokens.entry(self.number).or_default();
         match result {
             Ok(Reply::Int(_)) => tokens.acknowledged.push(token),
@@ -181,7 +183,10 @@ impl Worker {
             ),
             _ => {
                 let (condition, expiry) = (Condition::Always, Expiry::Clear);
-                (Op::Write(new), Operation::Set { key, value: text(new), condition, get: false, expiry })
+                (
+                    Op::Write(new),
+                    Operation::Set { key, value: text(new), condition, get: false, expiry },
+                )
             }
         };
         let (called, result) = self.request(operation).await;
@@ -212,7 +217,9 @@ impl Worker {
 fn register_reply(op: Op, reply: &Reply) -> Option<register::Reply> {
     Some(match (op, reply) {
         (Op::Read | Op::Cas { .. }, Reply::Nil) => register::Reply::Missing,
-        (Op::Read, Reply::Bulk(bytes)) => register::Reply::Value(str::from_utf8(bytes).ok()?.parse().ok()?),
+        (Op::Read, Reply::Bulk(bytes)) => {
+            register::Reply::Value(str::from_utf8(bytes).ok()?.parse().ok()?)
+        }
         (Op::Write(_), Reply::Ok) | (Op::Cas { .. }, Reply::Int(1)) => register::Reply::Done,
         (Op::Cas { .. }, Reply::Int(0)) => register::Reply::Differs,
         _ => return None,

@@ -29,7 +29,9 @@ async fn ask(address: SocketAddr, line: &str) -> Result<String, String> {
     }
     let first = line.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
     if ["MULTI", "EXEC", "DISCARD", "WATCH"].contains(&first.as_str()) {
-        return Err("each command here uses a new connection: use redis-cli for transactions".to_owned());
+        return Err(
+            "each command here uses a new connection: use redis-cli for transactions".to_owned()
+        );
     }
     let reply = match timeout(PATIENCE, exchange(address, line)).await {
         Ok(reply) => reply.map_err(|error| error.to_string())?,
@@ -113,7 +115,10 @@ mod tests {
             ("*0\r\n", "(empty)"),
             ("$8\r\n# a\r\nb\r\n\r\n", "# a\nb\n"),
             ("$10\r\n<b>\"\r\n</b>\r\n", r#""<b>\"\r\n</b>""#),
-            ("*3\r\n:1\r\n*2\r\n+a\r\n+b\r\n$1\r\nc\r\n", "1) (integer) 1\n2) 1) a\n   2) b\n3) \"c\""),
+            (
+                "*3\r\n:1\r\n*2\r\n+a\r\n+b\r\n$1\r\nc\r\n",
+                "1) (integer) 1\n2) 1) a\n   2) b\n3) \"c\"",
+            ),
         ] {
             assert_eq!(shown(reply), (text.to_owned(), true));
         }

@@ -50,7 +50,8 @@ impl Dev {
         // If members were removed, several ports lead to the same replica.
         for ((listener, _), replica) in listeners.into_iter().zip(cluster.ids().iter().cycle()) {
             let client = cluster.client_at(*replica)?;
-            let front = Front::new(AnyGroup::new(InProcess(cluster.clone())), *replica, &client, deadline);
+            let front =
+                Front::new(AnyGroup::new(InProcess(cluster.clone())), *replica, &client, deadline);
             fronts.spawn(serve(listener, front, settings.clone(), stopped.clone()));
         }
         Ok(Self { group, cluster, addresses, fronts, stop })
@@ -64,7 +65,11 @@ impl Dev {
     ///
     /// # Errors
     /// Fails if the port cannot be bound.
-    pub async fn open_page(&mut self, port: u16, metrics: Option<Metrics>) -> Result<SocketAddr, DevError> {
+    pub async fn open_page(
+        &mut self,
+        port: u16,
+        metrics: Option<Metrics>,
+    ) -> Result<SocketAddr, DevError> {
         self.group.open_page(Some(port), metrics).await
     }
 
@@ -95,7 +100,9 @@ impl Dev {
                  redis-cli -p {port} VSR.JOIN 3       starts a new replica; then VSR.ADD 3, VSR.PROMOTE 3, VSR.REMOVE 3\n"
             )
         };
-        self.group.banner(&|index| format!("redis-cli -p {}", self.addresses[index].port()), &hints).await
+        self.group
+            .banner(&|index| format!("redis-cli -p {}", self.addresses[index].port()), &hints)
+            .await
     }
 
     /// Closes the connections, then stops the replicas.

@@ -84,14 +84,17 @@ async fn control(cluster: &Cluster<Store>, order: Control) -> Result<(), String>
     match order {
         Control::Crash(id) => cluster.crash(known(cluster, id)?).await.map_err(text),
         Control::Restart(id) => cluster.restart(known(cluster, id)?).await.map_err(text),
-        Control::IsolatePrimary => cluster.isolate(cluster.primary().await.map_err(text)?).map_err(text),
+        Control::IsolatePrimary => {
+            cluster.isolate(cluster.primary().await.map_err(text)?).map_err(text)
+        }
         Control::Heal => {
             cluster.heal();
             Ok(())
         }
         Control::Partition(sides) => {
             let side = |side: Vec<u64>| side.into_iter().map(|id| known(cluster, id)).collect();
-            let sides: Vec<Vec<ReplicaId>> = sides.into_iter().map(side).collect::<Result<_, String>>()?;
+            let sides: Vec<Vec<ReplicaId>> =
+                sides.into_iter().map(side).collect::<Result<_, String>>()?;
             cluster.partition(&sides.iter().map(Vec::as_slice).collect::<Vec<_>>());
             Ok(())
         }

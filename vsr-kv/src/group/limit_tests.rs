@@ -19,14 +19,16 @@ impl Port {
     /// Starts a group that stores `large` and `small`. They are written past the port, as a client of another
     /// port would write them.
     async fn start() -> Self {
-        let cluster = Cluster::builder(3, Store::default).start().await.expect("a valid configuration");
+        let cluster =
+            Cluster::builder(3, Store::default).start().await.expect("a valid configuration");
         let cluster = Arc::new(cluster);
         cluster.primary().await.expect("a primary");
         let client = cluster.client_at(ReplicaId(0)).expect("it is there");
         for operation in [set("large", VALUE_BYTES), set("small", 100)] {
             client.request(operation).await.expect("a working group");
         }
-        let front = Front::new(InProcess(cluster.clone()), ReplicaId(0), &client, Duration::from_secs(10));
+        let front =
+            Front::new(InProcess(cluster.clone()), ReplicaId(0), &client, Duration::from_secs(10));
         let port = Self { cluster, front };
         port.execute(expire("small")).await;
         port
@@ -43,7 +45,8 @@ impl Port {
         }
         let mut tickets = Vec::new();
         for operation in operations {
-            let Ok(ticket) = timeout(Duration::from_secs(1), self.front.submit(operation)).await else {
+            let Ok(ticket) = timeout(Duration::from_secs(1), self.front.submit(operation)).await
+            else {
                 break;
             };
             tickets.push(ticket.expect("no error before the deadline"));
@@ -54,11 +57,21 @@ impl Port {
 
 fn set(key: &'static str, bytes: usize) -> Operation {
     let (condition, expiry) = (Condition::Always, Expiry::Clear);
-    Operation::Set { key: key.into(), value: vec![b'v'; bytes].into(), condition, get: false, expiry }
+    Operation::Set {
+        key: key.into(),
+        value: vec![b'v'; bytes].into(),
+        condition,
+        get: false,
+        expiry,
+    }
 }
 
 fn expire(key: &'static str) -> Operation {
-    Operation::Expire { key: key.into(), when: When::In(1 << 30), condition: ExpiryCondition::Always }
+    Operation::Expire {
+        key: key.into(),
+        when: When::In(1 << 30),
+        condition: ExpiryCondition::Always,
+    }
 }
 
 /// Returns each short command that hashes or returns the value of `name`, alone and in a transaction.
@@ -90,16 +103,24 @@ async fn short_commands_on_a_large_value_wait_for_each_other() {
 async fn commands_on_a_small_value_do_not_wait_when_the_limit_is_reached() {
     let heavy = vec![expire("large"); VALUES_MAX];
     let light = commands_on("small").into_iter().cycle().take(PIPELINE);
-    assert_eq!(Port::start().await.admitted(heavy.into_iter().chain(light)).await, VALUES_MAX + PIPELINE);
+    assert_eq!(
+        Port::start().await.admitted(heavy.into_iter().chain(light)).await,
+        VALUES_MAX + PIPELINE
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_value_counts_while_its_writes_are_in_flight() {
     let append = Operation::Append { key: "new".into(), value: vec![b'v'; 400].into() };
-    for (writes, reads_max) in [(vec![set("new", VALUE_BYTES)], VALUES_MAX), (vec![append; 200], 200)] {
+    for (writes, reads_max) in
+        [(vec![set("new", VALUE_BYTES)], VALUES_MAX), (vec![append; 200], 200)]
+    {
         let (count, reads) = (writes.len(), vec![Operation::Get { key: "new".into() }; 500]);
         let admitted = Port::start().await.admitted(writes.into_iter().chain(reads)).await;
-        assert!((count + 1..=count + reads_max).contains(&admitted), "{admitted} with {count} writes");
+        assert!(
+            (count + 1..=count + reads_max).contains(&admitted),
+            "{admitted} with {count} writes"
+        );
     }
 }
 

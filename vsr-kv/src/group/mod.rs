@@ -12,7 +12,9 @@ pub use any::AnyGroup;
 pub use in_process::InProcess;
 pub use member::Member;
 
-use crate::server::{Backend, Control, Freshness, MembersReport, Order, Progress, ReplicaLine, work};
+use crate::server::{
+    Backend, Control, Freshness, MembersReport, Order, Progress, ReplicaLine, work,
+};
 use crate::store::{Operation, Reply, Store};
 use std::{
     fmt::Debug,
@@ -85,7 +87,11 @@ pub trait Group: Clone + Debug + Send + Sync + 'static {
     }
 
     /// Changes the membership or the primary. The error text starts with a Redis error code.
-    fn order(&self, replica: ReplicaId, order: Order) -> impl Future<Output = Result<(), String>> + Send {
+    fn order(
+        &self,
+        replica: ReplicaId,
+        order: Order,
+    ) -> impl Future<Output = Result<(), String>> + Send {
         let _ = (replica, order);
         async { Err("ERR this group does not support reconfiguration".to_owned()) }
     }
@@ -145,7 +151,15 @@ impl<G: Group> Front<G> {
     pub fn new(group: G, replica: ReplicaId, client: &Client<Store>, deadline: Duration) -> Self {
         let client = client.with_deadline(deadline);
         let large = Arc::new(Semaphore::new(LARGE_BYTES_MAX));
-        Self { group, client, replica, deadline, large, values: Values::default(), ahead: Arc::default() }
+        Self {
+            group,
+            client,
+            replica,
+            deadline,
+            large,
+            values: Values::default(),
+            ahead: Arc::default(),
+        }
     }
 
     /// Reserves capacity for a large operation.
@@ -298,7 +312,9 @@ async fn read_at<T: Send + 'static>(
 async fn advance_time(client: &Client<Store>) -> Result<(), RequestError> {
     match client.request(Operation::Exists { keys: Vec::new() }).await {
         // The client's own command was not executed, whatever became of this operation.
-        Err(RequestError::Deadline { waited, .. }) => Err(RequestError::NoPrimary { waited, hint: None }),
+        Err(RequestError::Deadline { waited, .. }) => {
+            Err(RequestError::NoPrimary { waited, hint: None })
+        }
         result => result.map(drop),
     }
 }
@@ -343,8 +359,16 @@ mod tests {
     #[test]
     fn small_differences_of_clocks_do_not_count_and_large_ones_stay_until_they_have_changed() {
         let ahead = ClockOffset::default();
-        let steps =
-            [(400, 0), (-500, 0), (501, 501), (900, 501), (1002, 1002), (600, 1002), (3, 0), (-9000, -9000)];
+        let steps = [
+            (400, 0),
+            (-500, 0),
+            (501, 501),
+            (900, 501),
+            (1002, 1002),
+            (600, 1002),
+            (3, 0),
+            (-9000, -9000),
+        ];
         for (now, reported) in steps {
             assert_eq!(ahead.update(now), reported, "{now}");
         }
@@ -353,7 +377,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_deadline_of_a_large_operation_counts_from_its_beginning() {
         let deadline = Duration::from_secs(10);
-        let cluster = Cluster::builder(3, Store::default).start().await.expect("a valid configuration");
+        let cluster =
+            Cluster::builder(3, Store::default).start().await.expect("a valid configuration");
         let cluster = Arc::new(cluster);
         cluster.primary().await.expect("a primary");
         let client = cluster.client_at(ReplicaId(0)).expect("it is there");
@@ -371,7 +396,12 @@ mod tests {
         for id in cluster.ids() {
             cluster.crash(*id).await.expect("it runs");
         }
-        let all = front.large.clone().acquire_many_owned(LARGE_BYTES_MAX as u32).await.expect("never closed");
+        let all = front
+            .large
+            .clone()
+            .acquire_many_owned(LARGE_BYTES_MAX as u32)
+            .await
+            .expect("never closed");
         let began = Instant::now();
         let mut waiting = Box::pin(front.submit(set));
         assert!(timeout(deadline * 3 / 4, &mut waiting).await.is_err(), "there was no room");

@@ -10,12 +10,16 @@ pub(super) fn replica_id(id: u64) -> Result<u32, String> {
 pub(super) async fn execute(roster: &Roster, order: Order) -> Result<(), String> {
     let change = match order {
         Order::Join(_) => {
-            return Err("ERR VSR.JOIN works in dev mode only: start the new replica with --join".to_owned());
+            return Err(
+                "ERR VSR.JOIN works in dev mode only: start the new replica with --join".to_owned()
+            );
         }
         Order::Add { id, address } => MemberChange::Add { id: replica_id(id)?, address },
         Order::Promote(id) => MemberChange::Promote { id: replica_id(id)? },
         Order::Remove(id) => MemberChange::Remove { id: replica_id(id)? },
-        Order::Replace { old, new } => MemberChange::Replace { old: replica_id(old)?, new: replica_id(new)? },
+        Order::Replace { old, new } => {
+            MemberChange::Replace { old: replica_id(old)?, new: replica_id(new)? }
+        }
         Order::Move { id, address } => MemberChange::Move { id: replica_id(id)?, address },
         Order::Lead(id) => MemberChange::Lead { id: replica_id(id)? },
     };

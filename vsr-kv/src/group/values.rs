@@ -60,7 +60,11 @@ impl Values {
 
     /// Returns the bytes of values that the next operation for the log hashes or returns, and records what it
     /// adds to values.
-    pub(super) fn estimate(&self, operation: &Operation, client: &Client<Store>) -> (usize, Option<Growth>) {
+    pub(super) fn estimate(
+        &self,
+        operation: &Operation,
+        client: &Client<Store>,
+    ) -> (usize, Option<Growth>) {
         let commands = match operation {
             Operation::Transaction { commands, .. } => commands,
             command => slice::from_ref(command),
@@ -75,8 +79,11 @@ impl Values {
                     break;
                 }
                 count += 1;
-                returned +=
-                    state.length(key).max(if count > FREE_VALUES { LargeValues::BYTES_MIN } else { 0 });
+                returned += state.length(key).max(if count > FREE_VALUES {
+                    LargeValues::BYTES_MIN
+                } else {
+                    0
+                });
             }
             state.grow(command, &mut added);
         }
@@ -86,12 +93,16 @@ impl Values {
         if refreshes {
             tokio::spawn(self.clone().refresh(client.clone()));
         }
-        (hashed.saturating_add(returned), (!added.is_empty()).then(|| Growth { values: self.clone(), added }))
+        (
+            hashed.saturating_add(returned),
+            (!added.is_empty()).then(|| Growth { values: self.clone(), added }),
+        )
     }
 
     /// After a failure the next estimate tries again.
     async fn refresh(self, client: Client<Store>) {
-        let stored = client.read_stale(Store::large_values).await.map(|seen| seen.value).unwrap_or_default();
+        let stored =
+            client.read_stale(Store::large_values).await.map(|seen| seen.value).unwrap_or_default();
         let mut state = self.lock();
         (state.stored, state.is_outdated, state.is_refreshing) = (stored, false, false);
     }
@@ -124,7 +135,9 @@ impl Estimates {
             Operation::Append { key, value } => add(key, value, 1),
             Operation::Set { key, value, .. }
             | Operation::SetIfMissing { key, value }
-            | Operation::CompareAndSet { key, new: value, .. } => add(key, value, LargeValues::BYTES_MIN),
+            | Operation::CompareAndSet { key, new: value, .. } => {
+                add(key, value, LargeValues::BYTES_MIN)
+            }
             Operation::SetMany { pairs } => {
                 for [key, value] in pairs.as_chunks::<2>().0 {
                     add(key, value, LargeValues::BYTES_MIN);
@@ -138,9 +151,9 @@ impl Estimates {
 /// Returns the key whose stored value a command hashes, and the keys whose values it returns.
 fn used_keys(command: &Operation) -> (Option<&Bytes>, &[Bytes]) {
     match command {
-        Operation::Append { key, .. } | Operation::Expire { key, .. } | Operation::Persist { key } => {
-            (Some(key), &[])
-        }
+        Operation::Append { key, .. }
+        | Operation::Expire { key, .. }
+        | Operation::Persist { key } => (Some(key), &[]),
         // `GETEX` also hashes the value, but that costs little next to returning it.
         Operation::Get { key }
         | Operation::GetDelete { key }

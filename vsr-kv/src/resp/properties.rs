@@ -17,7 +17,9 @@ pub(crate) fn input(stream: &[u8]) -> Vec<u8> {
 /// Returns whether the stream has no error. The requests must not depend on the chunks in which the stream
 /// arrives, and must be within the limits.
 pub(crate) fn check(input: &[u8]) -> bool {
-    let Some((&[bulk, arguments, request, inline, first, second], stream)) = input.split_first_chunk() else {
+    let Some((&[bulk, arguments, request, inline, first, second], stream)) =
+        input.split_first_chunk()
+    else {
         return false;
     };
     let default = Limits::default();
@@ -52,7 +54,10 @@ pub(crate) fn check(input: &[u8]) -> bool {
 
 type Next = fn(&mut Parser, &mut BytesMut) -> Result<Option<Request>, ProtocolError>;
 
-fn next_or_error(parser: &mut Parser, buffer: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
+fn next_or_error(
+    parser: &mut Parser,
+    buffer: &mut BytesMut,
+) -> Result<Option<Request>, ProtocolError> {
     Ok(parser.next(buffer)?.map(Request::Words))
 }
 
@@ -68,7 +73,8 @@ fn parse(
         it.inline_bytes_max.max(it.request_bytes_max + (it.arguments_max + 1) * FRAMING_BYTES_MAX)
     };
     let held_max = held(limits[0]).max(held(limits[1]));
-    let (mut parser, mut buffer, mut requests) = (Parser::new(limits[0]), BytesMut::new(), Vec::new());
+    let (mut parser, mut buffer, mut requests) =
+        (Parser::new(limits[0]), BytesMut::new(), Vec::new());
     for (size, limits) in sizes.into_iter().zip(limits).cycle() {
         if stream.is_empty() {
             break;
@@ -84,7 +90,11 @@ fn parse(
                 Err(error) => return (requests, Some(error)),
             }
         }
-        assert!(buffer.len() <= held_max, "{} bytes are held for an incomplete request", buffer.len());
+        assert!(
+            buffer.len() <= held_max,
+            "{} bytes are held for an incomplete request",
+            buffer.len()
+        );
     }
     (requests, None)
 }
@@ -92,7 +102,9 @@ fn parse(
 fn encoded(words: &[Bytes]) -> BytesMut {
     let mut bytes = BytesMut::from(&*format!("*{}\r\n", words.len()));
     for word in words {
-        bytes.extend_from_slice(&[format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat());
+        bytes.extend_from_slice(
+            &[format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat(),
+        );
     }
     bytes
 }

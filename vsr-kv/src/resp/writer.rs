@@ -45,7 +45,8 @@ impl<'a> Writer<'a> {
     fn line(&mut self, mark: u8, text: &str) {
         self.out.put_u8(mark);
         if text.bytes().any(|byte| byte.is_ascii_control()) {
-            self.out.extend(text.bytes().map(|byte| if byte.is_ascii_control() { b' ' } else { byte }));
+            self.out
+                .extend(text.bytes().map(|byte| if byte.is_ascii_control() { b' ' } else { byte }));
         } else {
             self.out.put_slice(text.as_bytes());
         }

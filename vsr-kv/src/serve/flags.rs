@@ -126,7 +126,13 @@ impl Flags {
         let Self { redis, requirepass, requirepass_file, reader, .. } = self;
         Options::new(
             settings,
-            RedisSettings { redis, requirepass, requirepass_file, reader, ..RedisSettings::default() },
+            RedisSettings {
+                redis,
+                requirepass,
+                requirepass_file,
+                reader,
+                ..RedisSettings::default()
+            },
         )
     }
 }

@@ -21,7 +21,8 @@ impl FromStr for ByteCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (digits, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+        let (digits, unit) =
+            text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
         let unit = match unit.to_ascii_lowercase().as_str() {
             "" | "b" => Some(1),
             "k" => Some(1_000),
@@ -32,7 +33,11 @@ impl FromStr for ByteCount {
             "gb" => Some(1 << 30),
             _ => None,
         };
-        let bytes = digits.parse::<u64>().ok().zip(unit).and_then(|(number, unit)| number.checked_mul(unit));
+        let bytes = digits
+            .parse::<u64>()
+            .ok()
+            .zip(unit)
+            .and_then(|(number, unit)| number.checked_mul(unit));
         bytes.map(Self).ok_or_else(|| {
             format!("`{text}` is not a size: use a whole number with an optional unit k, kb, m, mb, g or gb, such as 100mb")
         })
@@ -60,7 +65,9 @@ pub(super) fn bounds(maxmemory: Option<u64>, meter: &Meter) -> Bounds {
     let limit = maxmemory.or(available.map(default_maxmemory)).filter(|bytes| *bytes > 0);
     match (maxmemory, limit, available) {
         (None, Some(bytes), _) => {
-            info!("maxmemory is {bytes} bytes, derived from the available memory; set it with --maxmemory");
+            info!(
+                "maxmemory is {bytes} bytes, derived from the available memory; set it with --maxmemory"
+            );
         }
         (_, Some(bytes), Some(available)) if bytes > default_maxmemory(available) => warn!(
             "maxmemory is {bytes} bytes, but this process can use only {available}: it may run out of memory during a snapshot or under load"
@@ -70,7 +77,8 @@ pub(super) fn bounds(maxmemory: Option<u64>, meter: &Meter) -> Bounds {
         }
         _ => {}
     }
-    let mut bounds = Bounds { maxmemory: limit.map(|bytes| (bytes, meter.clone())), ..Bounds::default() };
+    let mut bounds =
+        Bounds { maxmemory: limit.map(|bytes| (bytes, meter.clone())), ..Bounds::default() };
     if let Some(quarter) = available.and_then(|bytes| usize::try_from(bytes / 4).ok()) {
         bounds.client_bytes_max = bounds.client_bytes_max.min(quarter);
     }
@@ -87,11 +95,18 @@ fn default_maxmemory(available: u64) -> u64 {
 /// except on Linux.
 fn available(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let number = |path: &Path, label: &str| -> Option<u64> {
-        read(path)?.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()
+        read(path)?
+            .lines()
+            .find_map(|line| line.strip_prefix(label))?
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()
     };
     let limits = Path::new("/proc/self/limits");
     let mut known = vec![
-        number(Path::new("/proc/meminfo"), "MemTotal:").map(|kibibytes| kibibytes.saturating_mul(1024)),
+        number(Path::new("/proc/meminfo"), "MemTotal:")
+            .map(|kibibytes| kibibytes.saturating_mul(1024)),
         number(limits, "Max address space"),
         number(limits, "Max data size"),
     ];
@@ -129,13 +144,21 @@ mod tests {
 
     #[test]
     fn sizes_have_the_units_of_redis() {
-        for (text, bytes) in
-            [("0", 0), ("7b", 7), ("1k", 1000), ("1KB", 1024), ("100mb", 100 << 20), ("2g", 2_000_000_000)]
-        {
+        for (text, bytes) in [
+            ("0", 0),
+            ("7b", 7),
+            ("1k", 1000),
+            ("1KB", 1024),
+            ("100mb", 100 << 20),
+            ("2g", 2_000_000_000),
+        ] {
             assert_eq!(text.parse(), Ok(ByteCount(bytes)));
         }
         for text in ["", "mb", "-1", "1.5gb", "1 mb", "1tb", "99999999999gb"] {
-            assert!(text.parse::<ByteCount>().is_err_and(|error| error.contains("100mb")), "{text}");
+            assert!(
+                text.parse::<ByteCount>().is_err_and(|error| error.contains("100mb")),
+                "{text}"
+            );
         }
     }
 
@@ -144,7 +167,10 @@ mod tests {
         let mut files = vec![("/proc/self/cgroup", "4:memory:/old\n0::/system.slice/kv.service\n")];
         let with = |files: &[(&str, &str)]| {
             available(&|path| {
-                files.iter().find(|(name, _)| path == Path::new(name)).map(|(_, text)| text.to_string())
+                files
+                    .iter()
+                    .find(|(name, _)| path == Path::new(name))
+                    .map(|(_, text)| text.to_string())
             })
         };
         assert_eq!(with(&files), None);

@@ -42,7 +42,8 @@ impl Serve {
         let mut kit = options.clone().into_kit();
         // A wrong address must fail before the directory is touched. If the start may wait for other
         // replicas, the port stays closed meanwhile, so that clients go elsewhere.
-        let early = Some(listen(&options.redis).await?).filter(|_| kit.join.is_empty() && !kit.auto_replace);
+        let early = Some(listen(&options.redis).await?)
+            .filter(|_| kit.join.is_empty() && !kit.auto_replace);
         let connections_max = share_descriptors(options.settings.connections_max, &mut kit);
         let settings = Settings { connections_max, ..options.settings.clone() };
         let meter = Meter::default();
@@ -50,7 +51,8 @@ impl Serve {
         let maxmemory = bounds.maxmemory.as_ref().map_or(0, |(bytes, _)| *bytes);
         let measured = meter.clone();
         let server = app::server_of(move || Store::with_meter(measured.clone()));
-        let server = server.task(move |replica| memory::report(replica.id(), meter.clone(), maxmemory));
+        let server =
+            server.task(move |replica| memory::report(replica.id(), meter.clone(), maxmemory));
         let mut running = server.start(kit, metrics).await?;
         let (listener, redis) = match early {
             Some(bound) => bound,
@@ -59,8 +61,14 @@ impl Serve {
         if let Some(warning) = exposure(redis, &options) {
             warn!(address = %redis, "{warning}");
         }
-        let group = AnyGroup::new(Member::of(&running, options.peers.iter().map(|peer| peer.id).collect()));
-        let front = Front::new(group, options.id, &running.handle().client(), options.config.client.deadline);
+        let group =
+            AnyGroup::new(Member::of(&running, options.peers.iter().map(|peer| peer.id).collect()));
+        let front = Front::new(
+            group,
+            options.id,
+            &running.handle().client(),
+            options.config.client.deadline,
+        );
         running.add_port("redis", redis, |stop| async move {
             // It fails only if the listener has no address.
             let _ = serve_within(listener, front, settings, options.access, bounds, stop).await;
@@ -113,8 +121,12 @@ fn share_descriptors(wanted: usize, kit: &mut vsr_server::Options) -> usize {
 }
 
 async fn listen(address: &str) -> Result<(TcpListener, SocketAddr), ServeError> {
-    let failed =
-        |error| ServeError::Listen { address: address.to_owned(), whom: "clients", flag: "redis", error };
+    let failed = |error| ServeError::Listen {
+        address: address.to_owned(),
+        whom: "clients",
+        flag: "redis",
+        error,
+    };
     let listener = sockets::listen(address).await.map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
     Ok((listener, bound))

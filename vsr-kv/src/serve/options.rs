@@ -66,7 +66,8 @@ impl Options {
         // own.
         kit.clients = clients;
         redis.client_port.apply(&mut kit);
-        let is_guarded = requirepass.is_some() || kit.tls.as_ref().is_some_and(Tls::asks_for_certificates);
+        let is_guarded =
+            requirepass.is_some() || kit.tls.as_ref().is_some_and(Tls::asks_for_certificates);
         if is_guarded && kit.clients.is_some() && kit.client_security.is_none() {
             return Err(OptionsError::Missing { name: "client-secret-file" });
         }

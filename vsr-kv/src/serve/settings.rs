@@ -47,7 +47,11 @@ impl Layer for RedisSettings {
         Self {
             redis: self.redis.or(lower.redis),
             requirepass: if has_password { self.requirepass } else { lower.requirepass },
-            requirepass_file: if has_password { self.requirepass_file } else { lower.requirepass_file },
+            requirepass_file: if has_password {
+                self.requirepass_file
+            } else {
+                lower.requirepass_file
+            },
             reader: if self.reader.is_empty() { lower.reader } else { self.reader },
             maxmemory: self.maxmemory.or(lower.maxmemory),
             client_port: self.client_port.over(lower.client_port),
@@ -64,12 +68,15 @@ impl RedisSettings {
 
     /// Returns the password for full access, from a file, a flag or the environment.
     pub(super) fn password(&self) -> Result<Option<Password>, OptionsError> {
-        let (name, password) = match (&self.requirepass_file, &self.requirepass, env::var_os(PASSWORD)) {
-            (Some(path), ..) => return read_password(path).map(Some),
-            (_, Some(password), _) if password.is(b"") => ("--requirepass", parse_password(b"")),
-            (_, None, Some(text)) => (PASSWORD, parse_password(text.as_encoded_bytes())),
-            (_, password, _) => return Ok(password.clone()),
-        };
+        let (name, password) =
+            match (&self.requirepass_file, &self.requirepass, env::var_os(PASSWORD)) {
+                (Some(path), ..) => return read_password(path).map(Some),
+                (_, Some(password), _) if password.is(b"") => {
+                    ("--requirepass", parse_password(b""))
+                }
+                (_, None, Some(text)) => (PASSWORD, parse_password(text.as_encoded_bytes())),
+                (_, password, _) => return Ok(password.clone()),
+            };
         password.map(Some).map_err(|reason| OptionsError::Password { name, reason })
     }
 

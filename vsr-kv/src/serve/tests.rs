@@ -84,29 +84,39 @@ fn secrets_are_in_files_that_flags_and_file_name_alike() {
         "#;
     assert_eq!(flags(line), file(text));
     let (_, redis) = parse_file(text).expect("a good file");
-    assert_eq!((&redis.requirepass_file, &redis.reader), (&file(text).requirepass_file, &file(text).reader));
-    let password =
-        RedisSettings { requirepass: Some("p".to_owned().into()), ..Default::default() }.over(redis);
+    assert_eq!(
+        (&redis.requirepass_file, &redis.reader),
+        (&file(text).requirepass_file, &file(text).reader)
+    );
+    let password = RedisSettings { requirepass: Some("p".to_owned().into()), ..Default::default() }
+        .over(redis);
     assert!(password.requirepass.is_some() && password.requirepass_file.is_none());
 }
 
 #[test]
 fn the_threads_flag_sets_the_number_of_worker_threads() {
     for (flag, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
-        let options = flags(&format!("--id 0 {GROUP} --data d {flag}")).complete().expect("complete");
+        let options =
+            flags(&format!("--id 0 {GROUP} --data d {flag}")).complete().expect("complete");
         let runtime = options.runtime().expect("threads");
         assert_eq!(runtime.metrics().num_workers(), workers, "{flag}");
         let several = runtime.handle().runtime_flavor() == runtime::RuntimeFlavor::MultiThread;
         assert_eq!(several, workers > 1, "{flag}");
     }
-    assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "at least one thread is needed");
+    assert!(
+        Line::try_parse_from(["serve", "--threads", "0"]).is_err(),
+        "at least one thread is needed"
+    );
 }
 
 #[test]
 fn omitted_settings_have_safe_defaults() {
     let options = flags(&format!("--id 0 {GROUP} --data d")).complete().expect("complete");
     assert_eq!(options.durability.to_string(), "sync");
-    assert_eq!((options.redis.as_str(), options.admin.as_str()), ("127.0.0.1:6379", "127.0.0.1:8400"));
+    assert_eq!(
+        (options.redis.as_str(), options.admin.as_str()),
+        ("127.0.0.1:6379", "127.0.0.1:8400")
+    );
     assert_eq!(options.listen, "a:1", "its address in the list of peers");
     assert_eq!(options.config.cluster, ClusterId(1_799_563_571), "the hash of the peers");
 }
@@ -121,14 +131,20 @@ fn the_error_names_the_missing_or_invalid_setting() {
         (format!("--id 0 {GROUP} --peer 1=d:1 --data d"), "two peers have the id 1"),
         ("--id 3 --join a --listen d:1 --data d".into(), "--join a: the address has no port"),
         (format!("--id 0 {GROUP} --data d --heartbeat-timeout 10ms"), "heartbeat_interval"),
-        (format!("--id 0 {GROUP} --data d --peer-secret-file no/such"), "no/such cannot be used as a secret"),
+        (
+            format!("--id 0 {GROUP} --data d --peer-secret-file no/such"),
+            "no/such cannot be used as a secret",
+        ),
         (
             format!("--id 0 {GROUP} --data d --peer-secret-file Cargo.toml --peer-cert-file x"),
             "give one of them",
         ),
         (format!("--id 0 {GROUP} --data d --peer-cert-file x"), "peer-key-file is missing"),
         (format!("--id 0 {GROUP} --data d --peer-crl-file x"), "peer-cert-file is missing"),
-        (format!("--id 0 {GROUP} --data d --peer-security-optional"), "peer-secret-file is missing"),
+        (
+            format!("--id 0 {GROUP} --data d --peer-security-optional"),
+            "peer-secret-file is missing",
+        ),
         (format!("--id 0 {GROUP} --data d --tls-key-file x"), "tls-cert-file is missing"),
         (
             format!("--id 0 {GROUP} --data d --tls-cert-file no/such --tls-key-file x"),
@@ -162,14 +178,16 @@ fn the_error_for_an_invalid_config_file_names_the_key_or_value() {
         let error = toml::from_str::<Flags>(text).expect_err(text).to_string();
         assert!(error.contains(expected), "{text}: {error}");
     }
-    let error = flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
+    let error =
+        flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
     assert!(error.contains("cannot read the --config file no/such/file.toml"), "{error}");
 }
 
 #[test]
 fn the_file_can_forbid_a_new_group() {
-    let forbids =
-        |text| parse_file(text).map(|(kit, _)| kit.no_new_group == Some(true)).map_err(|it| it.to_string());
+    let forbids = |text| {
+        parse_file(text).map(|(kit, _)| kit.no_new_group == Some(true)).map_err(|it| it.to_string())
+    };
     assert_eq!(forbids("id = 0"), Ok(false));
     assert_eq!(forbids("id = 0\nno-new-group = true"), Ok(true));
     for (text, place) in
@@ -181,7 +199,8 @@ fn the_file_can_forbid_a_new_group() {
 
 #[test]
 fn the_file_gives_maxmemory_as_a_number_or_with_a_unit() {
-    let limit = |text| parse_file(text).map(|(_, more)| more.maxmemory).map_err(|it| it.to_string());
+    let limit =
+        |text| parse_file(text).map(|(_, more)| more.maxmemory).map_err(|it| it.to_string());
     assert_eq!(limit("id = 0"), Ok(None));
     assert_eq!(limit("maxmemory = 5"), Ok(Some(ByteCount(5))));
     assert_eq!(limit("maxmemory = '1kb'"), Ok(Some(ByteCount(1024))));
@@ -210,17 +229,23 @@ fn an_error_in_the_file_names_the_line_and_never_shows_a_password() {
             "{shown}"
         );
     }
-    let Err(OptionsError::File { error, .. }) = parse_file("id = \"zero\"") else { panic!("not a number") };
+    let Err(OptionsError::File { error, .. }) = parse_file("id = \"zero\"") else {
+        panic!("not a number")
+    };
     assert_eq!(error.to_string().trim_end(), "line 1, column 6: expected u32 in `id`");
 }
 
 #[test]
 fn a_redis_port_that_other_machines_can_reach_gets_a_warning() {
     let warning = |address: &str, more: &str| {
-        let options = flags(&format!("--id 0 {GROUP} --data d {more}")).complete().expect("complete");
+        let options =
+            flags(&format!("--id 0 {GROUP} --data d {more}")).complete().expect("complete");
         exposure(address.parse().expect("an address"), &options)
     };
-    assert_eq!([warning("[::1]:2", ""), warning("127.0.0.1:1", "--requirepass secret")], [None, None]);
+    assert_eq!(
+        [warning("[::1]:2", ""), warning("127.0.0.1:1", "--requirepass secret")],
+        [None, None]
+    );
     for open in ["0.0.0.0:3", "10.0.0.7:4", "[::]:5", "[fe80::1]:6"] {
         for (more, expected) in [
             ("--requirepass secret", "the password and the data are sent unencrypted"),
@@ -237,11 +262,18 @@ fn the_client_port_is_off_by_default_and_cannot_bypass_the_password() {
         let mut settings = vsr_server::Settings::default();
         (settings.id, settings.data) = (Some(0), Some("d".into()));
         (settings.peer, settings.clients) = (flags(GROUP).peer, address.map(Into::into));
-        let redis =
-            RedisSettings { requirepass: password.map(|it| it.to_owned().into()), ..Default::default() };
-        Options::new(settings, redis).map(|it| it.into_kit().clients).map_err(|error| error.to_string())
+        let redis = RedisSettings {
+            requirepass: password.map(|it| it.to_owned().into()),
+            ..Default::default()
+        };
+        Options::new(settings, redis)
+            .map(|it| it.into_kit().clients)
+            .map_err(|error| error.to_string())
     };
     assert_eq!([clients(None, None), clients(None, Some("secret"))], [Ok(None), Ok(None)]);
     assert_eq!(clients(Some("a:2"), None), Ok(Some("a:2".into())));
-    assert!(clients(Some("a:2"), Some("secret")).is_err_and(|it| it.contains("give --client-secret-file")));
+    assert!(
+        clients(Some("a:2"), Some("secret"))
+            .is_err_and(|it| it.contains("give --client-secret-file"))
+    );
 }

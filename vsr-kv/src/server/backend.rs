@@ -12,8 +12,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
 
     /// Submits an operation, waiting for capacity if necessary. One caller's operations are executed in the
     /// order of these calls, and may be in flight together.
-    fn submit(&self, operation: Operation)
-    -> impl Future<Output = Result<Self::Ticket, RequestError>> + Send;
+    fn submit(
+        &self,
+        operation: Operation,
+    ) -> impl Future<Output = Result<Self::Ticket, RequestError>> + Send;
 
     /// Reads the state without going through the log. The closure may run more than once, at several
     /// replicas.
@@ -25,7 +27,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
         freshness: Freshness,
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
-        #[expect(deprecated, reason = "backends written for earlier releases implement only `look`")]
+        #[expect(
+            deprecated,
+            reason = "backends written for earlier releases implement only `look`"
+        )]
         self.look(freshness, read)
     }
 

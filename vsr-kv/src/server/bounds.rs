@@ -15,6 +15,10 @@ pub(crate) struct Bounds {
 
 impl Default for Bounds {
     fn default() -> Self {
-        Self { auth_timeout: Some(Duration::from_secs(30)), client_bytes_max: 768 << 20, maxmemory: None }
+        Self {
+            auth_timeout: Some(Duration::from_secs(30)),
+            client_bytes_max: 768 << 20,
+            maxmemory: None,
+        }
     }
 }

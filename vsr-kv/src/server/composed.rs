@@ -8,7 +8,8 @@ use crate::command::{
 };
 use crate::resp::{Protocol, Writer};
 use crate::store::{
-    Condition, Expiry, Operation, REPLY_BYTES_MAX, Reply, Store, StoreError, TimeUnit, Version, When,
+    Condition, Expiry, Operation, REPLY_BYTES_MAX, Reply, Store, StoreError, TimeUnit, Version,
+    When,
 };
 use bytes::{Bytes, BytesMut};
 use std::{
@@ -55,7 +56,9 @@ impl Action {
     fn expected_keys(&self) -> Vec<&Bytes> {
         match self {
             Self::Operation(operation) => draft::keys(operation).unwrap_or_default(),
-            Self::Composed(_, words) | Self::Script(_, words) => command::keys(words).unwrap_or_default(),
+            Self::Composed(_, words) | Self::Script(_, words) => {
+                command::keys(words).unwrap_or_default()
+            }
             Self::Done(_) => Vec::new(),
         }
     }
@@ -161,7 +164,12 @@ struct Drafted {
 
 impl Job {
     /// Runs all actions on a draft. Also returns what is left of the budget.
-    fn run(&self, base: &Base, now: Option<u64>, budget: Budget) -> (Result<Drafted, Stop>, Budget) {
+    fn run(
+        &self,
+        base: &Base,
+        now: Option<u64>,
+        budget: Budget,
+    ) -> (Result<Drafted, Stop>, Budget) {
         let (mut draft, mut interpreter) = (Draft::new(base, now), Interpreter::new(budget));
         let mut replies = BytesMut::new();
         let mut room = REPLY_BYTES_MAX;
@@ -204,7 +212,8 @@ impl Job {
             // A view keeps old values in memory, so a script does not wait for a thread while it holds one.
             let needs_view = misses > MISSES_MAX;
             let early = if has_script && needs_view { Some(scripts.thread().await) } else { None };
-            let base = if needs_view { view(backend).await? } else { read_keys(backend, &names).await? };
+            let base =
+                if needs_view { view(backend).await? } else { read_keys(backend, &names).await? };
             if self
                 .watched
                 .iter()
@@ -214,7 +223,8 @@ impl Job {
             }
             let job = self.clone();
             let run = move || {
-                let now = clock.map(|(now, since): (u64, Instant)| now + since.elapsed().as_millis() as u64);
+                let now = clock
+                    .map(|(now, since): (u64, Instant)| now + since.elapsed().as_millis() as u64);
                 job.run(&base, now, budget)
             };
             let ran = match early {
@@ -239,10 +249,14 @@ impl Job {
                 // The script fitted the budget before, so it can succeed when the client sends it again.
                 Err(Stop::Refused(text)) if conflicts > 0 && budget.is_spent() => {
                     let text = text.trim_start_matches("ERR ");
-                    let text = format!("TRYAGAIN other clients changed the keys, and with its reruns {text}");
+                    let text = format!(
+                        "TRYAGAIN other clients changed the keys, and with its reruns {text}"
+                    );
                     return Ok(Executed::Refused(text.into()));
                 }
-                Err(Stop::Failed(text) | Stop::Refused(text)) => return Ok(Executed::Refused(text)),
+                Err(Stop::Failed(text) | Stop::Refused(text)) => {
+                    return Ok(Executed::Refused(text));
+                }
             };
             if commands.is_empty() {
                 return Ok(Executed::Replies(replies));
@@ -295,7 +309,8 @@ async fn time<B: Backend>(backend: &B) -> Result<u64, RequestError> {
         Operation::ExpiryTime { key: key.clone(), unit: TimeUnit::Milliseconds },
         Operation::Delete { keys: vec![key] },
     ];
-    let reply = backend.submit(Operation::Transaction { watched: Vec::new(), commands }).await?.await?;
+    let reply =
+        backend.submit(Operation::Transaction { watched: Vec::new(), commands }).await?.await?;
     Ok(match reply {
         Reply::Many(replies) => match replies.get(1) {
             Some(Reply::Int(end)) => u64::try_from(end - 1).unwrap_or(0),

@@ -28,8 +28,14 @@ impl Counters {
         let replica = replica.to_string();
         let count = |metric: Counter| Count { number: AtomicU64::new(0), metric };
         describe_gauge!("vsr_kv_clients", "Connected clients.");
-        describe_counter!("vsr_kv_connections_total", "Client connections, including refused ones.");
-        describe_counter!("vsr_kv_connections_refused_total", "Connections refused at the connection limit.");
+        describe_counter!(
+            "vsr_kv_connections_total",
+            "Client connections, including refused ones."
+        );
+        describe_counter!(
+            "vsr_kv_connections_refused_total",
+            "Connections refused at the connection limit."
+        );
         describe_counter!("vsr_kv_commands_total", "Commands received from clients.");
         describe_counter!(ERRORS, "Commands that failed in the group or at maxmemory.");
         Self {

@@ -38,7 +38,10 @@ mod tests {
             (RequestError::Behind { waited, hint: None }, "TRYAGAIN "),
             (RequestError::Stopped { outcome: Outcome::NotExecuted }, "CLUSTERDOWN "),
             (RequestError::Stopped { outcome: Outcome::Unknown }, "ERR UNKNOWNOUTCOME "),
-            (RequestError::Deadline { waited, request: RequestId::default() }, "ERR UNKNOWNOUTCOME "),
+            (
+                RequestError::Deadline { waited, request: RequestId::default() },
+                "ERR UNKNOWNOUTCOME ",
+            ),
             (RequestError::SessionEvicted, "ERR UNKNOWNOUTCOME "),
             (RequestError::ReplyGone, "ERR UNKNOWNOUTCOME "),
             (RequestError::TooLarge { bytes: 2, bytes_max: 1 }, "ERR the operation has 2 bytes"),
@@ -48,7 +51,8 @@ mod tests {
             assert!(message.starts_with(start), "{message}");
             assert!(message.split(' ').take(2).any(|it| it == word), "{word}: {message}");
             // What may have been executed stays unknown, whatever the replica is doing.
-            let start = if matches!(error, RequestError::NoPrimary { .. }) { "LOADING " } else { start };
+            let start =
+                if matches!(error, RequestError::NoPrimary { .. }) { "LOADING " } else { start };
             let (_, message) = text(&error, true);
             assert!(message.starts_with(start), "{message}");
         }

@@ -84,7 +84,8 @@ impl<B: Backend> ServerContext<B> {
 
     /// Fails with [`OOM`] if the store is over the limit.
     pub(super) async fn check_room(&self) -> Result<(), ErrorText> {
-        let Some(memory) = self.memory.as_ref().filter(|it| it.meter.used_bytes() > it.bytes_max) else {
+        let Some(memory) = self.memory.as_ref().filter(|it| it.meter.used_bytes() > it.bytes_max)
+        else {
             return Ok(());
         };
         // A backup may not yet have applied a delete that was acknowledged at another replica.

@@ -140,7 +140,8 @@ impl<B> ServerContext<B> {
 }
 
 /// The reply to a plain-text client on a TLS port.
-const NEEDS_TLS: &[u8] = b"-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n";
+const NEEDS_TLS: &[u8] =
+    b"-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n";
 
 /// The pause after `accept` fails, for example because there are no free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -235,7 +236,10 @@ pub(crate) async fn serve_within<B: Backend>(
     drop(listener);
     let all_ended = async { while connections.join_next().await.is_some() {} };
     if timeout(shutdown_timeout, all_ended).await.is_err() {
-        debug!(left = connections.len(), "closed the connections that remained after the shutdown timeout");
+        debug!(
+            left = connections.len(),
+            "closed the connections that remained after the shutdown timeout"
+        );
     }
     Ok(())
 }

@@ -54,7 +54,10 @@ impl Thread {
         let cause = match timeout(RUN_TIMEOUT, task).await {
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(error)) => format!("the script thread failed: {error}"),
-            Err(_) => format!("the script exceeds the limit of {} ms for one run", RUN_TIMEOUT.as_millis()),
+            Err(_) => format!(
+                "the script exceeds the limit of {} ms for one run",
+                RUN_TIMEOUT.as_millis()
+            ),
         };
         Err(format!("ERR {cause}; nothing was executed").into())
     }
@@ -125,9 +128,9 @@ impl Scripts {
     pub(super) fn get(&self, source: Source, word: &Bytes) -> Result<Arc<Script>, ErrorText> {
         match source {
             Source::Text => self.load(word).map(|(_, script)| script),
-            Source::Digest => {
-                self.find(word).ok_or_else(|| "NOSCRIPT No matching script. Please use EVAL.".into())
-            }
+            Source::Digest => self
+                .find(word)
+                .ok_or_else(|| "NOSCRIPT No matching script. Please use EVAL.".into()),
         }
     }
 }
@@ -140,7 +143,9 @@ fn digest(text: &[u8]) -> String {
 pub(super) fn source_in(run: Handler, request: &[Bytes]) -> Option<&Bytes> {
     match (run, request) {
         (Handler::Script(Source::Text), [_, text, ..]) => Some(text),
-        (Handler::Local(Local::Script), [_, action, text]) if action.eq_ignore_ascii_case(b"LOAD") => {
+        (Handler::Local(Local::Script), [_, action, text])
+            if action.eq_ignore_ascii_case(b"LOAD") =>
+        {
             Some(text)
         }
         _ => None,

@@ -63,7 +63,11 @@ impl AsyncRead for Reading<'_> {
 }
 
 impl AsyncWrite for Writing<'_> {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(write) => Pin::new(write).poll_write(context, bytes),
             Self::Secured(write) => Pin::new(write).poll_write(context, bytes),

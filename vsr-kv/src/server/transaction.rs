@@ -63,7 +63,9 @@ impl Transaction {
 
     /// Returns an estimate of the memory that the queued commands hold.
     pub(super) fn held_bytes(&self) -> usize {
-        self.bytes + self.arguments * ARGUMENT_BYTES + self.commands.capacity() * size_of::<Queued>()
+        self.bytes
+            + self.arguments * ARGUMENT_BYTES
+            + self.commands.capacity() * size_of::<Queued>()
     }
 
     /// Marks the transaction as failed.

@@ -60,7 +60,9 @@ const UNCHECKED_EDITS_MAX: usize = 256;
 /// from adding up to a stall.
 pub(crate) fn weight(operation: &Operation) -> usize {
     let Operation::Transaction { commands, .. } = operation else {
-        return operation.size() + extra_for_keys(operation) + usize::from(operation.is_walk()) * WALK_BYTES;
+        return operation.size()
+            + extra_for_keys(operation)
+            + usize::from(operation.is_walk()) * WALK_BYTES;
     };
     let keys: usize = commands.iter().map(extra_for_keys).sum();
     let walks = commands.iter().filter(|command| command.is_walk()).count();
@@ -129,10 +131,13 @@ impl From<RequestError> for Failure {
 }
 
 /// Resolves to the replies, in the order of the operations, and the op that they reflect.
-pub(super) type ReadFuture = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
+pub(super) type ReadFuture =
+    Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 async fn in_time<T>(turn: impl Future<Output = T>) -> Result<T, RequestError> {
-    timeout(QUEUE_TIMEOUT, turn).await.map_err(|_| RequestError::Overloaded { waited: QUEUE_TIMEOUT })
+    timeout(QUEUE_TIMEOUT, turn)
+        .await
+        .map_err(|_| RequestError::Overloaded { waited: QUEUE_TIMEOUT })
 }
 
 /// A task ends early only together with the runtime.
@@ -142,7 +147,11 @@ fn stopped(_: JoinError) -> RequestError {
 
 impl<B: Backend> ServerContext<B> {
     /// Starts reads that see the same state of the store. A walk must be alone among them.
-    pub(super) fn read(self: &Arc<Self>, freshness: Freshness, mut reads: Vec<Operation>) -> ReadFuture {
+    pub(super) fn read(
+        self: &Arc<Self>,
+        freshness: Freshness,
+        mut reads: Vec<Operation>,
+    ) -> ReadFuture {
         if let Some(walk) = reads.pop_if(|read| read.is_walk()) {
             let walk = self.clone().walk(freshness, walk);
             return Box::pin(async move { walk.await.map(|(reply, op)| (vec![reply], op)) });
@@ -160,17 +169,23 @@ impl<B: Backend> ServerContext<B> {
         let shared = self.clone();
         let task = tokio::spawn(async move {
             let _room =
-                in_time(shared.large_reads.acquire_many(bytes.min(LARGE_READS_BYTES_MAX) as u32)).await?;
+                in_time(shared.large_reads.acquire_many(bytes.min(LARGE_READS_BYTES_MAX) as u32))
+                    .await?;
             read.await
         });
         Box::pin(async move { Ok(task.await.map_err(stopped)??) })
     }
 
     /// Executes `KEYS`, `SCAN` or `RANDOMKEY`. Also returns the op that the reply reflects.
-    async fn walk(self: Arc<Self>, freshness: Freshness, walk: Operation) -> Result<(Reply, u64), Failure> {
+    async fn walk(
+        self: Arc<Self>,
+        freshness: Freshness,
+        walk: Operation,
+    ) -> Result<(Reply, u64), Failure> {
         let cheap = walk.clone();
         let inline = self.backend.read_unexpired(freshness, move |store| {
-            let reply = (store.work(&cheap) <= INLINE_STEPS_MAX).then(|| (store.read(&cheap), store.op()));
+            let reply =
+                (store.work(&cheap) <= INLINE_STEPS_MAX).then(|| (store.read(&cheap), store.op()));
             (reply, store.valid_until(&cheap))
         });
         if let Some(reply) = inline.await? {
@@ -211,7 +226,8 @@ impl<B: Backend> ServerContext<B> {
         let _turn = in_time(self.estimated.lock()).await?;
         let transaction = Arc::new(transaction);
         let shared = transaction.clone();
-        let steps = self.backend.read(Freshness::Linearizable, move |store| store.work(&shared)).await?;
+        let steps =
+            self.backend.read(Freshness::Linearizable, move |store| store.work(&shared)).await?;
         if steps > TRANSACTION_STEPS_MAX {
             return Err(Failure::Refused(transaction_too_slow(steps)));
         }

@@ -1,7 +1,9 @@
 //! Key expiry. Deadlines are always in log time: a TTL is added to the timestamp of the operation that sets
 //! it.
 
-use super::{Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When, value_or_nil};
+use super::{
+    Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When, value_or_nil,
+};
 
 /// The most keys that one tick removes. If more are due, another tick follows at once, and other operations
 /// can run in between.

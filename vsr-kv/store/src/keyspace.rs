@@ -166,7 +166,11 @@ impl Keyspace {
     }
 
     /// Changes the value or the deadline of an existing key.
-    pub(super) fn change<T>(&mut self, key: &[u8], change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+    pub(super) fn change<T>(
+        &mut self,
+        key: &[u8],
+        change: impl FnOnce(&mut Entry) -> T,
+    ) -> Option<T> {
         if !self.contains(key) {
             return None;
         }

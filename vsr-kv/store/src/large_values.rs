@@ -111,6 +111,9 @@ mod tests {
         let mut snapshot = Vec::new();
         store.snapshot().write(&mut snapshot).expect("a Vec takes all");
         store.restore(&mut snapshot.as_slice()).expect("a valid snapshot");
-        assert_eq!((values.length(b"k"), store.large_values().length(b"k")), (None, Some(2 * LARGE)));
+        assert_eq!(
+            (values.length(b"k"), store.large_values().length(b"k")),
+            (None, Some(2 * LARGE))
+        );
     }
 }

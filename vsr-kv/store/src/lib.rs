@@ -256,7 +256,8 @@ mod tests {
                 store.apply(moment, &Operation::Delete { keys: vec![key] });
             }
             // A number and its place for each shard, however many keys were in it. Some never had one.
-            let missed = store.keys.entries().gone_by_shard().iter().filter(|gone| **gone == 0).count();
+            let missed =
+                store.keys.entries().gone_by_shard().iter().filter(|gone| **gone == 0).count();
             assert_eq!(size(&store), 1 + 4 * 8 + 16 * 16_384 - missed * 16);
         }
     }

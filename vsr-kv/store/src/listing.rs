@@ -41,7 +41,9 @@ impl Store {
         let mut bytes = 0;
         let mut keys = Vec::new();
         for (key, entry) in self.keys.entries().in_shards(start..next) {
-            if strings && pattern.is_none_or(|pattern| glob::matches(pattern, key)) && self.keys.shows(entry)
+            if strings
+                && pattern.is_none_or(|pattern| glob::matches(pattern, key))
+                && self.keys.shows(entry)
             {
                 bytes += key.len() + PART_BYTES;
                 keys.push(Bytes::copy_from_slice(key));
@@ -105,7 +107,8 @@ mod tests {
     #[test]
     fn a_listing_fails_if_it_would_examine_more_keys_than_the_limit() {
         let mut store = Store::default();
-        let pairs = (0..3000).flat_map(|number| [Bytes::from(format!("{number}")), Bytes::new()]).collect();
+        let pairs =
+            (0..3000).flat_map(|number| [Bytes::from(format!("{number}")), Bytes::new()]).collect();
         store.apply(Moment::default(), &Operation::SetMany { pairs });
         assert_eq!(store.list(b"nothing", 2999, usize::MAX), Reply::Error(StoreError::TooManyKeys));
         assert_eq!(store.list(b"nothing", 3000, usize::MAX), Reply::Array(vec![]));

@@ -111,7 +111,9 @@ impl Map {
         if key.len() <= INLINE_BYTES_MAX {
             return Key::from_slice(key);
         }
-        self.entries.get_key_value(key).map_or_else(|| Key::from_slice(key), |(stored, _)| stored.clone())
+        self.entries
+            .get_key_value(key)
+            .map_or_else(|| Key::from_slice(key), |(stored, _)| stored.clone())
     }
 
     /// Prefetches the memory for looking up the first few of these keys.
@@ -163,7 +165,8 @@ impl Map {
 
     /// Iterates over the entries of these shards, by shard and then by key.
     pub(super) fn in_shards(&self, shards: Range<usize>) -> impl Iterator<Item = (&[u8], &Entry)> {
-        let shards = self.shards_from(shards.start).take_while(move |(index, _)| *index < shards.end);
+        let shards =
+            self.shards_from(shards.start).take_while(move |(index, _)| *index < shards.end);
         shards.flat_map(|(_, shard)| shard).map(|(key, entry)| (key.as_slice(), entry))
     }
 

@@ -105,7 +105,13 @@ mod tests {
         let meter = Meter::default();
         let mut store = Store::with_meter(meter.clone());
         let (condition, expiry) = (Condition::Always, Expiry::At(When::In(1)));
-        let set = Operation::Set { key: "key".into(), value: "value".into(), condition, get: false, expiry };
+        let set = Operation::Set {
+            key: "key".into(),
+            value: "value".into(),
+            condition,
+            get: false,
+            expiry,
+        };
         store.apply(Moment::default(), &set);
         assert_eq!(meter.used_bytes(), set.growth_max());
         store.apply(Moment::default(), &Operation::Append { key: "key".into(), value: "s".into() });

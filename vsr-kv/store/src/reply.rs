@@ -52,7 +52,12 @@ impl Reply {
             Self::Array(values) => values.iter().flatten().map(Bytes::len).sum(),
             Self::Scanned { keys, .. } => keys.iter().map(Bytes::len).sum(),
             Self::Many(replies) => replies.iter().map(Self::size).sum(),
-            Self::Ok | Self::Nil | Self::Int(_) | Self::Type(_) | Self::Aborted | Self::Error(_) => 0,
+            Self::Ok
+            | Self::Nil
+            | Self::Int(_)
+            | Self::Type(_)
+            | Self::Aborted
+            | Self::Error(_) => 0,
         }
     }
 
@@ -63,7 +68,12 @@ impl Reply {
             Self::Array(values) => values.len(),
             Self::Scanned { keys, .. } => keys.len() + 1,
             Self::Many(replies) => replies.iter().map(Self::parts).sum(),
-            Self::Ok | Self::Nil | Self::Int(_) | Self::Type(_) | Self::Aborted | Self::Error(_) => 0,
+            Self::Ok
+            | Self::Nil
+            | Self::Int(_)
+            | Self::Type(_)
+            | Self::Aborted
+            | Self::Error(_) => 0,
         }
     }
 }

@@ -64,7 +64,9 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
     let mut from = io::BufReader::new(from);
     let [version] = array(&mut from)?;
     if version != VERSION {
-        return Err(invalid(format!("the snapshot has version {version}, but this binary reads {VERSION}")));
+        return Err(invalid(format!(
+            "the snapshot has version {version}, but this binary reads {VERSION}"
+        )));
     }
     let moment = Moment { timestamp: number(&mut from)?, op: number(&mut from)? };
     let (gone, count) = (number(&mut from)?, number(&mut from)?);
@@ -72,7 +74,10 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
     for _ in 0..gone {
         let (index, changed) = (number(&mut from)?, number(&mut from)?);
         let index = usize::try_from(index).ok().filter(|index| *index < SHARDS);
-        entries.note_gone(index.ok_or_else(|| invalid("a shard index is out of range".into()))?, changed);
+        entries.note_gone(
+            index.ok_or_else(|| invalid("a shard index is out of range".into()))?,
+            changed,
+        );
     }
     let mut last = None;
     for _ in 0..count {
@@ -136,13 +141,18 @@ mod tests {
     fn filled(keys: impl Iterator<Item = u64>) -> Store {
         let mut store = Store::default();
         for number in keys {
-            let (key, value) = (Bytes::from(number.to_string()), format!("value of {number}").into());
-            let expiry =
-                if number % 3 == 0 { Expiry::At(When::At(10 + number as i64)) } else { Expiry::Clear };
+            let (key, value) =
+                (Bytes::from(number.to_string()), format!("value of {number}").into());
+            let expiry = if number % 3 == 0 {
+                Expiry::At(When::At(10 + number as i64))
+            } else {
+                Expiry::Clear
+            };
             // An op of its own for each key: the order of writing must not show.
             let moment = Moment { timestamp: 1, op: number + 1 };
             let (condition, get) = (Condition::Always, false);
-            store.apply(moment, &Operation::Set { key: key.clone(), value, condition, get, expiry });
+            store
+                .apply(moment, &Operation::Set { key: key.clone(), value, condition, get, expiry });
             if number % 7 == 5 {
                 store.apply(moment, &Operation::Delete { keys: vec![key] });
             }

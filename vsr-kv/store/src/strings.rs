@@ -1,8 +1,8 @@
 //! Operations on values: set, get, delete, append and increment.
 
 use super::{
-    Condition, Expiry, PART_BYTES, Reply, Store, StoreError, VALUE_BYTES_MAX, length, parse_integer,
-    value_or_nil,
+    Condition, Expiry, PART_BYTES, Reply, Store, StoreError, VALUE_BYTES_MAX, length,
+    parse_integer, value_or_nil,
 };
 use bytes::Bytes;
 use vsr_actor::free_aside;
@@ -18,8 +18,10 @@ impl Store {
     ) -> Reply {
         // A plain SET does not need the previous entry.
         let asks = get || condition != Condition::Always || expiry == Expiry::Keep;
-        let old =
-            asks.then(|| self.keys.get(key)).flatten().map(|entry| (entry.value.clone(), entry.expires));
+        let old = asks
+            .then(|| self.keys.get(key))
+            .flatten()
+            .map(|entry| (entry.value.clone(), entry.expires));
         let wanted = match condition {
             Condition::Always => true,
             Condition::Missing => old.is_none(),
@@ -129,7 +131,9 @@ impl Store {
                 None => return Reply::Error(StoreError::NotAnInteger),
             },
         };
-        let Some(sum) = number.checked_add(delta) else { return Reply::Error(StoreError::Overflow) };
+        let Some(sum) = number.checked_add(delta) else {
+            return Reply::Error(StoreError::Overflow);
+        };
         self.set(key, sum.to_string().as_bytes(), Condition::Always, false, Expiry::Keep);
         Reply::Int(sum)
     }

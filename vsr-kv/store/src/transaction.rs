@@ -5,7 +5,11 @@ use bytes::Bytes;
 
 impl Store {
     /// As in Redis, a failing command returns its error, and the others are still executed.
-    pub(super) fn transaction(&mut self, watched: &[(Bytes, Version)], commands: &[Operation]) -> Reply {
+    pub(super) fn transaction(
+        &mut self,
+        watched: &[(Bytes, Version)],
+        commands: &[Operation],
+    ) -> Reply {
         if watched.iter().any(|(key, version)| self.keys.version(key) != *version) {
             return Reply::Aborted;
         }
@@ -54,7 +58,8 @@ mod tests {
         for command in &commands {
             single.apply(Moment::default(), command);
         }
-        together.apply(Moment::default(), &Operation::Transaction { watched: Vec::new(), commands });
+        together
+            .apply(Moment::default(), &Operation::Transaction { watched: Vec::new(), commands });
         assert_eq!((together.digest(), together.check()), (single.digest(), Ok(())));
     }
 }

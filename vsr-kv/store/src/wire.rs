@@ -79,7 +79,9 @@ impl Reader {
         let count = self.number()?;
         match usize::try_from(count) {
             Ok(count) if count <= self.from.len() => Ok(count),
-            _ => Err(self.wrong(format!("{count} parts announced, {} bytes left", self.from.len()))),
+            _ => {
+                Err(self.wrong(format!("{count} parts announced, {} bytes left", self.from.len())))
+            }
         }
     }
 
@@ -120,7 +122,9 @@ mod tests {
     #[test]
     fn hostile_lengths_are_refused() {
         assert!(Reader::new(Bytes::from_static(&[0xff; 11]), "x").number().is_err());
-        assert!(Reader::new(Bytes::from_static(&[0xff, 0xff, 0xff, 0x7f, 1]), "x").bytes().is_err());
+        assert!(
+            Reader::new(Bytes::from_static(&[0xff, 0xff, 0xff, 0x7f, 1]), "x").bytes().is_err()
+        );
         assert!(Reader::new(Bytes::from_static(&[0xff, 0xff, 0xff, 0x7f, 1]), "x").list().is_err());
     }
 }

@@ -34,7 +34,10 @@ impl Operation {
     pub fn edits_in_place(&self) -> bool {
         matches!(
             self,
-            Self::Append { .. } | Self::Expire { .. } | Self::Persist { .. } | Self::GetExpire { .. }
+            Self::Append { .. }
+                | Self::Expire { .. }
+                | Self::Persist { .. }
+                | Self::GetExpire { .. }
         )
     }
 }
@@ -52,7 +55,8 @@ impl Store {
         let writes = commands.iter().filter(|command| command.growth_max() > 0);
         let created = writes.flat_map(Operation::keys).fold(KeyTotals::default(), KeyTotals::with);
         let walking: u64 = commands.iter().map(|command| self.walking(command, created)).sum();
-        let edited = commands.iter().filter(|command| command.edits_in_place()).flat_map(Operation::keys);
+        let edited =
+            commands.iter().filter(|command| command.edits_in_place()).flat_map(Operation::keys);
         walking + self.hashing(edited.collect::<BTreeSet<_>>().into_iter())
     }
 
@@ -68,7 +72,8 @@ impl Store {
             // It fails before it matches anything.
             Operation::Keys { .. } if entries.len() > KEYS_MAX => 0,
             Operation::Keys { pattern } => {
-                let stored = KeyTotals { count: entries.len() as u64, bytes: self.keys.size().keys };
+                let stored =
+                    KeyTotals { count: entries.len() as u64, bytes: self.keys.size().keys };
                 stored.steps(pattern) + created.steps(pattern)
             }
             Operation::Scan { cursor, count, pattern, .. } => {
@@ -97,7 +102,8 @@ mod tests {
     fn a_pattern_that_backtracks_over_a_long_key_is_expensive() {
         let set = Operation::SetMany { pairs: vec![vec![b'a'; 1 << 20].into(), Bytes::new()] };
         let pattern = Bytes::from(format!("*{}b", "a".repeat(254)));
-        let scan = Operation::Scan { cursor: 0, count: 10, pattern: Some(pattern.clone()), strings: true };
+        let scan =
+            Operation::Scan { cursor: 0, count: 10, pattern: Some(pattern.clone()), strings: true };
         for walk in [Operation::Keys { pattern }, scan] {
             let mut store = Store::default();
             assert_eq!(store.work(&walk), 0);

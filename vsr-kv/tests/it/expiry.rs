@@ -83,7 +83,8 @@ async fn an_expired_key_is_not_read_while_its_tick_is_uncommitted() {
         }
         _ => Verdict::Deliver,
     });
-    for (read, missing) in [("GET k", "$-1"), ("EXISTS k", ":0"), ("KEYS *", "*0"), ("GETRANGE k 0 0", "$0")]
+    for (read, missing) in
+        [("GET k", "$-1"), ("EXISTS k", ":0"), ("KEYS *", "*0"), ("GETRANGE k 0 0", "$0")]
     {
         let mut peer = Peer::connect(port(&dev, roles(&dev).await.0)).await;
         let before = *ticks.borrow();

@@ -18,8 +18,9 @@ async fn with_full_disks_no_write_is_acknowledged_and_reads_continue() {
     let (mut replicas, mut disks): (Vec<Handle<Store>>, Vec<Disk>) = Default::default();
     for id in ids {
         let ((transport, mut arrivals), disk) = (network.connect(id, 1024), Disk::default());
-        let builder =
-            ReplicaBuilder::new(id, ids, Store::default()).transport(transport).storage(disk.clone());
+        let builder = ReplicaBuilder::new(id, ids, Store::default())
+            .transport(transport)
+            .storage(disk.clone());
         let replica = builder.start().await.expect("a valid configuration");
         disks.push(disk);
         replicas.push(replica.clone());

@@ -17,7 +17,9 @@ type History = Recorder<(u64, Op), Reply>;
 async fn value(peer: &mut Peer) -> Result<Reply, String> {
     match peer.line().await.as_str() {
         "$-1" => Ok(Reply::Missing),
-        line if line.starts_with('$') => Ok(Reply::Value(peer.line().await.parse().expect("a number"))),
+        line if line.starts_with('$') => {
+            Ok(Reply::Value(peer.line().await.parse().expect("a number")))
+        }
         other => Err(other.to_owned()),
     }
 }
@@ -35,7 +37,11 @@ async fn reply(peer: &mut Peer, op: Op) -> Option<Reply> {
             }
             let before = value(peer).await.expect("a value");
             assert_eq!(peer.line().await, "+OK");
-            assert_eq!(value(peer).await, Ok(Reply::Value(new)), "a transaction reads its own write");
+            assert_eq!(
+                value(peer).await,
+                Ok(Reply::Value(new)),
+                "a transaction reads its own write"
+            );
             Some(before)
         }
         _ => (peer.line().await == "+OK").then_some(Reply::Done),
@@ -76,8 +82,10 @@ impl Client {
     /// A few requests in one piece: each is called when the piece is sent, and their replies come in order.
     async fn work(mut self, stop: watch::Receiver<bool>) {
         while !*stop.borrow() {
-            let requests: Vec<(u64, Op)> = (0..self.random.range(1, 6)).map(|_| self.next()).collect();
-            let calls: Vec<CallId> = requests.iter().map(|&request| self.history.invoke(request)).collect();
+            let requests: Vec<(u64, Op)> =
+                (0..self.random.range(1, 6)).map(|_| self.next()).collect();
+            let calls: Vec<CallId> =
+                requests.iter().map(|&request| self.history.invoke(request)).collect();
             let bytes: String = requests.iter().map(|&(key, op)| request(key, op)).collect();
             self.peer.send(&bytes).await;
             for (&(_, op), call) in requests.iter().zip(calls) {

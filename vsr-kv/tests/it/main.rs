@@ -31,7 +31,9 @@ async fn dev_with(deadline: Duration) -> Dev {
     config.heartbeat_interval = Duration::from_millis(20);
     config.heartbeat_timeout = Duration::from_millis(100);
     config.client.deadline = deadline;
-    Dev::start(0, None, config, Settings::default()).await.expect("free ports and a valid configuration")
+    Dev::start(0, None, config, Settings::default())
+        .await
+        .expect("free ports and a valid configuration")
 }
 
 /// Three replicas with the time-outs a user has: for tests that keep the machine busy rather than wait for a

@@ -28,7 +28,12 @@ impl Peer {
                 _ => break,
             }
             let same = got[..length] == expected.as_bytes()[..length];
-            assert!(same, "got {}\nnot {}", got[..length].escape_ascii(), expected.escape_default());
+            assert!(
+                same,
+                "got {}\nnot {}",
+                got[..length].escape_ascii(),
+                expected.escape_default()
+            );
         }
         assert_eq!(length, expected.len(), "ended after {}", got[..length].escape_ascii());
     }
@@ -81,7 +86,11 @@ impl Peer {
         let mut replies = Vec::new();
         let (sent, ()) = tokio::join!(write.write_all(requests.as_bytes()), async {
             while !replies.ends_with(END) {
-                assert_ne!(read.read_buf(&mut replies).await.expect("an open connection"), 0, "closed");
+                assert_ne!(
+                    read.read_buf(&mut replies).await.expect("an open connection"),
+                    0,
+                    "closed"
+                );
             }
         });
         sent.expect("an open connection");
@@ -91,7 +100,8 @@ impl Peer {
 
     pub(super) fn has_input(&self) -> bool {
         let mut byte = [std::mem::MaybeUninit::uninit()];
-        !self.0.0.buffer().is_empty() || socket2::SockRef::from(self.0.0.get_ref()).peek(&mut byte).is_ok()
+        !self.0.0.buffer().is_empty()
+            || socket2::SockRef::from(self.0.0.get_ref()).peek(&mut byte).is_ok()
     }
 
     /// Discards replies until the server closes or resets the connection.

@@ -12,7 +12,8 @@ fn program(arguments: &[&str]) -> Command {
 }
 
 fn run(arguments: &[&str]) -> (Option<i32>, String) {
-    let Output { status, stdout, stderr } = program(arguments).output().expect("the program starts");
+    let Output { status, stdout, stderr } =
+        program(arguments).output().expect("the program starts");
     (status.code(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned())
 }
 
@@ -29,9 +30,13 @@ impl Drop for Running {
 
 #[test]
 fn bad_flags_are_refused() {
-    for arguments in
-        [&["dev", "--prot", "1"][..], &["dev", "--port", "65534"], &["dev", "--port", "x"], &["nope"], &[]]
-    {
+    for arguments in [
+        &["dev", "--prot", "1"][..],
+        &["dev", "--port", "65534"],
+        &["dev", "--port", "x"],
+        &["nope"],
+        &[],
+    ] {
         let (code, told) = run(arguments);
         assert_eq!(code, Some(2), "{arguments:?}: {told}");
         assert!(told.contains("Usage") || told.contains("--help"), "{told}");
@@ -47,12 +52,25 @@ fn the_error_for_an_invalid_setting_names_its_flag() {
             "1s",
             "--heartbeat-interval must be positive and at most half of --heartbeat-timeout,",
         ),
-        ("--lease", "1h", "--lease must be at most --heartbeat-timeout minus --heartbeat-interval,"),
+        (
+            "--lease",
+            "1h",
+            "--lease must be at most --heartbeat-timeout minus --heartbeat-interval,",
+        ),
         ("--snapshot-interval", "0", "--snapshot-interval must be positive"),
         ("--snapshot-interval", "9999999", "--snapshot-interval is 9999999, but must be at most "),
     ] {
-        let (code, text) =
-            run(&["serve", "--id", "0", "--peer", "0=127.0.0.1:1", "--data", "unused", flag, value]);
+        let (code, text) = run(&[
+            "serve",
+            "--id",
+            "0",
+            "--peer",
+            "0=127.0.0.1:1",
+            "--data",
+            "unused",
+            flag,
+            value,
+        ]);
         assert!(code == Some(2) && text.contains(told) && !text.contains('_'), "{text}");
     }
 }
@@ -75,15 +93,21 @@ fn started(arguments: &[&str]) -> (Running, BufReader<ChildStdout>, String, u16)
         let read = output.read_line(&mut banner).expect("text");
         assert!(read > 0, "ended after: {banner}");
     }
-    let port = banner.split("redis-cli -p ").nth(1).and_then(|rest| rest.split(' ').next()).expect("a port");
+    let port = banner
+        .split("redis-cli -p ")
+        .nth(1)
+        .and_then(|rest| rest.split(' ').next())
+        .expect("a port");
     let port = port.parse().expect("a number");
     (running, output, banner, port)
 }
 
 /// As Ctrl-C does.
 fn interrupt(mut running: Running, mut output: BufReader<ChildStdout>) {
-    let killed =
-        Command::new("kill").args(["-INT", &running.0.id().to_string()]).status().expect("kill runs");
+    let killed = Command::new("kill")
+        .args(["-INT", &running.0.id().to_string()])
+        .status()
+        .expect("kill runs");
     assert!(killed.success());
     let mut rest = String::new();
     output.read_to_string(&mut rest).expect("text");

@@ -28,14 +28,22 @@ fn simple(random: &mut Prng) -> Operation {
     match random.below(12) {
         0 => Operation::Get { key },
         1..=3 => {
-            let condition = random.pick(&[Condition::Always, Condition::Missing, Condition::Present]);
-            Operation::Set { key, value, condition, get: random.chance(500), expiry: expiry(random) }
+            let condition =
+                random.pick(&[Condition::Always, Condition::Missing, Condition::Present]);
+            Operation::Set {
+                key,
+                value,
+                condition,
+                get: random.chance(500),
+                expiry: expiry(random),
+            }
         }
         4 => Operation::Add { key, delta: 1 },
         5 => Operation::Append { key, value },
         6 => Operation::Delete { keys: vec![key] },
         7 => {
-            let conditions = [ExpiryCondition::Always, ExpiryCondition::Later, ExpiryCondition::Sooner];
+            let conditions =
+                [ExpiryCondition::Always, ExpiryCondition::Later, ExpiryCondition::Sooner];
             Operation::Expire { key, when: when(random), condition: random.pick(&conditions) }
         }
         8 => Operation::GetExpire { key, expiry: expiry(random) },

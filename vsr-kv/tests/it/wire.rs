@@ -104,7 +104,10 @@ async fn large_values_pass_and_larger_ones_are_refused() {
     peer.expect(&format!("${}\r\n{value}\r\n", value.len())).await;
     let set = |bytes: usize| request(&["SET", "k", &"w".repeat(bytes)]);
     peer.send(&set((1 << 20) + 1)).await;
-    assert_eq!(peer.line().await, format!("{full}: an argument has 1048577 bytes, and the limit is 1048576"));
+    assert_eq!(
+        peer.line().await,
+        format!("{full}: an argument has 1048577 bytes, and the limit is 1048576")
+    );
     assert_eq!(peer.ask("STRLEN k").await, format!(":{}", value.len()));
     dev.shutdown().await.expect("healthy replicas");
 }

@@ -49,7 +49,9 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Fallible<()> {
     let Options { orders, value_bytes, .. } = options;
     println!("{}", Machine::this());
-    println!("1 replica, FileLog, virtual time; {orders} orders a day, values of {value_bytes} bytes");
+    println!(
+        "1 replica, FileLog, virtual time; {orders} orders a day, values of {value_bytes} bytes"
+    );
 
     let directory = options.disk.fresh()?;
     let runtime = runtime::Builder::new_current_thread().enable_all().start_paused(true).build()?;
@@ -66,11 +68,17 @@ fn config() -> Config {
 }
 
 async fn age(options: &Options, directory: &Path) -> Fallible<()> {
-    let group = Cluster::builder(1, Shop::default).config(config()).data_dir(directory).start().await?;
+    let group =
+        Cluster::builder(1, Shop::default).config(config()).data_dir(directory).start().await?;
     let replica = group.handle(group.primary().await?)?;
     let system = ActorSystem::new(group.client());
-    let ageing =
-        Ageing { options, replica, system, files: FileWatch::start(directory), begun: Instant::now() };
+    let ageing = Ageing {
+        options,
+        replica,
+        system,
+        files: FileWatch::start(directory),
+        begun: Instant::now(),
+    };
 
     report::print_header();
     let mut days = Vec::new();

@@ -47,7 +47,8 @@ impl Actor for Order {
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> String {
         match message {
             Message::Place { value_bytes } => {
-                *self = Self { items: noise(cx.random(), ORDER_VALUES * value_bytes), is_unpaid: true };
+                *self =
+                    Self { items: noise(cx.random(), ORDER_VALUES * value_bytes), is_unpaid: true };
                 cx.set_timer("deadline", 30 * DAY, Message::Delete);
             }
             Message::Pay => {
@@ -96,7 +97,10 @@ impl Workflow for Shipment {
     type Output = String;
 }
 
-pub(super) async fn ship(shipment: Shipment, cx: WorkflowContext<Shipment>) -> Result<String, WorkflowError> {
+pub(super) async fn ship(
+    shipment: Shipment,
+    cx: WorkflowContext<Shipment>,
+) -> Result<String, WorkflowError> {
     let Shipment { order, label_bytes } = shipment;
     let parcel = cx.step("book", async move |_| Ok(order)).await?;
     Ok(noise(parcel, label_bytes))
@@ -110,7 +114,11 @@ pub(super) fn order(system: &ActorSystem, number: u64) -> ActorRef<Order> {
     system.actor(key(number))
 }
 
-pub(super) async fn place(system: ActorSystem, number: u64, value_bytes: usize) -> Result<(), ActorError> {
+pub(super) async fn place(
+    system: ActorSystem,
+    number: u64,
+    value_bytes: usize,
+) -> Result<(), ActorError> {
     order(&system, number).request(Message::Place { value_bytes }).await.map(drop)
 }
 

@@ -16,7 +16,11 @@ const ATTEMPTS: u64 = 5;
 const SETTLE: Duration = Duration::from_secs(60);
 
 /// Returns the mean bytes for a call with a new idempotency key, to one of these orders.
-pub(super) async fn call(replica: &Handle<Shop>, system: &ActorSystem, orders: Range<u64>) -> Fallible<f64> {
+pub(super) async fn call(
+    replica: &Handle<Shop>,
+    system: &ActorSystem,
+    orders: Range<u64>,
+) -> Fallible<f64> {
     let count = orders.end - orders.start;
     for attempt in 0..ATTEMPTS {
         sleep(SETTLE).await;
@@ -51,7 +55,10 @@ pub(super) async fn listing(system: &ActorSystem, oldest_unpaid: u64) -> Fallibl
     let bytes = bytes_read()? - before;
 
     if rows != [key(oldest_unpaid)] {
-        return Err(format!("the oldest unpaid order is {oldest_unpaid}, but the index has {rows:?}").into());
+        return Err(format!(
+            "the oldest unpaid order is {oldest_unpaid}, but the index has {rows:?}"
+        )
+        .into());
     }
     Ok(bytes as f64)
 }

@@ -21,7 +21,8 @@ pub(super) struct Period {
 
 impl Period {
     fn of(days: &[Self]) -> Self {
-        let mean = |figure: fn(&Self) -> f64| days.iter().map(figure).sum::<f64>() / days.len() as f64;
+        let mean =
+            |figure: fn(&Self) -> f64| days.iter().map(figure).sum::<f64>() / days.len() as f64;
         let peak = |figure: fn(&Self) -> f64| days.iter().map(figure).fold(f64::MIN, f64::max);
 
         Self {
@@ -60,7 +61,8 @@ pub(super) fn print_summary(days: &[Period]) {
         return;
     }
 
-    let [early, late] = [EARLY_DAY, days.len()].map(|end| Period::of(&days[end - COMPARED_DAYS..end]));
+    let [early, late] =
+        [EARLY_DAY, days.len()].map(|end| Period::of(&days[end - COMPARED_DAYS..end]));
     let print = |name: &str, early: f64, late: f64| {
         finding(
             &format!("{name}, from day {EARLY_DAY} to day {}", days.len()),

@@ -55,7 +55,10 @@ impl Running for Group {
     }
 }
 
-async fn lead(mut inbox: mpsc::UnboundedReceiver<ToPrimary>, backups: [mpsc::UnboundedSender<Batch>; 2]) {
+async fn lead(
+    mut inbox: mpsc::UnboundedReceiver<ToPrimary>,
+    backups: [mpsc::UnboundedSender<Batch>; 2],
+) {
     let mut table = Table::default();
     let mut messages = Vec::with_capacity(DRAIN_MAX);
     let (mut puts, mut replies) = (Vec::<Put>::new(), VecDeque::<oneshot::Sender<u64>>::new());
@@ -100,7 +103,10 @@ async fn lead(mut inbox: mpsc::UnboundedReceiver<ToPrimary>, backups: [mpsc::Unb
     }
 }
 
-async fn back_up(mut batches: mpsc::UnboundedReceiver<Batch>, primary: mpsc::UnboundedSender<ToPrimary>) {
+async fn back_up(
+    mut batches: mpsc::UnboundedReceiver<Batch>,
+    primary: mpsc::UnboundedSender<ToPrimary>,
+) {
     let mut table = Table::default();
     let mut drained = Vec::with_capacity(DRAIN_MAX);
     while batches.recv_many(&mut drained, DRAIN_MAX).await > 0 {

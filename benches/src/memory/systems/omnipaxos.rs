@@ -142,7 +142,9 @@ async fn run(
             match message {
                 Message::Request(Request { put, reply }) => {
                     requests += 1;
-                    host.replica.append(put).map_err(|error| format!("append failed: {error:?}"))?;
+                    host.replica
+                        .append(put)
+                        .map_err(|error| format!("append failed: {error:?}"))?;
                     host.replies.push_back(reply);
                 }
                 Message::Protocol(messages) => {

@@ -50,7 +50,8 @@ impl Running for Group {
     type Client = vsr_actor::Client<Table>;
 
     async fn start() -> Result<Self, String> {
-        let cluster = Cluster::in_process(3, Table::default).await.map_err(|error| error.to_string())?;
+        let cluster =
+            Cluster::in_process(3, Table::default).await.map_err(|error| error.to_string())?;
         Ok(Self { client: cluster.client(), _cluster: cluster })
     }
 

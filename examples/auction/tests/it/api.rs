@@ -2,8 +2,8 @@
 
 use crate::{
     http::{
-        Events, HOSTILE, await_balance, await_value, await_webhook, fund, get, post, response_headers,
-        sell_lamp, send, submit, wallet_query,
+        Events, HOSTILE, await_balance, await_value, await_webhook, fund, get, post,
+        response_headers, sell_lamp, send, submit, wallet_query,
     },
     process::{CURRENT, Site},
 };
@@ -29,20 +29,28 @@ fn outbid_and_low_bids_are_refunded_and_text_stays_text() {
     let opened = events.named().data;
     assert_eq!([&opened["auction"]["id"], &opened["auction"]["title"]], [id, HOSTILE]);
 
-    for (key, bidder, cents, change) in
-        [("1", HOSTILE, 100, "Accepted"), ("2", "..", 100, "Refunded"), ("3", "..", 101, "Accepted")]
-    {
+    for (key, bidder, cents, change) in [
+        ("1", HOSTILE, 100, "Accepted"),
+        ("2", "..", 100, "Refunded"),
+        ("3", "..", 101, "Accepted"),
+    ] {
         // The repeated request must cause no second event.
         submit(port, "bids", key, bid(id, bidder, cents));
         submit(port, "bids", key, bid(id, bidder, cents));
-        assert_eq!(events.named().data["change"], json!({ change: { "bidder": bidder, "cents": cents } }));
+        assert_eq!(
+            events.named().data["change"],
+            json!({ change: { "bidder": bidder, "cents": cents } })
+        );
     }
     await_balance(port, HOSTILE, 500);
     await_balance(port, "..", 399);
 
     let mut events = Events::open(port, &wallet_query(HOSTILE), None).expect("it listens");
     let wallet = [events.named(), events.named()].into_iter().find(|frame| frame.name == "wallet");
-    assert_eq!(wallet.map(|frame| (frame.id, frame.data["cents"].clone())), Some((None, json!(500))));
+    assert_eq!(
+        wallet.map(|frame| (frame.id, frame.data["cents"].clone())),
+        Some((None, json!(500)))
+    );
 }
 
 #[test]
@@ -76,7 +84,10 @@ fn a_stream_resumes_at_another_front_end_or_is_reset() {
     submit(first, "auctions", "b", lamp(600));
     let resume = |id: &Option<String>| Events::open(second, "", id.as_deref()).expect("it listens");
     let a = resume(&start).named();
-    assert_eq!([&a.data["auction"]["id"], &resume(&a.id).named().data["auction"]["id"]], ["a", "b"]);
+    assert_eq!(
+        [&a.data["auction"]["id"], &resume(&a.id).named().data["auction"]["id"]],
+        ["a", "b"]
+    );
 
     assert_eq!(resume(&Some("ffff-18446744073709551615-4294967295".into())).named().name, "reset");
     site.keep_no_events();
@@ -102,16 +113,24 @@ fn bad_requests_get_clear_errors_and_change_nothing() {
     submit(port, "auctions", "lamp", lamp(600));
     let check = |answer: std::io::Result<(u16, String)>, status: u16, message: &str| {
         let answer = answer.expect("it answers");
-        assert!(answer.0 == status && answer.1.contains(message), "{answer:?} is not {status} {message}");
+        assert!(
+            answer.0 == status && answer.1.contains(message),
+            "{answer:?} is not {status} {message}"
+        );
     };
-    for number in ["0", "-1", "1.5", "4294967296", "18446744073709551616", "1e99", "\"5\"", "null"] {
+    for number in ["0", "-1", "1.5", "4294967296", "18446744073709551616", "1e99", "\"5\"", "null"]
+    {
         let number: Value = serde_json::from_str(number).expect("JSON");
         let top_up = json!({ "wallet": "buyer", "cents": number });
         check(post(port, "top-ups", "k", &top_up), 400, "cents must be a whole number");
         check(post(port, "bids", "k", &bid("lamp", "buyer", number.clone())), 400, "cents must be");
         check(post(port, "auctions", "k", &lamp(number)), 400, "seconds must be");
     }
-    check(post(port, "bids", "k", &bid("lamp", " ", 1)), 400, "wallet must have 1 to 40 characters");
+    check(
+        post(port, "bids", "k", &bid("lamp", " ", 1)),
+        400,
+        "wallet must have 1 to 40 characters",
+    );
     check(post(port, "bids", "k", &bid("lamp", &"x".repeat(41), 1)), 400, "wallet must have");
     check(post(port, "bids", "k", &bid("lamp", &"x".repeat(9000), 1)), 413, "limit");
     check(post(port, "bids", "k", &json!({})), 422, "missing field");
@@ -138,11 +157,18 @@ fn a_server_does_not_start_without_valid_urls() {
     let url = format!("127.0.0.1:{}", site.mock);
     for (line, message) in [
         (format!("serve --webhook-url http://{url}"), "--payment-url is missing"),
-        (format!("serve --payment-url http://{url} --webhook-url {url}"), "--webhook-url is invalid"),
+        (
+            format!("serve --payment-url http://{url} --webhook-url {url}"),
+            "--webhook-url is invalid",
+        ),
         ("AUCTION_PAYMENT_URL= serve".to_owned(), "AUCTION_PAYMENT_URL: it is empty"),
         ("AUCTION_CLIENT_CONNECTIONS=0 serve".to_owned(), "variable AUCTION_CLIENT_CONNECTIONS: "),
     ] {
         let mut server = site.spawn(CURRENT, &line);
-        assert!(server.wait().code() == Some(2) && server.output().contains(message), "{}", server.output());
+        assert!(
+            server.wait().code() == Some(2) && server.output().contains(message),
+            "{}",
+            server.output()
+        );
     }
 }

@@ -21,7 +21,11 @@ fn enter(page: &mut Page<'_>, selector: &str, text: &str, key: &str) {
 }
 
 fn await_text(page: &mut Page<'_>, selector: &str, text: &str) {
-    page.until(&format!("document.querySelector({})?.textContent === {}", json!(selector), json!(text)));
+    page.until(&format!(
+        "document.querySelector({})?.textContent === {}",
+        json!(selector),
+        json!(text)
+    ));
 }
 
 fn open<'a>(browser: &'a mut Browser, port: u16, name: &str) -> Page<'a> {
@@ -40,7 +44,8 @@ fn a_bid_appears_live_in_another_window_and_text_stays_text() {
     let (site, _processes) = Site::small();
     let (_second, ports) = (site.start_front(CURRENT, 1), site.fronts);
     let (mut one, mut two) = (Browser::start(), Browser::start());
-    let (mut first, mut second) = (open(&mut one, ports[0], NAME), open(&mut two, ports[1], "collector"));
+    let (mut first, mut second) =
+        (open(&mut one, ports[0], NAME), open(&mut two, ports[1], "collector"));
 
     enter(&mut first, "#sell input", TITLE, "Enter");
     await_text(&mut second, "article h3", TITLE);
@@ -53,7 +58,10 @@ fn a_bid_appears_live_in_another_window_and_text_stays_text() {
     await_text(&mut second, "#activity li", &format!("{NAME} bid 20.00 on {TITLE}"));
     await_text(&mut second, "#balance", "50.00");
     for page in [&mut first, &mut second] {
-        assert_eq!(page.value("!!(window.hacked || document.querySelector('main img, main b'))"), false);
+        assert_eq!(
+            page.value("!!(window.hacked || document.querySelector('main img, main b'))"),
+            false
+        );
         assert_eq!(page.errors(), Vec::<Value>::new());
     }
 
@@ -61,7 +69,12 @@ fn a_bid_appears_live_in_another_window_and_text_stays_text() {
     await_text(&mut second, "#error", "not enough money: top up first");
     enter(&mut second, "#top-up input", "1000.01", "Enter");
     await_text(&mut second, "#declined", "Declined top-ups: 1");
-    submit(ports[0], "auctions", "short", json!({ "title": "Oak desk", "seller": "shop", "seconds": 1 }));
+    submit(
+        ports[0],
+        "auctions",
+        "short",
+        json!({ "title": "Oak desk", "seller": "shop", "seconds": 1 }),
+    );
     await_text(&mut second, "article.closed .left", "closed");
     second.set_viewport(380, 800, true);
     assert_eq!(second.value("document.documentElement.scrollWidth"), 380);
@@ -75,7 +88,12 @@ fn the_page_shows_earlier_auctions_and_other_users_bids() {
     fund(port, "buyer", 50_000);
     sell_lamp([port, port]);
     for (title, seconds) in [("Oak desk", 600), ("Road bike", 900), ("Film camera", 1500)] {
-        submit(port, "auctions", title, json!({ "title": title, "seller": "seller", "seconds": seconds }));
+        submit(
+            port,
+            "auctions",
+            title,
+            json!({ "title": title, "seller": "seller", "seconds": seconds }),
+        );
     }
     let mut browser = Browser::start();
     let mut page = open(&mut browser, port, "visitor");
@@ -83,8 +101,18 @@ fn the_page_shows_earlier_auctions_and_other_users_bids() {
     await_text(&mut page, "article.closed .bidder", "buyer");
     enter(&mut page, "article input", "35", "Enter");
     await_text(&mut page, "#activity li", "visitor bid 35.00 on Film camera");
-    submit(port, "bids", "bike", json!({ "auction": "Road bike", "wallet": "buyer", "cents": 12_000 }));
-    submit(port, "bids", "low", json!({ "auction": "Film camera", "wallet": "buyer", "cents": 3000 }));
+    submit(
+        port,
+        "bids",
+        "bike",
+        json!({ "auction": "Road bike", "wallet": "buyer", "cents": 12_000 }),
+    );
+    submit(
+        port,
+        "bids",
+        "low",
+        json!({ "auction": "Film camera", "wallet": "buyer", "cents": 3000 }),
+    );
     await_text(&mut page, "#activity li", "buyer got 30.00 back, too low or late: Film camera");
     await_text(&mut page, "#balance", "15.00");
     page.picture("auction.png", "true");
@@ -103,7 +131,8 @@ fn the_page_resumes_after_an_outage_or_is_reset() {
             json!({ "auction": "lamp", "wallet": "b", "cents": cents }),
         );
     };
-    let activity = "[...document.querySelectorAll('#activity li')].map(it => it.textContent).reverse()";
+    let activity =
+        "[...document.querySelectorAll('#activity li')].map(it => it.textContent).reverse()";
     let mut browser = Browser::start();
     let mut page = open(&mut browser, port, "a");
     fund(other, "b", 5000);
@@ -119,7 +148,8 @@ fn the_page_resumes_after_an_outage_or_is_reset() {
     front = site.start_front(CURRENT, 0);
     await_text(&mut page, "article .price", "3.00");
     await_text(&mut page, "#balance", "47.00");
-    let seen = json!(["Lamp opened", "b bid 1.00 on Lamp", "b bid 2.00 on Lamp", "a bid 3.00 on Lamp"]);
+    let seen =
+        json!(["Lamp opened", "b bid 1.00 on Lamp", "b bid 2.00 on Lamp", "a bid 3.00 on Lamp"]);
     assert_eq!(page.value(activity), seen);
 
     server.kill();

@@ -22,10 +22,12 @@ fn start(
     let head = format!("{line}\r\nHost: localhost\r\n{headers}Content-Length: {}", body.len());
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
     let mut reader = BufReader::new(stream);
-    let status = read_line(&mut reader)?.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
+    let status =
+        read_line(&mut reader)?.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
     let lines = std::iter::repeat_with(|| read_line(&mut reader));
-    let headers =
-        lines.take_while(|line| !line.as_ref().is_ok_and(String::is_empty)).collect::<Result<_, _>>()?;
+    let headers = lines
+        .take_while(|line| !line.as_ref().is_ok_and(String::is_empty))
+        .collect::<Result<_, _>>()?;
     Ok((status, headers, reader))
 }
 
@@ -77,7 +79,12 @@ pub(crate) fn get(port: u16, path: &str) -> Value {
 
 /// Waits until the answer has `expected` at the JSON pointer, and returns the whole answer.
 #[track_caller]
-pub(crate) fn await_value(port: u16, path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
+pub(crate) fn await_value(
+    port: u16,
+    path: &str,
+    pointer: &str,
+    expected: impl Into<Value>,
+) -> Value {
     let expected = expected.into();
     until(|| match try_get(port, path)? {
         answer if answer.pointer(pointer) == Some(&expected) => Ok(answer),
@@ -106,12 +113,26 @@ pub(crate) fn fund(port: u16, name: &str, cents: u64) {
 pub(crate) fn sell_lamp([first, second]: [u16; 2]) -> Value {
     for seconds in [2, 8, 32] {
         let id = format!("lamp {seconds}");
-        submit(first, "auctions", &id, json!({ "title": "Lamp", "seller": "seller", "seconds": seconds }));
+        submit(
+            first,
+            "auctions",
+            &id,
+            json!({ "title": "Lamp", "seller": "seller", "seconds": seconds }),
+        );
         submit(second, "bids", &id, json!({ "auction": id, "wallet": "buyer", "cents": 200 }));
         let closed = until(|| {
             let all = try_get(first, "/api/auctions")?;
-            let found = all.as_array().expect("a list").iter().find(|it| it["id"] == id).expect("it opened");
-            if found["is_open"] == false { Ok(found.clone()) } else { Err(format!("{found} stays open")) }
+            let found = all
+                .as_array()
+                .expect("a list")
+                .iter()
+                .find(|it| it["id"] == id)
+                .expect("it opened");
+            if found["is_open"] == false {
+                Ok(found.clone())
+            } else {
+                Err(format!("{found} stays open"))
+            }
         });
         if !closed["best"].is_null() {
             await_balance(second, "seller", 200);
@@ -126,7 +147,8 @@ pub(crate) fn await_webhook(mock: u16, auction: &Value, attempts: u64) -> Value 
     until(|| {
         let ledger = try_get(mock, "/")?;
         let mut webhooks = ledger["webhooks"].as_object().expect("a map").values();
-        let found = webhooks.find(|it| it["body"] == *auction && it["attempts"].as_u64() >= Some(attempts));
+        let found =
+            webhooks.find(|it| it["body"] == *auction && it["attempts"].as_u64() >= Some(attempts));
         found.cloned().ok_or(ledger.to_string())
     })
 }
@@ -145,7 +167,8 @@ impl Events {
     pub(crate) fn open(port: u16, query: &str, last: Option<&str>) -> io::Result<Self> {
         let header = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
         // With HTTP/1.0, the stream is not split into chunks.
-        let (status, _, reader) = start(port, &format!("GET /api/events{query} HTTP/1.0"), &header, "")?;
+        let (status, _, reader) =
+            start(port, &format!("GET /api/events{query} HTTP/1.0"), &header, "")?;
         assert_eq!(status, 200, "a browser would not reconnect");
         Ok(Self(reader))
     }

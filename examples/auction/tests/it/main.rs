@@ -15,7 +15,9 @@ const DOMAIN: &str = include_str!("../../src/domain.rs");
 #[test]
 fn the_domain_code_has_no_retry_polling_or_deduplication() {
     for line in DOMAIN.lines().filter(|line| !line.trim_start().starts_with("//")) {
-        for word in ["loop", "while", " in ", "await", "retr", "attempt", "Vec", "Set", "Map", "crate::"] {
+        for word in
+            ["loop", "while", " in ", "await", "retr", "attempt", "Vec", "Set", "Map", "crate::"]
+        {
             assert!(!line.contains(word), "{word:?} in {line}");
         }
     }

@@ -66,7 +66,11 @@ impl Site {
     }
 
     pub(crate) fn start_server_with(&self, binary: &str, id: usize, flags: &str) -> Process {
-        let peers = self.peers.iter().enumerate().map(|(id, port)| format!(" --peer {id}=127.0.0.1:{port}"));
+        let peers = self
+            .peers
+            .iter()
+            .enumerate()
+            .map(|(id, port)| format!(" --peer {id}=127.0.0.1:{port}"));
         let (peers, mock) = (peers.collect::<String>(), format!("http://127.0.0.1:{}", self.mock));
         let (clients, admin, is_group) = (self.clients[id], self.admins[id], self.peers.len() > 1);
         let line = format!(
@@ -86,8 +90,8 @@ impl Site {
     pub(crate) fn start_front(&self, binary: &str, index: usize) -> Process {
         let (port, servers) = (self.fronts[index], self.servers().join(","));
         let flags = "--client-secret-file secret --deadline 2s";
-        let front =
-            self.spawn(binary, &format!("front --listen 127.0.0.1:{port} --servers {servers} {flags}"));
+        let front = self
+            .spawn(binary, &format!("front --listen 127.0.0.1:{port} --servers {servers} {flags}"));
         port_after(&front, "Auctions: ");
         front
     }
@@ -98,7 +102,8 @@ impl Site {
 
     /// Calls the servers directly, as an operator would.
     pub(crate) fn operate<T>(&self, work: impl AsyncFn(ActorSystem) -> Result<T, ActorError>) -> T {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         until(|| {
             runtime.block_on(async {
                 let security = ClientSecurity::shared_secret(SECRET).expect("long enough");

@@ -8,7 +8,8 @@ use crate::{
 const README: &str = include_str!("../../README.md");
 
 fn commands(block: usize) -> impl Iterator<Item = &'static str> {
-    let block = README.split("```console\n").nth(block + 1).and_then(|rest| rest.split("```").next());
+    let block =
+        README.split("```console\n").nth(block + 1).and_then(|rest| rest.split("```").next());
     block.expect("the block exists").lines().map(|line| line.strip_prefix("$ ").expect(line))
 }
 
@@ -25,7 +26,8 @@ fn one_command_runs_everything_and_survives_a_crash() {
     let mut all = site.spawn(CURRENT, line.strip_prefix("cargo run -p auction").expect(line));
     let port = port_after(&all, "Auctions: ");
     // The first replica starts as the primary.
-    let crash = send(port_after(&all, "Live page:  "), "POST /do", "", "crash 0").expect("it listens");
+    let crash =
+        send(port_after(&all, "Live page:  "), "POST /do", "", "crash 0").expect("it listens");
     assert_eq!(crash, (200, "done".into()));
     sell([port, port], port_after(&all, "webhooks: "));
     assert!(all.output().contains("no login"));
@@ -41,13 +43,15 @@ fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
     }
     let (mut variables, mut processes) = (String::new(), Vec::new());
     for line in commands(1) {
-        let replace =
-            |line: String, (old, new): &(u16, u16)| line.replace(&format!(":{old}"), &format!(":{new}"));
+        let replace = |line: String, (old, new): &(u16, u16)| {
+            line.replace(&format!(":{old}"), &format!(":{new}"))
+        };
         let line = ports.iter().fold(line.to_owned(), replace);
         if let Some(more) = line.strip_prefix("export") {
             variables += more;
         } else {
-            let arguments = line.strip_prefix("auction ").and_then(|it| it.strip_suffix(" &")).expect(&line);
+            let arguments =
+                line.strip_prefix("auction ").and_then(|it| it.strip_suffix(" &")).expect(&line);
             // A front end waits only ten seconds for its servers, which a busy machine may exceed.
             if arguments.starts_with("front") {
                 (0..3).for_each(|id| _ = site.await_ready(id));
@@ -57,7 +61,10 @@ fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
     }
     processes.remove(1).kill();
     sell(site.fronts, site.mock);
-    let show = README.split('`').find_map(|code| code.strip_prefix("auction actors ")).expect("it is shown");
+    let show = README
+        .split('`')
+        .find_map(|code| code.strip_prefix("auction actors "))
+        .expect("it is shown");
     let show = show.replace("NAME", "seller").replace(":8402", &format!(":{}", site.admins[2]));
     assert!(site.run(&format!("actors {show}")).contains("\"cents\": 200"));
     for mut process in processes.into_iter().rev() {

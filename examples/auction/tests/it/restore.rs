@@ -19,15 +19,21 @@ fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
     site.run(&format!("backup --to backup {admin}"));
     let _mock = site.start_mock();
     await_balance(port, "buyer", 500);
-    submit(port, "auctions", "lost", json!({ "title": "Lamp", "seller": "seller", "seconds": 600 }));
+    submit(
+        port,
+        "auctions",
+        "lost",
+        json!({ "title": "Lamp", "seller": "seller", "seconds": 600 }),
+    );
     let lost_position = Events::open(port, "", None).expect("it listens").named().id;
 
     drop(front);
     server.stop();
     std::fs::remove_dir_all(site.directory.join("data-0")).expect("it exists");
-    let advice =
-        site.run(&format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", site.peers[0]));
-    let cluster = advice.split_once("--cluster-id ").and_then(|it| it.1.split('`').next()).expect(&advice);
+    let advice = site
+        .run(&format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", site.peers[0]));
+    let cluster =
+        advice.split_once("--cluster-id ").and_then(|it| it.1.split('`').next()).expect(&advice);
     let _server = site.start_server_with(CURRENT, 0, &format!("--cluster-id {cluster}"));
     site.await_ready(0);
     let _front = site.start_front(CURRENT, 0);

@@ -23,5 +23,7 @@ pub const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Registers the code of both workflows.
 pub fn workflows(provider: Provider) -> Effects {
-    Effects::new().workflow(move |input, cx| order(input, cx, provider.clone())).workflow(subscription)
+    Effects::new()
+        .workflow(move |input, cx| order(input, cx, provider.clone()))
+        .workflow(subscription)
 }

@@ -52,7 +52,11 @@ impl Workflow for Order {
 type Context = WorkflowContext<Order>;
 
 /// Runs one order. After an error or a cancellation, the library runs the undo actions, the last one first.
-pub async fn order(order: Order, cx: Context, provider: Provider) -> Result<Receipt, WorkflowError> {
+pub async fn order(
+    order: Order,
+    cx: Context,
+    provider: Provider,
+) -> Result<Receipt, WorkflowError> {
     let result = fulfil(order, &cx, provider).await;
 
     let last_stage = if result.is_ok() { Stage::Shipped } else { Stage::Aborted };
@@ -93,7 +97,9 @@ async fn pay(cx: &Context, provider: Provider, cents: u64) -> Result<(), Workflo
     let refund = move |cents, attempt| refunder.post("refunds", attempt, cents);
 
     // A charge that was given up may have been made, so it is refunded too. A declined one is not.
-    cx.step_with("charge", cents, charge).undo(cx, move |cx, _| cx.step_with("refund", cents, refund)).await
+    cx.step_with("charge", cents, charge)
+        .undo(cx, move |cx, _| cx.step_with("refund", cents, refund))
+        .await
 }
 
 async fn await_approval(cx: &Context) -> Result<(), WorkflowError> {

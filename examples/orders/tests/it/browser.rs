@@ -45,17 +45,23 @@ fn a_stuck_workflow_is_listed_and_its_timeline_has_attempts_and_errors() {
     page.value("document.querySelector('#query').value = 'summary'");
     page.key("Enter");
     page.until("document.querySelector('[data-list=Found]')?.textContent.includes('stuck')");
-    assert_eq!(page.value("document.querySelector('#found .link').textContent"), format!("order {KEY}"));
+    assert_eq!(
+        page.value("document.querySelector('#found .link').textContent"),
+        format!("order {KEY}")
+    );
     page.picture("workflow.png", "true");
     page.value("window.confirm = () => true, 0");
     page.click("#actor .row button");
-    page.until("document.querySelector('[data-list=Timeline]').textContent.includes('cancellation')");
+    page.until(
+        "document.querySelector('[data-list=Timeline]').textContent.includes('cancellation')",
+    );
     assert_eq!(page.value("!!(window.hacked || document.querySelector('main img'))"), false);
     assert_eq!(page.errors(), Vec::<Value>::new());
 }
 
 fn open<'a>(browser: &'a mut Browser, outage: &Outage, fragment: &str) -> Page<'a> {
-    let mut page = browser.open(&format!("http://127.0.0.1:{}/{fragment}", outage.shop.ports(0)[2]));
+    let mut page =
+        browser.open(&format!("http://127.0.0.1:{}/{fragment}", outage.shop.ports(0)[2]));
     page.set_viewport(1280, 800, false);
     page
 }
@@ -89,7 +95,10 @@ fn the_first_screen_names_a_stuck_order_and_one_click_shows_its_failing_step() {
     await_on_screen(&mut page, "#failing td", "undo: refund");
     await_on_screen(&mut page, "#failing td", ERROR);
     await_on_screen(&mut page, "#look-up", "Show");
-    assert_eq!(page.value("[document.title, $('replicas').checkVisibility()]"), json!(["orders", false]));
+    assert_eq!(
+        page.value("[document.title, $('replicas').checkVisibility()]"),
+        json!(["orders", false])
+    );
     page.picture("attention.png", "true");
 
     page.click(link);
@@ -153,7 +162,8 @@ fn the_page_asks_for_the_token_and_shows_the_replicas_once_the_majority_is_lost(
     const TOKEN: &str = "0123456789abcdef0123456789abcdef";
     let shop = Shop::new(3);
     shop.directory.write("token", TOKEN);
-    let mut servers = Vec::from([0, 1, 2].map(|id| shop.start(CURRENT, id, "ORDERS_ADMIN_TOKEN_FILE=token")));
+    let mut servers =
+        Vec::from([0, 1, 2].map(|id| shop.start(CURRENT, id, "ORDERS_ADMIN_TOKEN_FILE=token")));
     let backup = (shop.primary() + 1) % 3;
     shop.await_ready(backup);
 

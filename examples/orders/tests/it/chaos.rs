@@ -57,7 +57,8 @@ fn every_order_ends_and_stock_and_money_add_up() {
     );
     let db = rusqlite::Connection::open(shop.directory.join("orders.db")).unwrap();
     until(|| {
-        let mut query = db.prepare("SELECT key, cents, ended_at NOT NULL FROM endings ORDER BY key").unwrap();
+        let mut query =
+            db.prepare("SELECT key, cents, ended_at NOT NULL FROM endings ORDER BY key").unwrap();
         let rows: Vec<(String, Option<u64>, bool)> =
             query.query_map((), |row| row.try_into()).unwrap().map(Result::unwrap).collect();
         if rows == expected {

@@ -21,7 +21,10 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
     let (shop, _server) = Shop::small();
     for key in ["a", "b", "c"] {
         shop.ok(&format!("actors send order {key} {START_DESK}"));
-        shop.await_output(&format!("workflows show order {key}"), "wait for a signal pending due 2");
+        shop.await_output(
+            &format!("workflows show order {key}"),
+            "wait for a signal pending due 2",
+        );
     }
     shop.await_output("workflows show order a", r#"step charge done"#);
     shop.await_output(
@@ -37,13 +40,17 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
     shop.await_output("workflows list", "order 1 0 0 1 0 1\n");
     shop.await_output("workflows show order a", "undo: step refund done");
     assert_eq!(
-        shop.ok("workflows list order --json --status completed --status cancelled").lines().count(),
+        shop.ok("workflows list order --json --status completed --status cancelled")
+            .lines()
+            .count(),
         2
     );
     shop.await_output("workflows list order --version 0", "reason\nc running 0 2");
     let (has_succeeded, output) = shop.run("actors delete order --all");
     assert!(!has_succeeded && output.contains("have not ended"), "{output}");
-    assert!(shop.ok("workflows delete order c").starts_with("deleted order c\nDone, and not undone"));
+    assert!(
+        shop.ok("workflows delete order c").starts_with("deleted order c\nDone, and not undone")
+    );
     for (line, message) in [
         ("workflows show order c", "no workflow has this key"),
         ("workflows retry order c", "no workflow has this key"),
@@ -75,9 +82,14 @@ fn a_careless_deploy_is_found_in_a_backup_or_undone_by_a_rollback() {
     shop.await_output("workflows show order a", "wait for a signal");
     shop.ok("backup --to backup");
     let reason = "operation 0 was `call product desk`, but the code now does `step screen`";
-    for (variable, code, text) in [("", 0, "continues all 1 unfinished"), ("CARELESS=1", 1, reason)] {
+    for (variable, code, text) in [("", 0, "continues all 1 unfinished"), ("CARELESS=1", 1, reason)]
+    {
         let mut check = shop.spawn(NEXT, &format!("{variable} workflows check backup"));
-        assert!(check.wait().code() == Some(code) && check.output().contains(text), "{}", check.output());
+        assert!(
+            check.wait().code() == Some(code) && check.output().contains(text),
+            "{}",
+            check.output()
+        );
     }
     assert!(!shop.ledger().0["a"].contains_key("screenings"));
 
@@ -96,7 +108,8 @@ fn a_careless_deploy_is_found_in_a_backup_or_undone_by_a_rollback() {
     shop.ok("backup --to stuck");
     let mut check = shop.spawn(NEXT, "CARELESS=1 workflows check stuck");
     assert!(
-        check.wait().success() && check.output().contains("stuck already, and not resumed by this binary: 1"),
+        check.wait().success()
+            && check.output().contains("stuck already, and not resumed by this binary: 1"),
         "{}",
         check.output()
     );
@@ -117,7 +130,10 @@ fn an_operator_finds_and_queries_orders() {
         "actors find order by-status cancelled --query summary",
         r#"b {"order":{"customer":"ada""#,
     );
-    shop.await_output("actors indexes", "order by-customer text, time (descending) 3 ready summary");
+    shop.await_output(
+        "actors indexes",
+        "order by-customer text, time (descending) 3 ready summary",
+    );
     assert_eq!(shop.ok("actors find order by-customer ada --limit 2"), "c\nb\n");
     assert_eq!(shop.ok("actors find order by-status --prefix run"), "a\nc\n");
     assert_eq!(shop.ok("actors find order by-customer ada --below 2000-01-01T00:00:00Z"), "");
@@ -161,6 +177,9 @@ fn an_operator_erases_what_was_deleted_and_follows_the_erasure() {
     assert!(erased.contains("All replicas do the same"), "{erased}");
 
     let followed = shop.ok("actors erase --follow");
-    assert!(followed.starts_with("this replica has erased what was deleted before 2"), "{followed}");
+    assert!(
+        followed.starts_with("this replica has erased what was deleted before 2"),
+        "{followed}"
+    );
     assert!(erased.contains(&followed), "{followed} is about another erasure than {erased}");
 }

@@ -43,7 +43,12 @@ impl Deployment {
         (0..3).for_each(|id| _ = shop.await_ready(id));
 
         let port = free_ports(1);
-        Self { url: format!("http://127.0.0.1:{port}"), _nginx: start_nginx(&shop, port), servers, shop }
+        Self {
+            url: format!("http://127.0.0.1:{port}"),
+            _nginx: start_nginx(&shop, port),
+            servers,
+            shop,
+        }
     }
 
     fn server(&mut self, id: u16) -> &mut Process {
@@ -73,7 +78,10 @@ impl Deployment {
 
     fn start_clients(&self) -> [Process; 2] {
         let Self { shop, url, .. } = self;
-        shell(shop, &format!("openapi-python-client generate --url {url}/openapi.json --meta none"));
+        shell(
+            shop,
+            &format!("openapi-python-client generate --url {url}/openapi.json --meta none"),
+        );
 
         [("sh", "deliver.sh"), ("python", "order.py")]
             .map(|(program, script)| shop.spawn(program, &format!("no_proxy=* {script} {url}")))
@@ -116,7 +124,8 @@ fn start_server(shop: &Shop, id: u16) -> Process {
 
 fn start_nginx(shop: &Shop, port: u16) -> Process {
     let mut config = include_str!("../../deploy/nginx.conf").to_owned();
-    for (usual, free) in (8080..).zip([port, shop.ports(0)[3], shop.ports(1)[3], shop.ports(2)[3]]) {
+    for (usual, free) in (8080..).zip([port, shop.ports(0)[3], shop.ports(1)[3], shop.ports(2)[3]])
+    {
         let usual = format!(":{usual}");
         assert!(config.contains(&usual), "nginx.conf has no {usual}");
         config = config.replace(&usual, &format!(":{free}"));
@@ -124,7 +133,8 @@ fn start_nginx(shop: &Shop, port: u16) -> Process {
     shop.directory.write("nginx.conf", config);
 
     // As a single process, nginx leaves no worker behind when it is killed.
-    let mut command = vsr_test_support::command("nginx", "-p . -e stderr -c nginx.conf -g", &shop.directory);
+    let mut command =
+        vsr_test_support::command("nginx", "-p . -e stderr -c nginx.conf -g", &shop.directory);
     let nginx = Process::spawn(command.arg("daemon off; master_process off;"), &shop.directory);
     until(|| get(("127.0.0.1", port), "/").map_err(|_| nginx.output()));
     nginx
@@ -146,8 +156,13 @@ fn await_more(clients: &mut [Process], text: &str, times: usize) {
 }
 
 fn assert_one_event_each(page: &mut Page, orders: usize) {
-    page.until(&format!("new Set(seen).size >= {orders} || source.readyState === EventSource.CLOSED"));
-    assert_eq!(page.value("seen.sort((left, right) => left - right)"), json!(Vec::from_iter(0..orders)));
+    page.until(&format!(
+        "new Set(seen).size >= {orders} || source.readyState === EventSource.CLOSED"
+    ));
+    assert_eq!(
+        page.value("seen.sort((left, right) => left - right)"),
+        json!(Vec::from_iter(0..orders))
+    );
     assert_eq!(page.value("[counts.open > 1, counts.start, counts.reset]"), json!([true, 1, 0]));
 }
 
@@ -180,7 +195,11 @@ fn failovers_and_a_rolling_restart_double_no_call_and_lose_no_event() {
 
     let ledger = deployment.shop.ledger().0;
     for path in ["charges", "shipments"] {
-        assert_eq!(ledger.values().map(|requests| requests[path].len()).sum::<usize>(), pens, "{path}");
+        assert_eq!(
+            ledger.values().map(|requests| requests[path].len()).sum::<usize>(),
+            pens,
+            "{path}"
+        );
     }
 }
 
@@ -191,7 +210,8 @@ fn the_deployment_is_strict_and_needs_its_tokens() {
     let add = format!("'{}/product/add?key=pen' --json", deployment.url);
     let keyless = format!(r#"{add} '{{"count":1,"cents":250}}'"#);
     let correct = format!("{keyless} -H 'Idempotency-Key: 1'");
-    let unknown_field = format!(r#"{add} '{{"count":1,"cents":250,"note":0}}' -H 'Idempotency-Key: 2'"#);
+    let unknown_field =
+        format!(r#"{add} '{{"count":1,"cents":250,"note":0}}' -H 'Idempotency-Key: 2'"#);
     let backup = format!("127.0.0.1:{}/backup", deployment.shop.ports(0)[2]);
 
     assert_eq!([deployment.status(&correct), deployment.status(&backup)], ["401", "401"]);

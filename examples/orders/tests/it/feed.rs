@@ -14,7 +14,10 @@ fn start_feeder(shop: &Shop) -> Process {
 
 /// Returns the time of each row of an order.
 fn endings(shop: &Shop, key: &str) -> rusqlite::Result<Vec<Option<f64>>> {
-    let db = Connection::open_with_flags(shop.directory.join("orders.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let db = Connection::open_with_flags(
+        shop.directory.join("orders.db"),
+        OpenFlags::SQLITE_OPEN_READ_ONLY,
+    )?;
     let mut query = db.prepare("SELECT ended_at FROM endings WHERE key = ?")?;
     query.query_map([key], |row| row.get(0))?.collect()
 }
@@ -32,12 +35,14 @@ fn order(shop: &Shop, key: &str) -> Vec<Option<f64>> {
 
 fn restore(shop: &Shop) -> Process {
     std::fs::remove_dir_all(shop.directory.join("data-0")).unwrap();
-    let line = format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
+    let line =
+        format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
     let mut command = shop.spawn(CURRENT, &line);
     command.await_success();
 
     let output = command.output();
-    let cluster = output.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
+    let cluster =
+        output.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
     let server = shop.start(CURRENT, 0, &format!("ORDERS_CLUSTER_ID={cluster}"));
     shop.await_ready(0);
     shop.ok("effects resume");

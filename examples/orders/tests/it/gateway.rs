@@ -7,7 +7,9 @@ use std::{
     net::TcpStream,
     process::{Command, Output},
 };
-use vsr_test_support::{PATIENCE, Process, browser::Browser, certificates, free_ports, get, http, until};
+use vsr_test_support::{
+    PATIENCE, Process, browser::Browser, certificates, free_ports, get, http, until,
+};
 
 /// The tokens are `ada` and `staff`.
 const TOKENS: &str = r#"
@@ -51,7 +53,9 @@ fn status(shop: &Shop, token: &str, line: &str, body: &str) -> u16 {
 
 fn await_status(shop: &Shop, token: &str, line: &str, expected: u16) {
     until(|| {
-        (status(shop, token, line, "") == expected).then_some(()).ok_or(format!("{line} is not {expected}"))
+        (status(shop, token, line, "") == expected)
+            .then_some(())
+            .ok_or(format!("{line} is not {expected}"))
     });
 }
 
@@ -123,7 +127,11 @@ fn unsafe_and_wrong_settings_are_refused() {
         ("ORDERS_HTTP_TLS_KEY=key.pem", "give both"),
     ] {
         let mut server = shop.start(CURRENT, 0, variables);
-        assert!(server.wait().code() == Some(2) && server.output().contains(expected), "{}", server.output());
+        assert!(
+            server.wait().code() == Some(2) && server.output().contains(expected),
+            "{}",
+            server.output()
+        );
     }
 }
 
@@ -143,7 +151,8 @@ fn open_stream(shop: &Shop) -> Option<TcpStream> {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(b"GET /order/all-events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
 
-    let first = BufReader::new(&stream).lines().map(Result::unwrap).find(|line| line.starts_with("event:"));
+    let first =
+        BufReader::new(&stream).lines().map(Result::unwrap).find(|line| line.starts_with("event:"));
     match first.as_deref() {
         Some("event: start") => Some(stream),
         Some("event: problem") => None,
@@ -181,8 +190,13 @@ fn ports_without_tokens_warn_of_proxies_in_the_log_and_on_the_live_page() {
         shop.await_ready(0);
 
         for text in [live_panels(&shop), server.output()] {
-            let warns = |flag| text.lines().any(|line| line.contains("a proxy") && line.contains(flag));
-            assert_eq!(["--http-tokens", "--admin-token-file"].map(warns), expected, "{variables}: {text}");
+            let warns =
+                |flag| text.lines().any(|line| line.contains("a proxy") && line.contains(flag));
+            assert_eq!(
+                ["--http-tokens", "--admin-token-file"].map(warns),
+                expected,
+                "{variables}: {text}"
+            );
         }
     }
 }
@@ -196,7 +210,8 @@ fn live_panels(shop: &Shop) -> String {
     let mut lines = BufReader::new(stream).lines();
     until(|| {
         let line = lines.next().unwrap().unwrap();
-        let data: Value = serde_json::from_str(line.trim_start_matches("data:")).unwrap_or_default();
+        let data: Value =
+            serde_json::from_str(line.trim_start_matches("data:")).unwrap_or_default();
         (data["panels"][0]["title"] == "Actors").then(|| data["panels"].to_string()).ok_or(line)
     })
 }
@@ -239,7 +254,10 @@ fn a_gauge_shows_that_the_token_file_is_invalid_or_missing() {
 /// Runs a line of the shell in the shop's directory, with the gateway's address in `$AT`.
 pub(crate) fn shell(shop: &Shop, line: &str) -> String {
     let mut command = Command::new("sh");
-    command.args(["-c", line]).env("AT", format!("127.0.0.1:{}", shop.ports(0)[3])).env("no_proxy", "*");
+    command
+        .args(["-c", line])
+        .env("AT", format!("127.0.0.1:{}", shop.ports(0)[3]))
+        .env("no_proxy", "*");
     let Output { status, stdout, stderr } = command.current_dir(&*shop.directory).output().unwrap();
     let output = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
     assert!(status.success(), "{line}: {output}");
@@ -251,15 +269,19 @@ pub(crate) fn shell(shop: &Shop, line: &str) -> String {
 fn a_generated_python_client_orders_over_tls() {
     let (shop, (certificate, key)) = (Shop::new(1), certificates::self_signed());
     let client = include_str!("../../client.py");
-    for (name, text) in
-        [("tokens.toml", TOKENS), ("cert.pem", &certificate), ("key.pem", &key), ("client.py", client)]
-    {
+    for (name, text) in [
+        ("tokens.toml", TOKENS),
+        ("cert.pem", &certificate),
+        ("key.pem", &key),
+        ("client.py", client),
+    ] {
         shop.directory.write(name, text);
     }
     // The client of the deployment's test is only type-checked here.
     shop.directory.write("order.py", include_str!("../clients/order.py"));
-    let (shop, _server) =
-        shop.stocked(&format!("{WITH_TOKENS} ORDERS_HTTP_TLS_CERT=cert.pem ORDERS_HTTP_TLS_KEY=key.pem"));
+    let (shop, _server) = shop.stocked(&format!(
+        "{WITH_TOKENS} ORDERS_HTTP_TLS_CERT=cert.pem ORDERS_HTTP_TLS_KEY=key.pem"
+    ));
     assert!(send(&shop, "GET /openapi.json", "Accept: */*", "").1.contains("use https://"));
     let output = shell(
         &shop,
@@ -311,7 +333,10 @@ fn a_page_of_another_site_follows_events_through_nginx_and_resumes_them() {
     page.until("source.readyState === EventSource.OPEN");
     let headers = json!({ "Authorization": "Bearer ada", "Content-Type": "application/json" });
     let options = json!({ "method": "POST", "headers": headers, "body": PEN });
-    assert_eq!(page.value(&format!("fetch(api + 'start?key=ada/1', {options}).then(it => it.status)")), 200);
+    assert_eq!(
+        page.value(&format!("fetch(api + 'start?key=ada/1', {options}).then(it => it.status)")),
+        200
+    );
     page.until("seen.length > 0");
     nginx.kill();
     assert_eq!(status(&shop, "ada", "POST /order/start?key=ada/2", PEN), 200);
@@ -329,7 +354,8 @@ fn a_stop_answers_a_long_poll() {
     let (shop, mut server) = Shop::small();
     assert_eq!(status(&shop, "", "POST /order/start?key=17", &PEN.replace("pen", "desk")), 200);
     let mut poll = connect(&shop);
-    poll.write_all(b"GET /order/result?key=17&wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    poll.write_all(b"GET /order/result?key=17&wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .unwrap();
     // The server takes its connections in order.
     assert_eq!(status(&shop, "", "GET /order/status?key=17", ""), 200);
     server.stop();

@@ -90,7 +90,11 @@ impl<'a> Load<'a> {
             let cents = |path| requests.get(path).and_then(|keys| keys.values().next().copied());
             let paid = cents("charges").filter(|charged| cents("refunds") != Some(*charged));
             let price = result.as_ref().ok().map(|receipt| receipt.cents);
-            assert_eq!((paid, cents("shipments")), (price, price), "order {key}: {result:?}, {requests:?}");
+            assert_eq!(
+                (paid, cents("shipments")),
+                (price, price),
+                "order {key}: {result:?}, {requests:?}"
+            );
         }
     }
 
@@ -109,7 +113,8 @@ impl<'a> Load<'a> {
         for id in 0..3 {
             until(|| {
                 let page =
-                    get(("127.0.0.1", self.shop.ports(id)[3]), "/order/by-status?equals=running").unwrap();
+                    get(("127.0.0.1", self.shop.ports(id)[3]), "/order/by-status?equals=running")
+                        .unwrap();
                 if page.contains(r#""rows":[]"#) { Ok(()) } else { Err(page) }
             });
         }
@@ -118,8 +123,12 @@ impl<'a> Load<'a> {
         let WorkflowCounts { completed, failed, cancelled, .. } = stats.workflows["order"];
         println!("{completed} orders were shipped, {failed} failed and {cancelled} were cancelled");
         assert_eq!((completed + failed + cancelled, stats.dead_letters), (orders, 0));
-        let entries = BTreeMap::from_iter(stats.indexes.iter().map(|index| (&*index.name, index.entries)));
-        assert_eq!(entries, [("by-customer", orders), ("by-status", orders), ("needs-approval", 0)].into());
+        let entries =
+            BTreeMap::from_iter(stats.indexes.iter().map(|index| (&*index.name, index.entries)));
+        assert_eq!(
+            entries,
+            [("by-customer", orders), ("by-status", orders), ("needs-approval", 0)].into()
+        );
         assert!(failed > 0 && cancelled > 0);
     }
 }
@@ -153,10 +162,16 @@ async fn customer(shop: ActorSystem, number: u64, progress: Arc<Progress>) -> Re
         }
         let reviewed = order.with_idempotency_key("verdict");
         let verdict = answered(|| reviewed.signal(is_approved)).await;
-        assert!(matches!(verdict, Ok(()) | Err(ActorError::Failed(Failure::WorkflowEnded))), "{verdict:?}");
+        assert!(
+            matches!(verdict, Ok(()) | Err(ActorError::Failed(Failure::WorkflowEnded))),
+            "{verdict:?}"
+        );
 
         let result = timeout(PATIENCE, answered(|| order.result())).await;
-        results.insert(key.clone(), result.unwrap_or_else(|_| panic!("order {key} does not end")).unwrap());
+        results.insert(
+            key.clone(),
+            result.unwrap_or_else(|_| panic!("order {key} does not end")).unwrap(),
+        );
         progress.ended.fetch_add(1, SeqCst);
     }
     results

@@ -39,7 +39,10 @@ fn of(product: &str, count: u32) -> Order {
 }
 
 /// The order's code for tests that replace its steps, so that the provider is never called.
-fn mocked(input: Order, cx: WorkflowContext<Order>) -> impl Future<Output = Result<Receipt, WorkflowError>> {
+fn mocked(
+    input: Order,
+    cx: WorkflowContext<Order>,
+) -> impl Future<Output = Result<Receipt, WorkflowError>> {
     static UNUSED: std::sync::LazyLock<Provider> = std::sync::LazyLock::new(|| Provider::new(""));
     order(input, cx, UNUSED.clone())
 }

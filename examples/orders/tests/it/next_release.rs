@@ -30,7 +30,9 @@ async fn screened(
 
 fn main() -> std::process::ExitCode {
     let code = |provider: Provider| {
-        Effects::new().workflow(move |input, cx| screened(input, cx, provider.clone())).workflow(subscription)
+        Effects::new()
+            .workflow(move |input, cx| screened(input, cx, provider.clone()))
+            .workflow(subscription)
     };
     orders::server::<1>(code).run()
 }

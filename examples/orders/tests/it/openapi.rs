@@ -10,7 +10,9 @@ fn released() -> Value {
 /// Returns the places at which `current` has lost or changed something, or requires more.
 fn breaks(released: &Value, current: &Value, place: &str) -> Vec<String> {
     let is_kept = match (released, current) {
-        (Value::Object(_), Value::Object(_)) if released["required"] != current["required"] => false,
+        (Value::Object(_), Value::Object(_)) if released["required"] != current["required"] => {
+            false
+        }
         (Value::Object(fields), Value::Object(_)) => {
             let is_prose =
                 |name: &str| ["description", "summary"].contains(&name) && fields[name].is_string();
@@ -21,7 +23,8 @@ fn breaks(released: &Value, current: &Value, place: &str) -> Vec<String> {
                 .collect();
         }
         (Value::Array(before), Value::Array(now)) => {
-            let required = |items: &[Value]| items.iter().filter(|item| item["required"] == true).count();
+            let required =
+                |items: &[Value]| items.iter().filter(|item| item["required"] == true).count();
             let is_present = |old| now.iter().any(|new| breaks(old, new, place).is_empty());
             before.iter().all(is_present) && required(before) == required(now)
         }

@@ -24,7 +24,10 @@ fn lists_say_what_workflows_wait_for_and_filter_all_types() {
     assert_eq!(keys(shop, "--failing"), ["undoing", STUCK, "child"]);
     assert_eq!(keys(shop, "--status stuck --status undo-failed"), ["unrefunded", STUCK]);
     assert_eq!(keys(shop, "--status stuck --failing"), [STUCK]);
-    assert_eq!(keys(shop, "order --older-than 1ms"), ["waiting", "undoing", "unrefunded", STUCK, "child"]);
+    assert_eq!(
+        keys(shop, "order --older-than 1ms"),
+        ["waiting", "undoing", "unrefunded", STUCK, "child"]
+    );
     assert!(keys(shop, "--older-than 1h").is_empty());
 
     for text in ["order undoing running, cancel requested, undoing", "undo: step refund", ERROR] {
@@ -53,7 +56,9 @@ fn a_timeline_has_the_errors_of_children_and_keeps_keys_and_results() {
 
     let key = outage.field("waiting", "/timeline/0/key");
     shop.ok("workflows signal order waiting true");
-    for text in ["status completed", "state \"home\"", "sleep dropped", &format!("4200 - - {key}\n")] {
+    for text in
+        ["status completed", "state \"home\"", "sleep dropped", &format!("4200 - - {key}\n")]
+    {
         shop.await_output("workflows show order waiting --wide", text);
     }
     assert!(!keys(shop, "--older-than 1ms").contains(&"waiting".into()));
@@ -82,18 +87,28 @@ fn resolving_keeps_the_record_and_deleting_names_what_is_left() {
     let outage = Outage::start();
     let shop = &outage.shop;
 
-    assert_fails(shop, "workflows resolve order waiting --note no", "only a workflow that is undo-failed");
+    assert_fails(
+        shop,
+        "workflows resolve order waiting --note no",
+        "only a workflow that is undo-failed",
+    );
     assert_eq!(
         shop.ok("workflows resolve order unrefunded --note paid-in-cash"),
         "resolved order unrefunded\n"
     );
-    shop.await_output("workflows show order unrefunded", "status failed\nreason \"not approved\"\n");
+    shop.await_output(
+        "workflows show order unrefunded",
+        "status failed\nreason \"not approved\"\n",
+    );
     shop.await_output("workflows show order unrefunded", "paid-in-cash");
     assert!(keys(shop, "--status undo-failed").is_empty());
 
     let key = outage.field("child", "/timeline/0/key");
     let output = shop.ok("workflows delete order child");
-    assert!(output.contains(&format!("not undone by the deletion: step charge (key {key}).")), "{output}");
+    assert!(
+        output.contains(&format!("not undone by the deletion: step charge (key {key}).")),
+        "{output}"
+    );
     assert!(output.contains("may have taken effect: step ship"), "{output}");
 }
 

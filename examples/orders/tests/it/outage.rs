@@ -123,8 +123,8 @@ impl Outage {
         shop.ok("workflows signal order unrefunded false");
         shop.await_output("workflows attention", "4 steps failing");
 
-        let warning =
-            shop.ok(&format!("effects discard {}", outage.field("unrefunded", "/waits_for/effect")));
+        let warning = shop
+            .ok(&format!("effects discard {}", outage.field("unrefunded", "/waits_for/effect")));
         assert!(
             warning.contains("undo-failed and wait for an operator (1 in all): order unrefunded."),
             "{warning}"
@@ -140,8 +140,9 @@ impl Outage {
         let shop = Shop::new(1);
         let has_ended = Arc::<AtomicBool>::default();
         let shared = has_ended.clone();
-        let effects =
-            Effects::new().workflow(move |input, cx| order(input, cx, shared.clone())).workflow(basket);
+        let effects = Effects::new()
+            .workflow(move |input, cx| order(input, cx, shared.clone()))
+            .workflow(basket);
         let server = Server::<Machine>::with_actors("orders", effects);
 
         let [peer, clients, admin, _] = shop.ports(0).map(|port| format!("127.0.0.1:{port}"));

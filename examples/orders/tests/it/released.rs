@@ -36,7 +36,8 @@ async fn record(
 ) -> StatusCode {
     let order = body["order"].as_str().unwrap();
     // This order starts after the fixtures were written, so the release draws its keys at random.
-    let key = if order == "sleeping/1" { "any" } else { headers["Idempotency-Key"].to_str().unwrap() };
+    let key =
+        if order == "sleeping/1" { "any" } else { headers["Idempotency-Key"].to_str().unwrap() };
     recorder.requests.lock().unwrap().insert(format!("{order} {path} {} {key}\n", body["cents"]));
 
     match (order, path.as_str()) {
@@ -60,7 +61,8 @@ impl Group {
         let shop = Shop::new(servers);
         let recorder = Arc::new(recorder);
         let listener = shop.runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
-        let mut variables = format!("ORDERS_PROVIDER_URL=http://{}", listener.local_addr().unwrap());
+        let mut variables =
+            format!("ORDERS_PROVIDER_URL=http://{}", listener.local_addr().unwrap());
         if servers > 1 {
             // The directories store the id, whose default follows from the ports.
             variables += " ORDERS_CLUSTER_ID=7";
@@ -82,7 +84,8 @@ impl Group {
         let mut group = Self::new(1, Recorder::default());
         let shop = &group.shop;
         fs::copy(format!("{FIXTURES}/backup.bin"), shop.directory.join("backup")).unwrap();
-        let line = format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
+        let line =
+            format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
         shop.spawn(binary, &line).await_success();
 
         group.restart(binary, "");
@@ -94,12 +97,14 @@ impl Group {
     fn restart(&mut self, binary: &str, variables: &str) {
         let variables = format!("{} {variables}", self.variables);
         self.servers.clear();
-        self.servers.extend((0..self.shop.servers).map(|id| self.shop.start(binary, id, &variables)));
+        self.servers
+            .extend((0..self.shop.servers).map(|id| self.shop.start(binary, id, &variables)));
         (0..self.shop.servers).for_each(|id| _ = self.shop.await_ready(id));
     }
 
     fn await_status(&self, workflow: &str, key: &str, status: &str) {
-        self.shop.await_output(&format!("workflows list {workflow}"), &format!("\n{key} {status} "));
+        self.shop
+            .await_output(&format!("workflows list {workflow}"), &format!("\n{key} {status} "));
     }
 
     /// Brings all workflows to their ends, and returns the requests that the provider has received.
@@ -189,7 +194,10 @@ fn write_the_fixtures() {
     group.shop.await_output("workflows show subscription sleeping", "child order sleeping/0 done");
 
     let almost_a_month_later = clock(CENTURY + MONTH - 12);
-    group.restart(&former_next, &format!("{almost_a_month_later} CARELESS=1 ORDERS_HOLD_VERSION=true"));
+    group.restart(
+        &former_next,
+        &format!("{almost_a_month_later} CARELESS=1 ORDERS_HOLD_VERSION=true"),
+    );
     group.order_a_desk("stuck");
     group.restart(&former, &almost_a_month_later);
     group.shop.ok(r#"actors send order stuck {"Signal":true}"#);

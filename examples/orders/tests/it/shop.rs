@@ -55,8 +55,9 @@ impl Shop {
     /// `before` has variables, and `serve` follows it. With a shorter heartbeat timeout, a busy machine causes one view
     /// change after another.
     pub(crate) fn start(&self, binary: &str, id: u16, before: &str) -> Process {
-        let peers: String =
-            (0..self.servers).map(|id| format!(" --peer {id}=127.0.0.1:{}", self.ports(id)[0])).collect();
+        let peers: String = (0..self.servers)
+            .map(|id| format!(" --peer {id}=127.0.0.1:{}", self.ports(id)[0]))
+            .collect();
         let ([_, clients, admin, http], is_group) = (self.ports(id), self.servers > 1);
         let line = format!(
             "ORDERS_AUTO_REPLACE={is_group} ORDERS_HTTP_LISTEN=127.0.0.1:{http} {before}
@@ -68,7 +69,8 @@ impl Shop {
 
     /// Runs a command against the first server, and returns whether it has succeeded, and its output.
     pub(crate) fn run(&self, line: &str) -> (bool, String) {
-        let mut process = self.spawn(CURRENT, &format!("{line} --admin 127.0.0.1:{}", self.ports(0)[2]));
+        let mut process =
+            self.spawn(CURRENT, &format!("{line} --admin 127.0.0.1:{}", self.ports(0)[2]));
         (process.wait().success(), process.output())
     }
 
@@ -81,8 +83,13 @@ impl Shop {
     /// Repeats a command until its output has a text. Runs of spaces count as one.
     pub(crate) fn await_output(&self, line: &str, text: &str) {
         until(|| {
-            let output =
-                self.run(line).1.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+            let output = self
+                .run(line)
+                .1
+                .split(' ')
+                .filter(|word| !word.is_empty())
+                .collect::<Vec<_>>()
+                .join(" ");
             if output.contains(text) {
                 Ok(())
             } else {
@@ -97,14 +104,18 @@ impl Shop {
 
     pub(crate) fn await_ready(&self, id: u16) -> Value {
         until(|| {
-            self.status(id).and_then(|it| if it["ready"] == true { Ok(it) } else { Err(it.to_string()) })
+            self.status(id)
+                .and_then(|it| if it["ready"] == true { Ok(it) } else { Err(it.to_string()) })
         })
     }
 
     pub(crate) fn primary(&self) -> u16 {
-        let leads = |status: Value| status["ready"] == true && status["protocol"]["is_primary"] == true;
+        let leads =
+            |status: Value| status["ready"] == true && status["protocol"]["is_primary"] == true;
         until(|| {
-            (0..self.servers).find(|id| self.status(*id).is_ok_and(leads)).ok_or("there is no primary".into())
+            (0..self.servers)
+                .find(|id| self.status(*id).is_ok_and(leads))
+                .ok_or("there is no primary".into())
         })
     }
 

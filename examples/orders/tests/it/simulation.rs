@@ -29,12 +29,14 @@ fn is_settled<const VERSION: u32>(shop: &Actors<Types, VERSION>) -> Result<(), S
     {
         return Err(format!("workflows have not ended: {counts:?}"));
     }
-    let receipts: Vec<_> = shop.iter::<Run<Order>>().filter_map(|(_, run)| run.result()?.ok()).collect();
+    let receipts: Vec<_> =
+        shop.iter::<Run<Order>>().filter_map(|(_, run)| run.result()?.ok()).collect();
     if shop.stats().workflows["order"].completed != receipts.len() as u64 {
         return Err("the count of completed orders is wrong".into());
     }
     shop.iter::<Product>().try_for_each(|(key, Product { taken, .. })| {
-        let shipped: u64 = receipts.iter().filter(|it| it.product == key).map(|it| u64::from(it.count)).sum();
+        let shipped: u64 =
+            receipts.iter().filter(|it| it.product == key).map(|it| u64::from(it.count)).sum();
         if taken == shipped {
             Ok(())
         } else {
@@ -48,10 +50,9 @@ fn simulation<const VERSION: u32>(seed: u64) -> ActorSimulation<Types, VERSION> 
         .workload(request)
         .workflow(mocked)
         .workflow(subscription)
-        .step::<Order, _>(
-            "charge",
-            |random, _| if random.chance(800) { Ok(()) } else { Err("declined".into()) },
-        )
+        .step::<Order, _>("charge", |random, _| {
+            if random.chance(800) { Ok(()) } else { Err("declined".into()) }
+        })
         .step::<Order, _>("refund", |_, _| Ok(()))
         .step::<Order, _>("ship", |_, _| Ok(()))
         .step::<Order, _>("screen", |_, _| Ok(()))
@@ -103,7 +104,8 @@ fn two_thousand_seeds_pass() {
 #[test]
 fn a_missing_undo_action_is_found() {
     let careless = async |Order { product, count, .. }, cx: WorkflowContext<Order>| {
-        let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await?.map_err(Rejection::from)?;
+        let cents =
+            cx.call::<Product>(&product, Stock::Reserve(count)).await?.map_err(Rejection::from)?;
         cx.step("charge", async |_| Ok(())).await?;
         Ok(Receipt { product, count, cents })
     };

@@ -127,7 +127,9 @@ fn an_operator_cannot_set_an_empty_or_overlong_address() {
     order_desks(&shop, "17", 1);
     await_approvals(&shop, &["17"]);
 
-    for (length, reply) in [(0, "invalid-length"), (501, "invalid-length"), (500, "awaiting-approval")] {
+    for (length, reply) in
+        [(0, "invalid-length"), (501, "invalid-length"), (500, "awaiting-approval")]
+    {
         let change = json!({ "address": "é".repeat(length) });
         let (_, output) = shop.run(&format!("workflows update order 17 change-address {change}"));
         assert!(output.contains(reply), "{length}: {output}");

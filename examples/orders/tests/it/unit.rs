@@ -17,7 +17,10 @@ fn an_expensive_order_is_shipped_once_it_is_approved() {
     test.advance(2 * DAY);
     assert_eq!(test.status(), WorkflowStatus::Running);
     test.signal(true).unwrap();
-    assert_eq!(test.result(), Some(Ok(Receipt { product: "desk".into(), count: 1, cents: 40_000 })));
+    assert_eq!(
+        test.result(),
+        Some(Ok(Receipt { product: "desk".into(), count: 1, cents: 40_000 }))
+    );
 }
 
 #[test]
@@ -96,7 +99,8 @@ fn a_refusal_is_stored_as_the_text_of_7e24123() {
 
 #[test]
 fn a_subscription_orders_each_month_and_outlasts_a_failed_order() {
-    let mut test = TestWorkflow::start("ada", Subscription { order: of("pen", 1), months: 3 }, subscription);
+    let mut test =
+        TestWorkflow::start("ada", Subscription { order: of("pen", 1), months: 3 }, subscription);
     test.on_child::<Order>(|key, Order { product, count, .. }| match key {
         "ada/1" => Err("sold out".into()),
         _ => Ok(Receipt { product, count, cents: 250 }),
@@ -114,7 +118,8 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
 
     let mut config = Config::default();
     config.idle_heartbeat_interval = Some(Duration::from_secs(100));
-    let cluster = Cluster::builder(1, Actors::<Types>::default).config(config).start().await.unwrap();
+    let cluster =
+        Cluster::builder(1, Actors::<Types>::default).config(config).start().await.unwrap();
     let ship = async |Order { product, count, .. }: Order, _: WorkflowContext<Order>| {
         Ok(Receipt { product, count, cents: 1 })
     };

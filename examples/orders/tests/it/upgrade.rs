@@ -9,14 +9,16 @@ use vsr_test_support::until;
 #[test]
 #[ignore = "needs a build of 7e24123: see .ci/run"]
 fn a_group_of_7e24123_is_upgraded_rolled_back_and_upgraded_again() {
-    let former =
-        std::env::var("FORMER_ORDERS").expect("FORMER_ORDERS is the path that `.ci/former 7e24123` prints");
+    let former = std::env::var("FORMER_ORDERS")
+        .expect("FORMER_ORDERS is the path that `.ci/former 7e24123` prints");
     let shop = Shop::new(3);
     let mut servers = [0, 1, 2].map(|id| shop.start(&former, id, ""));
     (0..3).for_each(|id| _ = shop.await_ready(id));
     let load = Load::start(&shop);
 
-    for (binary, holds_version) in [(CURRENT, true), (&former, false), (CURRENT, false), (NEXT, false)] {
+    for (binary, holds_version) in
+        [(CURRENT, true), (&former, false), (CURRENT, false), (NEXT, false)]
+    {
         // The primary goes second, so that both binaries lead while the other one follows.
         let primary = shop.primary();
         for id in [(primary + 1) % 3, primary, (primary + 2) % 3] {
@@ -33,7 +35,8 @@ fn a_group_of_7e24123_is_upgraded_rolled_back_and_upgraded_again() {
     }
 
     until(|| {
-        let is_screening = shop.ledger().0.values().any(|requests| requests.contains_key("screenings"));
+        let is_screening =
+            shop.ledger().0.values().any(|requests| requests.contains_key("screenings"));
         is_screening.then_some(()).ok_or("the new version is not active".into())
     });
     load.audit();

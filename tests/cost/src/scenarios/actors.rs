@@ -39,7 +39,12 @@ struct Item {
 
 impl Item {
     fn new(number: u64) -> Self {
-        Self { product: format!("product-{number}"), quantity: 2, cents: 1000 + number, is_shipped: false }
+        Self {
+            product: format!("product-{number}"),
+            quantity: 2,
+            cents: 1000 + number,
+            is_shipped: false,
+        }
     }
 }
 
@@ -100,7 +105,8 @@ async fn order(Order(mut value): Order, cx: WorkflowContext<Order>) -> Result<u6
 }
 
 pub(super) fn run(work: Work, operations: u64) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
     runtime.block_on(load(work, operations)).map_err(|error| error.to_string())
 }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use std::collections::VecDeque;
 use vsr_core::{
-    Answer, ClientId, Config, Effect, Input, Message, MessageName, Now, OpNumber, Origin, Replica, ReplicaId,
-    Request, RequestNumber, Restored, SessionId, Time, checksum,
+    Answer, ClientId, Config, Effect, Input, Message, MessageName, Now, OpNumber, Origin, Replica,
+    ReplicaId, Request, RequestNumber, Restored, SessionId, Time, checksum,
 };
 
 /// The primary of the first view, and the replica that the client asks.
@@ -125,7 +125,8 @@ impl Group {
     }
 
     fn pass_time(&mut self) -> Result<(), String> {
-        let next = self.replicas.iter().map(Replica::deadline).min().ok_or("there are no replicas")?;
+        let next =
+            self.replicas.iter().map(Replica::deadline).min().ok_or("there are no replicas")?;
         self.now.monotonic = self.now.monotonic.max(next);
         self.now.unix = self.now.monotonic.0;
         for index in 0..self.replicas.len() {
@@ -153,7 +154,9 @@ impl Group {
                         self.replicas[index].applied(op, &self.executed[index].to_le_bytes());
                     }
                 }
-                Effect::Answer { answer: Answer::Registered(session), .. } => self.session = Some(session),
+                Effect::Answer { answer: Answer::Registered(session), .. } => {
+                    self.session = Some(session)
+                }
                 Effect::TakeDigest { op } => self.replicas[index].digested(op, None),
                 Effect::Stop(reason) => return Err(format!("replica {index} stopped: {reason}")),
                 // Refused before the group has formed. No reads, and no snapshot before the log is long.

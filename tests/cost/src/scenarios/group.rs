@@ -40,7 +40,8 @@ impl StateMachine for Table {
 }
 
 pub(super) fn run(clients: u64, operations: u64) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     runtime.map_err(|error| format!("no runtime: {error}"))?.block_on(load(clients, operations))
 }
 

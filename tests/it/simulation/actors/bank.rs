@@ -170,7 +170,11 @@ pub(super) fn request(random: &mut Prng, _client: usize) -> ActorRequest {
         _ => Message::Close,
     };
     let request = ActorRequest::new::<Account>(random.pick(&KEYS), message);
-    if random.chance(200) { request.with_idempotency_key(random.below(20).to_string()) } else { request }
+    if random.chance(200) {
+        request.with_idempotency_key(random.below(20).to_string())
+    } else {
+        request
+    }
 }
 
 pub(super) fn is_sound(bank: &Actors<Types, 1>) -> Result<(), String> {

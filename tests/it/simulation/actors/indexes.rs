@@ -52,7 +52,9 @@ impl<const BUILD: u32> Actor for Item<BUILD> {
 
 struct By<const BUILD: u32, const WHICH: usize, const REVISION: u32>;
 
-impl<const BUILD: u32, const WHICH: usize, const REVISION: u32> Index for By<BUILD, WHICH, REVISION> {
+impl<const BUILD: u32, const WHICH: usize, const REVISION: u32> Index
+    for By<BUILD, WHICH, REVISION>
+{
     const NAME: &str = ["kept", "changed", "removed", "added"][WHICH];
     const REVISION: u32 = REVISION;
     type Actor = Item<BUILD>;
@@ -65,9 +67,9 @@ impl<const BUILD: u32, const WHICH: usize, const REVISION: u32> Index for By<BUI
 }
 
 fn simulation() -> ActorSimulation<Item<1>, 1> {
-    ActorSimulation::new(1, Actors::default)
-        .operations(50)
-        .workload(|random, _| ActorRequest::new::<Item<1>>(random.below(12).to_string(), random.below(10)))
+    ActorSimulation::new(1, Actors::default).operations(50).workload(|random, _| {
+        ActorRequest::new::<Item<1>>(random.below(12).to_string(), random.below(10))
+    })
 }
 
 fn upgrade() -> ActorSimulation<Item<1>, 1> {
@@ -79,13 +81,20 @@ fn every_index_equals_a_scan_through_upgrades_and_rollbacks() {
     let seeds = std::env::var("ACTOR_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     for simulation in [upgrade(), simulation().switched_from(Actors::<Item<0>>::default)] {
         let report = simulation.seeds(seeds).run().unwrap();
-        assert_occurred(&report, &["index being filled", "index equal to a scan", "checkpoint flushed"]);
+        assert_occurred(
+            &report,
+            &["index being filled", "index equal to a scan", "checkpoint flushed"],
+        );
     }
 }
 
 #[test]
 fn a_missing_pass_a_stale_entry_and_a_forgotten_revision_are_found() {
-    assert_failure(with_bug(Bug::SkipIndexPass, || upgrade().run()), "index", "differs from a scan");
+    assert_failure(
+        with_bug(Bug::SkipIndexPass, || upgrade().run()),
+        "index",
+        "differs from a scan",
+    );
     assert_failure(
         with_bug(Bug::KeepIndexEntry, || simulation().seeds(SEEDS_MAX).run()),
         "index",

@@ -47,7 +47,8 @@ order!(Forgetful, cents, |cx, cents| if cents != 13 {
     pay(cx, cents)
 });
 
-fn simulation<A: Actor<Message = Option<u64>>, const VERSION: u32>() -> ActorSimulation<A, VERSION> {
+fn simulation<A: Actor<Message = Option<u64>>, const VERSION: u32>() -> ActorSimulation<A, VERSION>
+{
     ActorSimulation::new(1, Actors::default).operations(40).workload(|random, _| {
         ActorRequest::new::<A>(random.below(30).to_string(), Some(random.range(10, 20)))
     })
@@ -68,17 +69,21 @@ fn a_renamed_field_fails_an_upgrade_unless_it_may_be_dropped() {
 
 #[test]
 fn an_order_that_never_finishes_fails_the_check_at_the_end() {
-    let all_paid = |shop: &Actors<Forgetful>| match shop.iter::<Forgetful>().find(|(_, it)| !it.is_paid) {
-        Some((key, _)) => Err(format!("order {key} is not paid")),
-        None => Ok(()),
-    };
+    let all_paid =
+        |shop: &Actors<Forgetful>| match shop.iter::<Forgetful>().find(|(_, it)| !it.is_paid) {
+            Some((key, _)) => Err(format!("order {key} is not paid")),
+            None => Ok(()),
+        };
     assert_failure(simulation().at_end(all_paid).seeds(SEEDS_MAX).run(), "end", "is not paid");
 }
 
 #[test]
 fn a_changed_handler_is_deployed_and_rolled_back_without_a_version() {
     let all_paid = |shop: &Actors<Changed>| {
-        shop.iter::<Changed>().all(|(_, it)| it.is_paid).then_some(()).ok_or("an order is not paid".into())
+        shop.iter::<Changed>()
+            .all(|(_, it)| it.is_paid)
+            .then_some(())
+            .ok_or("an order is not paid".into())
     };
     simulation().upgraded_from(Actors::<First>::default).at_end(all_paid).seeds(6).run().unwrap();
 }
@@ -86,5 +91,9 @@ fn a_changed_handler_is_deployed_and_rolled_back_without_a_version() {
 #[test]
 fn a_handler_that_reads_a_stale_actor_is_found() {
     let run = || simulation::<Changed, 0>().run();
-    assert_failure(with_bug(Bug::ForgetOverlay, run), "results", "has not read what the previous one wrote");
+    assert_failure(
+        with_bug(Bug::ForgetOverlay, run),
+        "results",
+        "has not read what the previous one wrote",
+    );
 }

@@ -17,7 +17,8 @@ use vsr_test::{ActorRequest, ActorSimulation, Failure, Faults, Report};
 const SEEDS_MAX: u64 = 40;
 
 fn assert_occurred(report: &Report, situations: &[&str]) {
-    let missing: Vec<_> = situations.iter().filter(|it| !report.situations.contains_key(*it)).collect();
+    let missing: Vec<_> =
+        situations.iter().filter(|it| !report.situations.contains_key(*it)).collect();
     assert!(missing.is_empty(), "{missing:?} did not occur: {:#?}", report.situations);
 }
 
@@ -38,19 +39,28 @@ fn assert_found(bug: Bug, property: &str, text: &str) {
 fn correct_actors_pass_and_every_situation_occurs() {
     let report = simulation(1).invariant(is_sound).seeds(40).run().unwrap();
     assert!(report.crashes > 0 && report.view_changes > 0 && report.snapshots_installed > 0);
-    let requests = ["request repeated", "request panicked", "request overloaded", "request refused"];
+    let requests =
+        ["request repeated", "request panicked", "request overloaded", "request refused"];
     let messages = ["message delivered", "dead letter retried", "dead letter discarded"];
-    let timers = ["timers with equal due times", "timer replaced", "timer cancelled", "actor deleted"];
-    let attempts = ["attempt failed", "attempt hung", "effect run twice", "second result of an effect"];
+    let timers =
+        ["timers with equal due times", "timer replaced", "timer cancelled", "actor deleted"];
+    let attempts =
+        ["attempt failed", "attempt hung", "effect run twice", "second result of an effect"];
     let operators = ["effect given up", "effect discarded", "effects held", "actor too large"];
     let watchers = ["event seen", "progress seen", "watcher moved", "watcher dropped by its feed"];
     let resets = ["watcher too slow", "watcher reset by a restore"];
-    let outages = ["receiver down", "actor waits", "attempt announced", "force with uncommitted effects"];
-    let commands = ["effects held by an operator", "attempt aborted", "effect cancelled", "timer repeated"];
+    let outages =
+        ["receiver down", "actor waits", "attempt announced", "force with uncommitted effects"];
+    let commands =
+        ["effects held by an operator", "attempt aborted", "effect cancelled", "timer repeated"];
     let checkpoints =
         ["checkpoint flushed", "checkpoint failed", "checkpoint met a full disk", "read failed"];
-    let copies =
-        ["crash during a checkpoint", "crash after a checkpoint", "transfer from disk", "backup from disk"];
+    let copies = [
+        "crash during a checkpoint",
+        "crash after a checkpoint",
+        "transfer from disk",
+        "backup from disk",
+    ];
     assert_occurred(&report, &[outages, commands, checkpoints, copies].concat());
     assert_occurred(
         &report,
@@ -69,15 +79,18 @@ fn many_seeds_pass_while_dead_letters_pause_the_deliveries() {
 #[test]
 fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
     let upgrade = simulation(1).upgraded_from(OldBank::default).invariant(is_sound).seeds(8);
-    let report =
-        upgrade.limits(|random, limits| limits.state_bytes_max = random.range(40, 70)).run().unwrap();
+    let report = upgrade
+        .limits(|random, limits| limits.state_bytes_max = random.range(40, 70))
+        .run()
+        .unwrap();
     assert!(report.change_overs > 0);
     assert_occurred(&report, &["actor too large", "restore"]);
 }
 
 #[test]
 fn a_group_of_format_1_is_switched() {
-    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(24).run().unwrap();
+    let report =
+        simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(24).run().unwrap();
     assert!(report.change_overs > 0);
 }
 
@@ -122,7 +135,12 @@ fn many_seeds_pass_with_a_switch_from_format_1() {
 fn fresh_seeds_pass() {
     let first = crate::seeds::fresh_seed();
     simulation(first).invariant(is_sound).seeds(12).run().unwrap();
-    simulation(first + 12).upgraded_from(OldBank::default).invariant(is_sound).seeds(8).run().unwrap();
+    simulation(first + 12)
+        .upgraded_from(OldBank::default)
+        .invariant(is_sound)
+        .seeds(8)
+        .run()
+        .unwrap();
 }
 
 #[test]
@@ -187,8 +205,8 @@ fn a_second_result_of_an_effect_is_found() {
 fn a_key_that_names_two_effects_after_a_force_is_found() {
     // The same bug also misleads watchers, which some seeds notice first. Few seeds find it, so the search
     // starts at one that is known to.
-    let mut failures =
-        (89..400).filter_map(|seed| with_bug(Bug::KeepEra, || simulation(seed).seeds(1).run()).err());
+    let mut failures = (89..400)
+        .filter_map(|seed| with_bug(Bug::KeepEra, || simulation(seed).seeds(1).run()).err());
     assert!(failures.any(|it| it.what.contains("two effects have the key")));
 }
 

@@ -75,7 +75,11 @@ impl Actor for Wallet {
         match message {
             WalletMessage::Deposit(cents) => {
                 let delay = Duration::from_millis(cx.random() % FORWARD_MILLIS_MAX);
-                cx.set_timer(self.deposits.to_string(), delay, WalletMessage::Forward(share(cents)));
+                cx.set_timer(
+                    self.deposits.to_string(),
+                    delay,
+                    WalletMessage::Forward(share(cents)),
+                );
                 self.deposits += 1;
                 self.cents += cents;
             }

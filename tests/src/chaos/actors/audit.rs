@@ -12,10 +12,15 @@ use vsr_actor::actors::workflows::WorkflowStatus;
 /// The number of cases that are shown for each kind of problem.
 const EXAMPLES_MAX: usize = 3;
 
-pub(super) fn problems(acknowledged: &Acknowledged, books: &Books, statement: &Statement) -> Vec<String> {
+pub(super) fn problems(
+    acknowledged: &Acknowledged,
+    books: &Books,
+    statement: &Statement,
+) -> Vec<String> {
     let problems = [
         (!books.is_on_disk).then(|| "the actors are not on disk".to_owned()),
-        (books.backlog != Backlog::default()).then(|| format!("work is unfinished: {:?}", books.backlog)),
+        (books.backlog != Backlog::default())
+            .then(|| format!("work is unfinished: {:?}", books.backlog)),
         summarise(
             "payments were neither done once nor undone once",
             &wrong_payments(acknowledged, books, statement),
@@ -31,7 +36,11 @@ fn summarise(problem: &str, cases: &[String]) -> Option<String> {
     Some(format!("{} {problem}, such as:\n  {}", cases.len(), examples.join("\n  ")))
 }
 
-fn wrong_payments(acknowledged: &Acknowledged, books: &Books, statement: &Statement) -> Vec<String> {
+fn wrong_payments(
+    acknowledged: &Acknowledged,
+    books: &Books,
+    statement: &Statement,
+) -> Vec<String> {
     let mut booked = BTreeMap::<u64, Vec<Kind>>::new();
     for booking in &statement.bookings {
         booked.entry(booking.payment.id).or_default().push(booking.kind);
@@ -42,12 +51,16 @@ fn wrong_payments(acknowledged: &Acknowledged, books: &Books, statement: &Statem
         let kinds = booked.remove(id).unwrap_or_default();
         match books.workflows.get(&id.to_string()) {
             Some(outcome) if has_ended_properly(outcome, &kinds, is_approved) => {}
-            Some(outcome) => cases.push(format!("payment {id} has {outcome:?}, and the bank has {kinds:?}")),
+            Some(outcome) => {
+                cases.push(format!("payment {id} has {outcome:?}, and the bank has {kinds:?}"))
+            }
             None => cases.push(format!("payment {id} is lost, and the bank has {kinds:?}")),
         }
     }
 
-    cases.extend(booked.keys().map(|id| format!("payment {id} is booked, but no payer has started it")));
+    cases.extend(
+        booked.keys().map(|id| format!("payment {id} is booked, but no payer has started it")),
+    );
     cases
 }
 
@@ -79,14 +92,19 @@ fn wrong_balances(books: &Books, statement: &Statement) -> Vec<String> {
     let held = |wallet: usize| books.wallets[wallet].cents;
     (0..WALLETS)
         .filter(|&wallet| held(wallet) != expected[wallet])
-        .map(|wallet| format!("wallet {wallet} has {} cents instead of {}", held(wallet), expected[wallet]))
+        .map(|wallet| {
+            format!("wallet {wallet} has {} cents instead of {}", held(wallet), expected[wallet])
+        })
         .collect()
 }
 
 fn wrong_shares(books: &Books) -> Vec<String> {
     let describe = |wallet: usize| {
         let received = books.wallets[next_wallet(wallet)].shares_received;
-        format!("wallet {wallet} is {:?}, and the next has received {received}", books.wallets[wallet])
+        format!(
+            "wallet {wallet} is {:?}, and the next has received {received}",
+            books.wallets[wallet]
+        )
     };
     (0..WALLETS).filter(|&wallet| !books.has_forwarded_all(wallet)).map(describe).collect()
 }

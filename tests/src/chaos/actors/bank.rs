@@ -62,9 +62,14 @@ impl Bank {
     }
 
     /// Sends a request, which may have been booked even if this returns an error.
-    pub(super) async fn book(self: Arc<Self>, booking: Booking, key: String) -> Result<(), EffectError> {
+    pub(super) async fn book(
+        self: Arc<Self>,
+        booking: Booking,
+        key: String,
+    ) -> Result<(), EffectError> {
         let mut random = Prng::new(crate::entropy());
-        let key = if self.broken == Some(Broken::FreshKeys) { random.bits().to_string() } else { key };
+        let key =
+            if self.broken == Some(Broken::FreshKeys) { random.bits().to_string() } else { key };
 
         // A single write cannot interleave with another process's. The line break comes first, so that a
         // write which a kill cuts short does not spoil the next one.
@@ -73,7 +78,11 @@ impl Bank {
         (&self.file).write_all(line.as_bytes())?;
 
         sleep(Duration::from_millis(random.below(DELAY_MILLIS_MAX))).await;
-        if random.chance(LOST_REPLIES_PER_MILLE) { Err("the bank's reply was lost".into()) } else { Ok(()) }
+        if random.chance(LOST_REPLIES_PER_MILLE) {
+            Err("the bank's reply was lost".into())
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -108,6 +117,11 @@ impl Statement {
 
 impl fmt::Display for Statement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bank: {} bookings, {} repeats recognised by their keys", self.bookings.len(), self.repeats)
+        write!(
+            f,
+            "bank: {} bookings, {} repeats recognised by their keys",
+            self.bookings.len(),
+            self.repeats
+        )
     }
 }

@@ -61,7 +61,12 @@ impl Books {
             wallets.push(system.actor::<Wallet>(wallet.to_string()).state().await?.0);
         }
 
-        Ok(Self { is_on_disk: stats.is_on_disk, backlog, workflows: read_workflows(system).await?, wallets })
+        Ok(Self {
+            is_on_disk: stats.is_on_disk,
+            backlog,
+            workflows: read_workflows(system).await?,
+            wallets,
+        })
     }
 
     /// Polls a replica until all work has ended. After a timeout, it returns the books as they are.
@@ -71,7 +76,8 @@ impl Books {
             let reply = Command::ReadBooks.send(address).await;
             let books = reply.and_then(|reply| serde_json::from_slice(&reply).map_err(text));
             if books.as_ref().is_ok_and(Self::is_idle) || Instant::now() > deadline {
-                return books.map_err(|error| format!("cannot read the workflows at {address}: {error}"));
+                return books
+                    .map_err(|error| format!("cannot read the workflows at {address}: {error}"));
             }
 
             sleep(POLL_INTERVAL).await;
@@ -79,7 +85,8 @@ impl Books {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.backlog == Backlog::default() && (0..WALLETS).all(|wallet| self.has_forwarded_all(wallet))
+        self.backlog == Backlog::default()
+            && (0..WALLETS).all(|wallet| self.has_forwarded_all(wallet))
     }
 
     /// Returns whether each deposit into a wallet has led to exactly one timer and one message.
@@ -105,7 +112,8 @@ async fn read_workflows(system: &ActorSystem) -> Result<BTreeMap<String, Outcome
 
 impl fmt::Display for Books {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = |status| self.workflows.values().filter(|outcome| outcome.status == status).count();
+        let count =
+            |status| self.workflows.values().filter(|outcome| outcome.status == status).count();
         write!(
             f,
             "{} workflows: {} completed, {} failed, {} cancelled; {} timers and messages between wallets",
@@ -113,7 +121,10 @@ impl fmt::Display for Books {
             count(WorkflowStatus::Completed),
             count(WorkflowStatus::Failed),
             count(WorkflowStatus::Cancelled),
-            self.wallets.iter().map(|wallet| wallet.shares_sent + wallet.shares_received).sum::<u64>(),
+            self.wallets
+                .iter()
+                .map(|wallet| wallet.shares_sent + wallet.shares_received)
+                .sum::<u64>(),
         )
     }
 }

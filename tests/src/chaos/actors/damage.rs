@@ -49,7 +49,9 @@ impl Nemesis<'_> {
 
         let log = tail(&replica.log, 12);
         if status.code() != Some(1) || log.contains("panicked") {
-            return Err(format!("replica {id} exited with {status} instead of reporting the damage:\n{log}"));
+            return Err(format!(
+                "replica {id} exited with {status} instead of reporting the damage:\n{log}"
+            ));
         }
 
         replica.start().map_err(text)?;

@@ -59,15 +59,18 @@ pub(super) async fn check(group: &Group, payments: Payments) -> Result<Report, S
     if books.is_idle() {
         for (id, replica) in group.replicas.iter().enumerate().skip(1) {
             if Books::wait_until_idle(replica.redis).await? != books {
-                problems.push(format!("replica {id} has different workflows or wallets from replica 0"));
+                problems.push(format!(
+                    "replica {id} has different workflows or wallets from replica 0"
+                ));
             }
         }
     }
 
     let checkpoints = count_events(group, SNAPSHOT_TAKEN)?;
     let transfers = count_events(group, SNAPSHOT_INSTALLED)?;
-    let summary =
-        format!("{books}\n{statement}\n{checkpoints} checkpoints, {transfers} transfers of the whole state");
+    let summary = format!(
+        "{books}\n{statement}\n{checkpoints} checkpoints, {transfers} transfers of the whole state"
+    );
     Ok(Report { summary, problems })
 }
 

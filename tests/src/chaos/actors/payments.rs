@@ -48,7 +48,9 @@ impl Payments {
 
         match timeout(READY_WITHIN, self.payers.join_all()).await {
             Ok(lists) => Ok(lists.into_iter().flatten().collect()),
-            Err(_) => Err(format!("the healed group did not start a workflow within {READY_WITHIN:?}")),
+            Err(_) => {
+                Err(format!("the healed group did not start a workflow within {READY_WITHIN:?}"))
+            }
         }
     }
 }

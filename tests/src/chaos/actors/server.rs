@@ -70,7 +70,8 @@ impl Arguments {
             .workflow(move |payment: Payment, cx| payment.run(cx, bank.clone(), broken));
 
         // With the default backoff, an unlucky step would outlast the audit.
-        let config = EffectConfig::new().backoff(Duration::from_millis(50), Duration::from_millis(500));
+        let config =
+            EffectConfig::new().backoff(Duration::from_millis(50), Duration::from_millis(500));
         Ok(Kind::ALL
             .iter()
             .fold(effects, |effects, kind| effects.step_config::<Payment>(kind.name(), config)))

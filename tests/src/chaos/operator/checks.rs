@@ -13,7 +13,8 @@ impl Operator {
     pub(super) async fn survives_each_failure(&mut self) -> Outcome {
         self.fleet.all_ready().await?;
         let mut voters = self.fleet.voters();
-        let mut expected: Vec<_> = voters.iter().map(|process| (self.fleet[*process].id, true)).collect();
+        let mut expected: Vec<_> =
+            voters.iter().map(|process| (self.fleet[*process].id, true)).collect();
         expected.sort_unstable();
         let members = self.fleet.members().await?;
         if members.roles() != expected {

@@ -38,7 +38,9 @@ impl Command {
             }
             Self::Promote(id) => votes(*id),
             Self::Remove(id) => members.get(*id).is_none(),
-            Self::Replace { old, new } => votes(*new) && (old == new || members.get(*old).is_none()),
+            Self::Replace { old, new } => {
+                votes(*new) && (old == new || members.get(*old).is_none())
+            }
             // A failover may follow a handover at any time.
             Self::Lead(_) => true,
         }
@@ -61,7 +63,8 @@ pub(super) struct Member {
 
 impl Members {
     pub(super) fn parse(reply: &Reply) -> Option<Self> {
-        let (Reply::Int(epoch), Reply::Array(lines)) = (field(reply, "epoch")?, field(reply, "members")?)
+        let (Reply::Int(epoch), Reply::Array(lines)) =
+            (field(reply, "epoch")?, field(reply, "members")?)
         else {
             return None;
         };
@@ -74,7 +77,11 @@ impl Members {
             };
             if role != b"outside" {
                 let address = String::from_utf8_lossy(address).into_owned();
-                list.push(Member { id: u32::try_from(*id).ok()?, votes: role == b"voter", address });
+                list.push(Member {
+                    id: u32::try_from(*id).ok()?,
+                    votes: role == b"voter",
+                    address,
+                });
             }
         }
         Some(Self { epoch: *epoch, list })
@@ -129,7 +136,8 @@ impl InFlight {
     /// Returns one reply for each command. A missing reply becomes an error.
     pub(super) async fn replies(mut self) -> Vec<Reply> {
         let mut replies = Vec::new();
-        while let Some(connection) = self.connection.as_mut().filter(|_| replies.len() < self.count) {
+        while let Some(connection) = self.connection.as_mut().filter(|_| replies.len() < self.count)
+        {
             let Ok(Ok(reply)) = timeout(TIMEOUT, connection.reply()).await else { break };
             replies.push(reply);
         }
@@ -163,8 +171,10 @@ mod tests {
                 bulk(address),
             ])
         };
-        let lines = vec![line(0, "voter", "a:1"), line(1, "learner", "b:1"), line(2, "outside", "c:1")];
-        let reply = Reply::Array(vec![bulk("epoch"), Reply::Int(4), bulk("members"), Reply::Array(lines)]);
+        let lines =
+            vec![line(0, "voter", "a:1"), line(1, "learner", "b:1"), line(2, "outside", "c:1")];
+        let reply =
+            Reply::Array(vec![bulk("epoch"), Reply::Int(4), bulk("members"), Reply::Array(lines)]);
         let members = Members::parse(&reply).expect("a valid reply");
         for (command, holds) in [
             (Command::Add(1, "b:1".into()), true),

@@ -27,10 +27,12 @@ impl Operator {
     pub(super) async fn attempt(&mut self, command: &Command) -> Outcome<bool> {
         self.copy_primary().await?;
         let manner = if self.careless { Manner::draw(&mut self.random) } else { Manner::Once };
-        let accepted = self.deliver(command, manner).await? || self.repeat(command, GIVE_UP_AFTER).await?;
+        let accepted =
+            self.deliver(command, manner).await? || self.repeat(command, GIVE_UP_AFTER).await?;
         if let Some(absent) = self.absent {
             // The group worked without this voter, so it must refuse any change after which it would not.
-            let problem = format!("{command} stopped the group while {} was down", self.fleet.name(absent));
+            let problem =
+                format!("{command} stopped the group while {} was down", self.fleet.name(absent));
             self.write_at_any_member().await.map_err(|cause| format!("{problem}: {cause}"))?;
         }
         Ok(accepted)
@@ -66,9 +68,12 @@ impl Operator {
     /// the new process.
     async fn has_taken_its_seat(&self, command: &Command) -> bool {
         let Command::Replace { old, new } = command else { return false };
-        let successor = self.fleet.awake_members().into_iter().find(|it| self.fleet[*it].id == *new);
+        let successor =
+            self.fleet.awake_members().into_iter().find(|it| self.fleet[*it].id == *new);
         match successor {
-            Some(successor) if old == new => readiness(self.fleet[successor].replica.admin).await.is_ok(),
+            Some(successor) if old == new => {
+                readiness(self.fleet[successor].replica.admin).await.is_ok()
+            }
             _ => false,
         }
     }
@@ -83,7 +88,9 @@ impl Operator {
             Manner::AfterHandover if backups.is_empty() => Manner::Once,
             // The backups must be a majority. A voter that is being replaced is not in the list, but still
             // counts for the group.
-            Manner::PrimaryStranded if 2 * backups.len() <= self.fleet.voters().len().max(self.size) => {
+            Manner::PrimaryStranded
+                if 2 * backups.len() <= self.fleet.voters().len().max(self.size) =>
+            {
                 Manner::PrimaryKilled
             }
             manner => manner,
@@ -99,17 +106,22 @@ impl Operator {
             Manner::Everywhere => {
                 let mut sent = Vec::new();
                 for process in self.fleet.awake_voters().repeat(2) {
-                    sent.push((process, InFlight::send(self.fleet[process].replica.redis, &[&line]).await));
+                    sent.push((
+                        process,
+                        InFlight::send(self.fleet[process].replica.redis, &[&line]).await,
+                    ));
                 }
                 let mut accepted = false;
                 for (process, in_flight) in sent {
-                    accepted |= self.check_replies(process, command, &in_flight.replies().await).await?;
+                    accepted |=
+                        self.check_replies(process, command, &in_flight.replies().await).await?;
                 }
                 Ok(accepted)
             }
             Manner::AfterChange => {
                 let first = self.harmless_change(primary).await?;
-                let replies = InFlight::send(redis, &[&first.to_string(), &line]).await.replies().await;
+                let replies =
+                    InFlight::send(redis, &[&first.to_string(), &line]).await.replies().await;
                 // The second command may undo the first, so only the second is checked.
                 self.fleet.note(&format!("{first}: {:?}", replies[0]));
                 self.check_replies(primary, command, &replies[1..]).await
@@ -136,12 +148,18 @@ impl Operator {
         }
     }
 
-    async fn strand(&mut self, primary: Process, backups: &[Process], command: &Command) -> Outcome<bool> {
+    async fn strand(
+        &mut self,
+        primary: Process,
+        backups: &[Process],
+        command: &Command,
+    ) -> Outcome<bool> {
         // Killed and not frozen: a frozen backup would find the proposal in its socket later.
         for backup in backups {
             self.fleet.kill(*backup).await?;
         }
-        let in_flight = InFlight::send(self.fleet[primary].replica.redis, &[&command.to_string()]).await;
+        let in_flight =
+            InFlight::send(self.fleet[primary].replica.redis, &[&command.to_string()]).await;
         sleep(Duration::from_millis(self.random.range(10, 100))).await;
         self.fleet.freeze(primary).await?;
         for backup in backups {
@@ -170,7 +188,12 @@ impl Operator {
     }
 
     /// Returns whether a reply is `OK`, and fails if that `OK` is not true.
-    async fn check_replies(&self, from: Process, command: &Command, replies: &[Reply]) -> Outcome<bool> {
+    async fn check_replies(
+        &self,
+        from: Process,
+        command: &Command,
+        replies: &[Reply],
+    ) -> Outcome<bool> {
         let name = self.fleet.name(from);
         self.fleet.note(&format!("{command} at {name}: {replies:?}"));
         if !replies.iter().any(is_ok) {

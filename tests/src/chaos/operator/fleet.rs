@@ -109,9 +109,14 @@ impl Fleet {
     /// Appends a line to `operator.log`, with the time of day in UTC as in the logs of the replicas.
     pub(super) fn note(&self, line: &str) {
         let millis = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        let (hour, minute, second) = (millis / 3_600_000 % 24, millis / 60_000 % 60, millis / 1000 % 60);
+        let (hour, minute, second) =
+            (millis / 3_600_000 % 24, millis / 60_000 % 60, millis / 1000 % 60);
         // The journal only helps with diagnosis, so a failed write does not end the run.
-        let _ = writeln!(&self.journal, "{hour:02}:{minute:02}:{second:02}.{:03} {line}", millis % 1000);
+        let _ = writeln!(
+            &self.journal,
+            "{hour:02}:{minute:02}:{second:02}.{:03} {line}",
+            millis % 1000
+        );
     }
 
     fn note_on(&self, process: Process, action: &str) {
@@ -155,7 +160,11 @@ impl Fleet {
     }
 
     pub(super) fn free_sites(&self) -> Vec<Site> {
-        self.sites.iter().copied().filter(|site| self.in_use().all(|node| node.site != *site)).collect()
+        self.sites
+            .iter()
+            .copied()
+            .filter(|site| self.in_use().all(|node| node.site != *site))
+            .collect()
     }
 
     /// Returns the ids of former members, followed by one id that was never used.
@@ -194,13 +203,19 @@ impl Fleet {
     fn start_serving(&mut self, process: Process, redis: SocketAddr) -> Outcome {
         let Node { id, site, flags, replica, .. } = &mut self[process];
         (replica.redis, replica.admin) = (redis, site.admin);
-        let mut arguments = common_flags(*id as usize, redis, site.admin, &replica.data, SNAPSHOT_INTERVAL);
+        let mut arguments =
+            common_flags(*id as usize, redis, site.admin, &replica.data, SNAPSHOT_INTERVAL);
         arguments.extend(["--listen".into(), site.peer.to_string().into()]);
         arguments.extend(flags.iter().map(OsString::from));
         replica.arguments = arguments;
         replica.start().map_err(text)?;
         let node = &self[process];
-        self.note(&format!("start {} at {}: {}", self.name(process), node.site.peer, node.flags.join(" ")));
+        self.note(&format!(
+            "start {} at {}: {}",
+            self.name(process),
+            node.site.peer,
+            node.flags.join(" ")
+        ));
         Ok(())
     }
 
@@ -306,11 +321,14 @@ impl Fleet {
     /// Runs an offline command of `vsr-kv`. Returns whether it succeeded, and its output.
     pub(super) async fn offline(&self, arguments: &[&str]) -> Outcome<(bool, String)> {
         let mut command = tokio::process::Command::new(&self.program);
-        let output = command.args(arguments).current_dir(&self.root).stdin(Stdio::null()).kill_on_drop(true);
+        let output =
+            command.args(arguments).current_dir(&self.root).stdin(Stdio::null()).kill_on_drop(true);
         let line = format!("vsr-kv {}", arguments.join(" "));
-        let output = timeout(TIMEOUT, output.output()).await.map_err(|_| format!("{line} timed out"))?;
+        let output =
+            timeout(TIMEOUT, output.output()).await.map_err(|_| format!("{line} timed out"))?;
         let output = output.map_err(|error| format!("{line}: {error}"))?;
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
+        let printed =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
         self.note(&format!("{line}: {}: {printed}", output.status));
         Ok((output.status.success(), printed))
     }
@@ -318,14 +336,20 @@ impl Fleet {
     /// Describes the operator's last actions and the state of each process, for the report of a failure.
     pub(super) async fn describe(&mut self) -> String {
         let mut report = tail(&self.root.join("operator.log"), 30);
-        for process in self.select(|node| node.role != Role::Retired || node.replica.child.is_some()) {
+        for process in
+            self.select(|node| node.role != Role::Retired || node.replica.child.is_some())
+        {
             let state = match self[process].replica.has_ended() {
                 Ok(Some(status)) => format!("{status}: {}", tail(&self[process].replica.log, 1)),
                 _ if !self[process].is_awake() => "stopped by the operator".to_owned(),
                 _ => {
                     let ready = readiness(self[process].replica.admin).await.err();
                     let members = self.members_at(process).await.map(|it| it.to_string());
-                    format!("{}; {}", ready.as_deref().unwrap_or("ready"), members.unwrap_or_default())
+                    format!(
+                        "{}; {}",
+                        ready.as_deref().unwrap_or("ready"),
+                        members.unwrap_or_default()
+                    )
                 }
             };
             report += &format!("\n{} at {}: {state}", self.name(process), self[process].site.peer);

@@ -66,7 +66,11 @@ pub(super) async fn run(
     let mut plan = Prng::new(seed);
     let drawn = plan.pick(&Origin::ALL);
     let origin = arguments.origin.unwrap_or(drawn);
-    println!("{size} replicas of {}, seed {seed}, {:.1} minutes", program.display(), arguments.minutes);
+    println!(
+        "{size} replicas of {}, seed {seed}, {:.1} minutes",
+        program.display(),
+        arguments.minutes
+    );
     println!("careless operator; origin of the group: {origin:?}");
     let fleet = Fleet::new(arguments.upgrade_from.as_deref().unwrap_or(program), root, size)?;
     let shared = Arc::new(Workload::new(fleet.client_addresses(), REST_MAX, false));
@@ -115,8 +119,12 @@ impl Operator {
         let began = Instant::now();
         while began.elapsed() < time {
             let operation = Operation::draw(&mut plan);
-            let name =
-                format!("{:?}, {:?}, at {:.0?}", operation.task, operation.circumstance, began.elapsed());
+            let name = format!(
+                "{:?}, {:?}, at {:.0?}",
+                operation.task,
+                operation.circumstance,
+                began.elapsed()
+            );
             self.fleet.note(&format!("== {name}"));
             self.operate(operation).await.map_err(|problem| format!("{name}: {problem}"))?;
         }

@@ -91,7 +91,9 @@ impl Operation {
         let circumstance = match (task, random.below(100)) {
             // The other tasks stop a voter themselves, and a second dead voter would only stop the group.
             (Task::Resize, 0..45) => Circumstance::VoterDown,
-            (Task::Move | Task::Swap | Task::Replace(_) | Task::Resize, 70..) => Circumstance::Rollback,
+            (Task::Move | Task::Swap | Task::Replace(_) | Task::Resize, 70..) => {
+                Circumstance::Rollback
+            }
             _ => Circumstance::Calm,
         };
         Self { task, circumstance, seed: random.bits() }
@@ -185,12 +187,16 @@ mod tests {
     fn a_seed_decides_the_operations_and_every_kind_is_drawn() {
         let draw = |seed| {
             let mut random = Prng::new(seed);
-            (0..300).map(|_| (Operation::draw(&mut random), Manner::draw(&mut random))).collect::<Vec<_>>()
+            (0..300)
+                .map(|_| (Operation::draw(&mut random), Manner::draw(&mut random)))
+                .collect::<Vec<_>>()
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));
-        let kinds: BTreeSet<_> =
-            draw(7).iter().map(|(it, _)| format!("{} {:?}", it.task.name(), it.circumstance)).collect();
+        let kinds: BTreeSet<_> = draw(7)
+            .iter()
+            .map(|(it, _)| format!("{} {:?}", it.task.name(), it.circumstance))
+            .collect();
         let manners: BTreeSet<_> = draw(7).iter().map(|(_, manner)| manner.name()).collect();
         assert_eq!((kinds.len(), manners.len()), (13, 8), "{kinds:?} {manners:?}");
     }

@@ -30,7 +30,8 @@ impl Operator {
     pub(super) async fn copy_primary(&mut self) -> Outcome {
         let Some(copies) = &mut self.copies else { return Ok(()) };
         let primary = self.fleet.primary().await?;
-        let alone = self.fleet.members().await?.roles().iter().filter(|(_, votes)| *votes).count() == 1;
+        let alone =
+            self.fleet.members().await?.roles().iter().filter(|(_, votes)| *votes).count() == 1;
         if let Some(earlier) = copies.iter().find(|copy| copy.of == primary)
             && (earlier.alone || (!alone && self.random.chance(500)))
         {
@@ -124,9 +125,9 @@ impl Operator {
             return self.fleet.start(process);
         }
         match self.fleet[process].replica.has_ended().map_err(text)? {
-            Some(status) if status.code() != Some(NEEDS_OPERATOR) => {
-                Err(format!("{name} lost its history, and exited with {status} instead of {NEEDS_OPERATOR}"))
-            }
+            Some(status) if status.code() != Some(NEEDS_OPERATOR) => Err(format!(
+                "{name} lost its history, and exited with {status} instead of {NEEDS_OPERATOR}"
+            )),
             _ => self.replace(process, Fate::Lost).await,
         }
     }
@@ -158,8 +159,10 @@ impl Operator {
         let peer = format!("{id}={}", site.peer);
         let process = self.fleet.add(id, site, vec!["--peer".to_owned(), peer.clone()], role);
         let data = self.fleet.name(process);
-        let (succeeded, output) =
-            self.fleet.offline(&["restore", "--from", BACKUP, "--data", &data, "--peer", &peer]).await?;
+        let (succeeded, output) = self
+            .fleet
+            .offline(&["restore", "--from", BACKUP, "--data", &data, "--peer", &peer])
+            .await?;
         if !succeeded {
             return Err(format!("restore failed: {output}"));
         }
@@ -177,7 +180,8 @@ impl Operator {
             self.back_up(member).await?;
         }
         self.fleet.kill(member).await?;
-        let rival = self.restore(self.fleet[member].id, self.fleet[member].site, Role::Retired).await?;
+        let rival =
+            self.restore(self.fleet[member].id, self.fleet[member].site, Role::Retired).await?;
         self.fleet.start_without_clients(rival)?;
         sleep(STRAY_FOR).await;
         let written = self.write_at_any_member().await;
@@ -193,7 +197,9 @@ impl Operator {
         let peers = self.fleet[member].flags.chunks_exact(2).filter(|flag| flag[0] == "--peer");
         arguments.extend(peers.flatten().map(String::as_str));
         if let (true, output) = self.fleet.offline(&arguments).await? {
-            return Err(format!("force succeeded on {data} although the majority is alive: {output}"));
+            return Err(format!(
+                "force succeeded on {data} although the majority is alive: {output}"
+            ));
         }
         self.fleet.start(member)
     }

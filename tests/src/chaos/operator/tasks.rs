@@ -32,8 +32,9 @@ impl Operator {
         let count = if origin == Origin::Founded { self.size } else { 1 };
         let sites = self.fleet.free_sites();
         let founders = || (0..).zip(&sites[..count]);
-        let flags: Vec<_> =
-            founders().flat_map(|(id, site)| ["--peer".to_owned(), format!("{id}={}", site.peer)]).collect();
+        let flags: Vec<_> = founders()
+            .flat_map(|(id, site)| ["--peer".to_owned(), format!("{id}={}", site.peer)])
+            .collect();
         for (id, site) in founders() {
             let founder = self.fleet.add(id, *site, flags.clone(), Role::Voter);
             self.fleet.start(founder)?;
@@ -71,7 +72,9 @@ impl Operator {
                 others.retain(|process| *process != chosen);
                 let other = self.random.pick(&others);
                 let (first, second) = (self.fleet[chosen].site, self.fleet[other].site);
-                for (process, site) in [(chosen, self.free_site()), (other, first), (chosen, second)] {
+                for (process, site) in
+                    [(chosen, self.free_site()), (other, first), (chosen, second)]
+                {
                     self.relocate(process, site).await?;
                 }
                 Ok(())
@@ -221,7 +224,12 @@ impl Operator {
     async fn complete_replacement(&mut self, new: Process, replace: &Command) -> Outcome {
         let (id, address) = (self.fleet[new].id, self.fleet[new].site.peer.to_string());
         let is_member = self.fleet.members().await?.get(id).is_some();
-        self.command(&if is_member { Command::Move(id, address) } else { Command::Add(id, address) }).await?;
+        self.command(&if is_member {
+            Command::Move(id, address)
+        } else {
+            Command::Add(id, address)
+        })
+        .await?;
         self.command(replace).await
     }
 

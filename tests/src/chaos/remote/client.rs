@@ -44,7 +44,8 @@ impl Arguments {
             }
             sleep(Duration::from_millis(50)).await;
         };
-        let caller = Arc::new(Caller { client, addresses: self.replica, security, broken: self.broken });
+        let caller =
+            Arc::new(Caller { client, addresses: self.replica, security, broken: self.broken });
         let answer = move |request| caller.clone().answer(request);
         tokio::try_join!(
             front::serve_commands(TcpListener::bind(self.redis).await?, answer),
@@ -54,7 +55,10 @@ impl Arguments {
     }
 }
 
-async fn connect(addresses: &[String], security: &ClientSecurity) -> Result<RemoteClient<Table>, String> {
+async fn connect(
+    addresses: &[String],
+    security: &ClientSecurity,
+) -> Result<RemoteClient<Table>, String> {
     let client = RemoteClient::connect(addresses.to_vec(), security.clone()).await;
     client.map(|client| client.with_deadline(DEADLINE)).map_err(|error| error.to_string())
 }
@@ -82,10 +86,18 @@ impl Caller {
     }
 
     async fn read(&self, read: Read, random: &mut Prng) -> Result<Vec<Value>, RequestError> {
-        if random.chance(500) { self.client.query(read).await } else { self.client.query_leased(read).await }
+        if random.chance(500) {
+            self.client.query(read).await
+        } else {
+            self.client.query_leased(read).await
+        }
     }
 
-    async fn write(&self, writes: Vec<Write>, random: &mut Prng) -> Result<Vec<Value>, RequestError> {
+    async fn write(
+        &self,
+        writes: Vec<Write>,
+        random: &mut Prng,
+    ) -> Result<Vec<Value>, RequestError> {
         let mut client = self.client.clone();
         if random.chance(SHORT_LIVED_PER_MILLE)
             && let Ok(Ok(fresh)) =
@@ -106,7 +118,9 @@ impl Caller {
         };
         let Err(error) = &result else { return result };
         match (error.request(), error.outcome()) {
-            (_, Outcome::Unknown) if self.broken == Some(Broken::Resubmits) => client.request(writes).await,
+            (_, Outcome::Unknown) if self.broken == Some(Broken::Resubmits) => {
+                client.request(writes).await
+            }
             // The other requests are abandoned, which must not disturb the session.
             (Some(request), _) if random.chance(700) => client.resolve(request).await,
             _ => result,

@@ -33,7 +33,8 @@ const PROCESSES: usize = 3;
 /// Returns the credentials of the client ports and their clients.
 fn security(has_tls: bool) -> ClientSecurity {
     if has_tls {
-        ClientSecurity::shared_secret("the secret of the client ports in chaos").expect("it is long enough")
+        ClientSecurity::shared_secret("the secret of the client ports in chaos")
+            .expect("it is long enough")
     } else {
         ClientSecurity::none()
     }
@@ -118,8 +119,10 @@ impl RemoteClients {
     async fn fault(&mut self) -> io::Result<&'static str> {
         let Self { processes, network, replicas, random, .. } = self;
         // Some faults outlast the deadline of a request.
-        let millis = if random.chance(100) { random.range(2000, 3000) } else { random.range(20, 400) };
-        let (lasting, process) = (Duration::from_millis(millis), &mut processes[random.index(PROCESSES)]);
+        let millis =
+            if random.chance(100) { random.range(2000, 3000) } else { random.range(20, 400) };
+        let (lasting, process) =
+            (Duration::from_millis(millis), &mut processes[random.index(PROCESSES)]);
         let choice = random.below(100);
         let (kind, to_replicas, to_clients) = match choice {
             0..35 => {
@@ -167,7 +170,12 @@ impl RemoteClients {
 
 impl fmt::Display for RemoteClients {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PROCESSES} client processes: {}; {} KiB carried", self.counts, self.network.bytes() >> 10)
+        write!(
+            f,
+            "{PROCESSES} client processes: {}; {} KiB carried",
+            self.counts,
+            self.network.bytes() >> 10
+        )
     }
 }
 
@@ -178,5 +186,9 @@ async fn can_write(address: SocketAddr) -> bool {
 }
 
 fn about(process: &Replica, problem: &str) -> String {
-    format!("the client process of {}: {problem}\n{}", process.log.display(), tail(&process.log, 12))
+    format!(
+        "the client process of {}: {problem}\n{}",
+        process.log.display(),
+        tail(&process.log, 12)
+    )
 }

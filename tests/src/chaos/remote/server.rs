@@ -38,7 +38,8 @@ impl Arguments {
         let port = ClientPort::new(&replica)
             .query::<Read>()
             .addresses(move |id| self.client_address.get(id.0 as usize).cloned());
-        let listener = port.listen_on(TcpListener::bind(self.client_port).await?, security(self.tls))?;
+        let listener =
+            port.listen_on(TcpListener::bind(self.client_port).await?, security(self.tls))?;
 
         let commanded = replica.clone();
         let answer = move |request| answer(commanded.clone(), request);
@@ -53,7 +54,8 @@ impl Arguments {
 async fn answer(replica: Handle<Table>, request: Request) -> Answer {
     match request {
         Request::Read(read) => {
-            let values = replica.client().read_linearizable(move |table| table.query(read.clone())).await;
+            let values =
+                replica.client().read_linearizable(move |table| table.query(read.clone())).await;
             values.map_err(|error| error_text(&error, error.outcome()))
         }
         Request::Write(_) => Err("ERR only remote clients may write".to_owned()),

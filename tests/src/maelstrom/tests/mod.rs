@@ -62,7 +62,8 @@ fn broken_nodes_are_found_by_every_seed() {
             let outcome = drive(seed, settings(3, true), planted(3, || Node::new(broken)));
             let verdict = judge(&outcome);
             assert_eq!(verdict.problems, [""; 0], "{broken:?}, seed {seed}");
-            let (_, why) = verdict.violation.unwrap_or_else(|| panic!("{broken:?} survives seed {seed}"));
+            let (_, why) =
+                verdict.violation.unwrap_or_else(|| panic!("{broken:?} survives seed {seed}"));
             assert!(why.contains("not linearizable"), "{why}");
         }
     }
@@ -97,7 +98,12 @@ fn invalid_or_missing_output_of_a_node_is_reported_as_a_problem() {
 
 #[test]
 fn a_run_with_too_few_operations_is_rejected() {
-    let nothing = Outcome { rows: Vec::new(), problems: Vec::new(), partitions: 0, messages: 0, dropped: 0 };
+    let nothing =
+        Outcome { rows: Vec::new(), problems: Vec::new(), partitions: 0, messages: 0, dropped: 0 };
     let problems = judge(&nothing).problems;
-    assert_eq!(problems.len(), 4, "no read, no write, no compare-and-set, too few of all: {problems:?}");
+    assert_eq!(
+        problems.len(),
+        4,
+        "no read, no write, no compare-and-set, too few of all: {problems:?}"
+    );
 }

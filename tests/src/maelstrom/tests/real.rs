@@ -30,7 +30,8 @@ async fn drive(seed: u64, settings: Settings) -> Outcome {
         inputs.push(input);
         tasks.spawn(async move {
             let ended =
-                vsr_kv::maelstrom::run(BufReader::new(node_input), node_output, config(seed), None).await;
+                vsr_kv::maelstrom::run(BufReader::new(node_input), node_output, config(seed), None)
+                    .await;
             ended.expect("nothing ends a node but the end of its input");
         });
         let to = to.clone();

@@ -26,7 +26,10 @@ pub(super) struct Outcomes {
 }
 
 impl Outcomes {
-    pub(super) fn insert<E: Effect>(&mut self, output: impl Fn(&mut Prng, &E) -> E::Output + 'static) {
+    pub(super) fn insert<E: Effect>(
+        &mut self,
+        output: impl Fn(&mut Prng, &E) -> E::Output + 'static,
+    ) {
         let outcome = move |effect: &Encoded, result: Result<Prng, GaveUp>| {
             let effect: E = effect.decode().unwrap_or_else(|error| panic!("{error}"));
             let result = result.map(|mut prng| output(&mut prng, &effect));
@@ -39,7 +42,9 @@ impl Outcomes {
 
     /// Returns the name of one of the effects, if there is any.
     pub(super) fn name(&self, number: u64) -> Option<&'static str> {
-        self.kinds().nth(number.checked_rem(self.kinds().count() as u64)? as usize).map(|(_, name)| name)
+        self.kinds()
+            .nth(number.checked_rem(self.kinds().count() as u64)? as usize)
+            .map(|(_, name)| name)
     }
 
     fn kinds(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -48,9 +53,13 @@ impl Outcomes {
 
     fn of(&self, effect: &PendingEffect) -> &Outcome {
         let kind = (effect.actor.type_name(), effect.name());
-        let outcome = self.effects.iter().find(|(names, _)| **names == kind).map(|(_, outcome)| &**outcome);
+        let outcome =
+            self.effects.iter().find(|(names, _)| **names == kind).map(|(_, outcome)| &**outcome);
         outcome.unwrap_or_else(|| {
-            panic!("the effect {:?} has no simulated outcome: add one with `ActorSimulation::effect`", kind.1)
+            panic!(
+                "the effect {:?} has no simulated outcome: add one with `ActorSimulation::effect`",
+                kind.1
+            )
         })
     }
 }
@@ -126,17 +135,25 @@ impl Runners {
         Ok(())
     }
 
-    fn step_site(&mut self, cx: &mut Context<'_>, replica: usize, site: &mut Site) -> Result<(), Violation> {
+    fn step_site(
+        &mut self,
+        cx: &mut Context<'_>,
+        replica: usize,
+        site: &mut Site,
+    ) -> Result<(), Violation> {
         let Some((status, view)) = cx.state_of(replica) else { return Ok(()) };
-        let is_applied =
-            |cx: &Context<'_>, ticket| cx.model.tickets.get(&ticket).is_some_and(|op| *op <= status.op);
+        let is_applied = |cx: &Context<'_>, ticket| {
+            cx.model.tickets.get(&ticket).is_some_and(|op| *op <= status.op)
+        };
         if !is_applied(cx, site.claim) {
             return Ok(());
         }
         let now = Duration::from_millis(cx.now);
         for (job, stage) in mem::take(&mut site.jobs) {
             let stage = match stage {
-                Stage::Announcing(ticket) if is_applied(cx, ticket) => self.attempt(cx, job.effect()),
+                Stage::Announcing(ticket) if is_applied(cx, ticket) => {
+                    self.attempt(cx, job.effect())
+                }
                 Stage::Running { until, succeeds } if until <= cx.now => {
                     let (input, setback) = match self.result(cx, (replica, view), &job, succeeds)? {
                         Ok(input) => (Some(input), None),
@@ -151,9 +168,12 @@ impl Runners {
                     }
                     Stage::Committing(input.map(|input| cx.submit(Action::Actors(input))), setback)
                 }
-                Stage::Committing(ticket, setback) if ticket.is_none_or(|ticket| is_applied(cx, ticket)) => {
+                Stage::Committing(ticket, setback)
+                    if ticket.is_none_or(|ticket| is_applied(cx, ticket)) =>
+                {
                     site.runner.end_job(&job, setback, now);
-                    let end = setback.map(|(_, delay)| (cx.now + delay.as_millis() as u64, job.retries()));
+                    let end = setback
+                        .map(|(_, delay)| (cx.now + delay.as_millis() as u64, job.retries()));
                     site.backoffs.extend(end.map(|end| (job.effect().id, end)));
                     continue;
                 }
@@ -162,7 +182,9 @@ impl Runners {
             site.jobs.push((job, stage));
         }
         let (jobs, aborts) = site.runner.plan(view, now);
-        for (job, stage) in site.jobs.iter_mut().filter(|(job, _)| aborts.contains(&job.effect().id)) {
+        for (job, stage) in
+            site.jobs.iter_mut().filter(|(job, _)| aborts.contains(&job.effect().id))
+        {
             if matches!(stage, Stage::Running { .. }) && job.work() != Work::Notify {
                 cx.model.count("attempt aborted", true);
                 *stage = Stage::Committing(None, Some((job.attempt() - 1, Duration::ZERO)));
@@ -192,7 +214,8 @@ impl Runners {
         cx.trace.tell(|| format!("  a primary runs the effect {} {}", effect.name(), effect.id));
         let has_outage = !cx.is_ending && self.outage.contains(&cx.now);
         let is_down = has_outage && cx.settings.outcomes.name(self.seed) == Some(effect.name());
-        let (fails, hangs) = (is_down || cx.goes_wrong(self.failures), cx.goes_wrong(self.failures));
+        let (fails, hangs) =
+            (is_down || cx.goes_wrong(self.failures), cx.goes_wrong(self.failures));
         cx.model.count("receiver down", is_down);
         cx.model.count("attempt failed", fails);
         cx.model.count("attempt hung", hangs);
@@ -231,7 +254,8 @@ impl Runners {
                 .map(|message| Ok(finish(message)));
         }
         // The receiver honours the key, so every attempt has the same output.
-        let result = result.map(|seed| Prng::new(seed ^ vsr_core::checksum(id.to_string().as_bytes())));
+        let result =
+            result.map(|seed| Prng::new(seed ^ vsr_core::checksum(id.to_string().as_bytes())));
         Ok(Ok(match outcomes.of(effect)(&effect.effect, result) {
             Some((message, version)) if version <= cx.model.status.version => finish(Some(message)),
             None if succeeds || is_discarded => finish(None),
@@ -251,7 +275,8 @@ fn check_start(
 ) -> Result<(), Violation> {
     let (effect, ledger) = (job.effect(), &cx.model.ledger);
     let id = effect.id;
-    let is_pending = ledger.effects.get(&id).is_some_and(|it| it.finished_at.is_none_or(|at| at > op));
+    let is_pending =
+        ledger.effects.get(&id).is_some_and(|it| it.finished_at.is_none_or(|at| at > op));
     require!(is_pending, "effect", "R{replica} runs the effect {id}, which is not pending there");
     let is_running = site.jobs.iter().any(|(other, _)| other.effect().id == id);
     require!(!is_running, "effect", "R{replica} runs the effect {id} twice at once");
@@ -261,9 +286,15 @@ fn check_start(
         };
         let is_held = ledger.is_held || ledger.holds.iter().any(holds);
         require!(!is_held, "effect", "R{replica} runs the effect {id} although it is held");
-        let is_early =
-            site.backoffs.get(&id).is_some_and(|(end, retries)| cx.now < *end && *retries == job.retries());
-        require!(!is_early, "effect", "R{replica} runs the effect {id} before the end of its backoff");
+        let is_early = site
+            .backoffs
+            .get(&id)
+            .is_some_and(|(end, retries)| cx.now < *end && *retries == job.retries());
+        require!(
+            !is_early,
+            "effect",
+            "R{replica} runs the effect {id} before the end of its backoff"
+        );
     }
     Ok(())
 }

@@ -118,7 +118,8 @@ impl Status {
             Some(Action::SetPanics(per_mille)) => self.panics_per_mille = *per_mille,
             Some(Action::SkipTo(time)) => self.time_offset += time.saturating_sub(self.now),
             Some(Action::Settle) => {
-                (self.generation, self.panics_per_mille, self.is_settled) = (self.generation + 1, 0, true)
+                (self.generation, self.panics_per_mille, self.is_settled) =
+                    (self.generation + 1, 0, true)
             }
             Some(Action::Stop) => self.is_stopped = true,
             Some(Action::Actors(_) | Action::Backup | Action::CutOff | Action::Restore) | None => {}
@@ -168,7 +169,8 @@ pub(super) struct Group<T, const VERSION: u32> {
 pub(super) type Probe = fn(&dyn Any) -> Option<(Status, View<'_>)>;
 
 impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
-    const ACTORS: ResultHooks<Actors<T, VERSION>> = Actors::RESULT_HOOKS.expect("actors log results");
+    const ACTORS: ResultHooks<Actors<T, VERSION>> =
+        Actors::RESULT_HOOKS.expect("actors log results");
 
     pub(super) fn new(actors: Actors<T, VERSION>, is_former: bool) -> Self {
         Self {
@@ -195,11 +197,13 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         match &mut self.twin {
             Some(twin) => {
                 let followed = twin.apply(commit, result, &self.actors);
-                self.last.on_disk = followed.map_err(|error| format!("the actors on disk: {error}"))?;
+                self.last.on_disk =
+                    followed.map_err(|error| format!("the actors on disk: {error}"))?;
             }
             // A binary that cannot decode the actors fails elsewhere, with a better explanation.
             None if mix(commit.seed ^ self.applied).is_multiple_of(TWIN_DELAY) => {
-                self.twin = Twin::of(&self.actors, mix(commit.seed) ^ self.applied).ok().map(Box::new);
+                self.twin =
+                    Twin::of(&self.actors, mix(commit.seed) ^ self.applied).ok().map(Box::new);
             }
             None => {}
         }
@@ -220,7 +224,8 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
             panic!("the binary of version {VERSION} cannot decode the message: {failure}")
         });
         let handle = || self.actors.handle_commit(commit, operation);
-        let (reply, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, handle);
+        let (reply, handlings) =
+            inject::observed(commit.seed, self.status.panics_per_mille, handle);
         let mut bytes = Vec::new();
         reply.encode(&mut bytes);
         self.note(input, inject::result_of(reply), handlings);
@@ -256,7 +261,8 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 Applied::Result(Reply::default())
             });
         }
-        let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes)?.map(inject::result_of);
+        let applied =
+            (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes)?.map(inject::result_of);
         self.follow(&commit, &bytes)?;
         if self.is_former {
             inject::check_indexes(&self.actors, true)?;
@@ -288,8 +294,11 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 let (current, backup) = (*status, self.backup.clone());
                 self.restore(&mut &backup[..])?;
                 for result in Tail::decode(self.backup.clone()).map_err(io::Error::other)?.0 {
-                    let applied =
-                        (Self::ACTORS.apply)(&mut self.actors, &result.context(commit), &result.bytes);
+                    let applied = (Self::ACTORS.apply)(
+                        &mut self.actors,
+                        &result.context(commit),
+                        &result.bytes,
+                    );
                     if let Applied::Result(_) = applied.map_err(io::Error::other)? {
                         self.last.handlings.extend(result.handlings);
                     }

@@ -101,7 +101,8 @@ fn simulation_of<T: ActorTypes, const VERSION: u32>(
     factory: impl Fn() -> Actors<T, VERSION> + 'static,
 ) -> Simulation<Group<T, VERSION>> {
     let mut simulation =
-        Simulation::new(seed.unwrap_or(0), move || Group::new(factory(), seed.is_none())).readable();
+        Simulation::new(seed.unwrap_or(0), move || Group::new(factory(), seed.is_none()))
+            .readable();
     simulation.parts.logs_results = true;
     simulation.parts.text = simulation.parts.text.take().map(|(request, reply)| {
         let operation = move |bytes: bytes::Bytes| match bytes.first() {
@@ -152,7 +153,10 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     ///
     /// The simulation adds failures and timeouts, and gives some effects up. Every attempt at one effect gets
     /// the same random numbers, like a receiver that honours the effect's key.
-    pub fn effect<E: Effect>(mut self, output: impl Fn(&mut Prng, &E) -> E::Output + 'static) -> Self {
+    pub fn effect<E: Effect>(
+        mut self,
+        output: impl Fn(&mut Prng, &E) -> E::Output + 'static,
+    ) -> Self {
         self.settings.outcomes.insert(output);
         self
     }
@@ -168,7 +172,11 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        self.settings.outcomes.workflows.code.insert((W::NAME, false), WorkflowCode::new(code, VERSION));
+        self.settings
+            .outcomes
+            .workflows
+            .code
+            .insert((W::NAME, false), WorkflowCode::new(code, VERSION));
         self
     }
 
@@ -206,7 +214,10 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     /// To count what is in flight, use [`Actors::undelivered`] and [`Actors::effects`]. In a quarter of the
     /// seeds the operator may discard dead letters. That loses messages on purpose, so the invariants are not
     /// checked from then on.
-    pub fn invariant(self, holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static) -> Self {
+    pub fn invariant(
+        self,
+        holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static,
+    ) -> Self {
         let holds = move |group: &Group<T, VERSION>| {
             if group.status.has_discarded_letters { Ok(()) } else { holds(&group.actors) }
         };
@@ -218,7 +229,10 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     /// By then all faults are healed, dead letters and failed effects were retried, and time has skipped
     /// ahead to the timers of the next year. Like an [invariant](Self::invariant), it is not checked in a run
     /// in which dead letters were discarded.
-    pub fn at_end(mut self, holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static) -> Self {
+    pub fn at_end(
+        mut self,
+        holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static,
+    ) -> Self {
         self.end_checks.push(Box::new(holds));
         self
     }
@@ -249,7 +263,10 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
         self.with_former(old)
     }
 
-    fn with_former<Old: ActorTypes, const OLD: u32>(mut self, old: Simulation<Group<Old, OLD>>) -> Self {
+    fn with_former<Old: ActorTypes, const OLD: u32>(
+        mut self,
+        old: Simulation<Group<Old, OLD>>,
+    ) -> Self {
         self.settings.probes.push(Group::<Old, OLD>::probe);
         Self { simulation: self.simulation.upgraded_from_parts(old.parts), ..self }
     }
@@ -357,9 +374,11 @@ impl ActorRequest {
     #[must_use]
     pub fn new<A: Actor<Message: fmt::Debug>>(key: impl AsRef<str>, message: A::Message) -> Self {
         let to = inject::actor_id::<A>(key.as_ref());
-        let encoded = inject::encoded(&message).and_then(|bytes| Ok((bytes, inject::hash_of(&message)?)));
+        let encoded =
+            inject::encoded(&message).and_then(|bytes| Ok((bytes, inject::hash_of(&message)?)));
         let (bytes, hash) = encoded.unwrap_or_else(|failure| panic!("{failure}"));
-        let (text, introduced_in) = (format!("{to} {message:?}"), A::introduced_in(&message).max(A::SINCE));
+        let (text, introduced_in) =
+            (format!("{to} {message:?}"), A::introduced_in(&message).max(A::SINCE));
         Self { to, message: bytes, hash, introduced_in, idempotency_key: None, text }
     }
 
@@ -374,6 +393,11 @@ impl ActorRequest {
     fn into_operation(self) -> Operation {
         let Self { to, message, hash, introduced_in, idempotency_key, text } = self;
         let call = Input::Call { to, message, idempotency: idempotency_key.map(|key| (key, hash)) };
-        Operation(Submitted { action: Action::Actors(call), ticket: None, introduced_in, text: Some(text) })
+        Operation(Submitted {
+            action: Action::Actors(call),
+            ticket: None,
+            introduced_in,
+            text: Some(text),
+        })
     }
 }

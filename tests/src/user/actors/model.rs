@@ -126,10 +126,16 @@ impl Model {
                 self.tickets.entry(ticket.number).or_insert(status.op);
             }
             match &submitted.action {
-                Action::Actors(input) if !last.is_ignored => self.on_input(input, submitted, last)?,
+                Action::Actors(input) if !last.is_ignored => {
+                    self.on_input(input, submitted, last)?
+                }
                 action => {
                     // The actor layer notices a restore only at its next operation.
-                    return self.on_disturbance(Some(action).filter(|_| !last.is_ignored), last, settings);
+                    return self.on_disturbance(
+                        Some(action).filter(|_| !last.is_ignored),
+                        last,
+                        settings,
+                    );
                 }
             }
         }
@@ -142,7 +148,8 @@ impl Model {
             self.on_handling(handling)?;
         }
         for Handling { to, .. } in &last.handlings {
-            let is_stored = self.ledger.states.get(to).is_none_or(|sum| *sum == view.checksum_of(to));
+            let is_stored =
+                self.ledger.states.get(to).is_none_or(|sum| *sum == view.checksum_of(to));
             require!(is_stored, "results", "{to} is not stored as its handler has left it");
         }
         self.ledger.timeline.entry(self.stats.position).or_default();
@@ -171,8 +178,13 @@ impl Model {
             self.count("field dropped", true);
         }
         if let Some([read, written]) = states {
-            let is_current = self.ledger.states.insert(to.clone(), *written).is_none_or(|last| last == *read);
-            require!(is_current, "results", "the handler of {to} has not read what the previous one wrote");
+            let is_current =
+                self.ledger.states.insert(to.clone(), *written).is_none_or(|last| last == *read);
+            require!(
+                is_current,
+                "results",
+                "the handler of {to} has not read what the previous one wrote"
+            );
         } else if emitted.is_some() {
             self.ledger.states.remove(to);
         }
@@ -202,14 +214,22 @@ impl Model {
                 self.ledger.timeline.entry(self.stats.position).or_default();
                 self.count("restore", true);
                 self.count("force with uncommitted effects", !self.tail_keys.is_empty());
-                self.count("effects held", self.ledger.effects.values().any(|it| it.finished_at.is_none()));
+                self.count(
+                    "effects held",
+                    self.ledger.effects.values().any(|it| it.finished_at.is_none()),
+                );
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn on_input(&mut self, input: &Input, submitted: &Submitted, last: &Executed) -> Result<(), Violation> {
+    fn on_input(
+        &mut self,
+        input: &Input,
+        submitted: &Submitted,
+        last: &Executed,
+    ) -> Result<(), Violation> {
         let Some(result) = &last.result else { return Ok(()) };
         match input {
             Input::Call { to, idempotency, .. } => {
@@ -220,11 +240,15 @@ impl Model {
             }
             Input::FinishEffect { id, actor, message } => {
                 let pending = self.ledger.effects.get_mut(id).filter(|it| it.finished_at.is_none());
-                let is_first = pending.map(|effect| effect.finished_at = Some(self.status.op)).is_some();
+                let is_first =
+                    pending.map(|effect| effect.finished_at = Some(self.status.op)).is_some();
                 if let Some(message) = message.clone().filter(|_| is_first) {
                     self.enqueue((None, actor.clone()), message);
                 }
-                self.count(if is_first { "effect finished" } else { "second result of an effect" }, true);
+                self.count(
+                    if is_first { "effect finished" } else { "second result of an effect" },
+                    true,
+                );
             }
             Input::HoldEffects(name) => {
                 self.ledger.holds.entry(name.clone()).or_insert(self.status.op);
@@ -238,7 +262,10 @@ impl Model {
                 for (_, route, message) in
                     self.ledger.dead_letters.extract_if(.., is_chosen).collect::<Vec<_>>()
                 {
-                    self.count(if is_retry { "dead letter retried" } else { "dead letter discarded" }, true);
+                    self.count(
+                        if is_retry { "dead letter retried" } else { "dead letter discarded" },
+                        true,
+                    );
                     if is_retry {
                         self.enqueue(route, message);
                     }
@@ -256,7 +283,8 @@ impl Model {
         result: &Result<Vec<u8>, Failure>,
         Executed { handlings, is_format_1, .. }: &Executed,
     ) -> Result<(), Violation> {
-        let is_handled = |it: &&Handling| matches!(it.source, Source::Request) && it.emitted.is_some();
+        let is_handled =
+            |it: &&Handling| matches!(it.source, Source::Request) && it.emitted.is_some();
         let times = handlings.iter().filter(is_handled).count();
         let key = idempotency.map(|(key, hash)| ((to.clone(), key.clone()), *hash));
         let used = key.as_ref().and_then(|(key, hash)| Some((self.ledger.keys.get(key)?, *hash)));
@@ -272,19 +300,30 @@ impl Model {
             (Ok(reply), _) => {
                 require!(times == 1, "delivery", "the request was handled {times} times");
                 let is_new = used.is_none_or(|(used, _)| used.may_be_forgotten);
-                require!(is_new, "idempotency", "the request was handled although its key was used");
+                require!(
+                    is_new,
+                    "idempotency",
+                    "the request was handled although its key was used"
+                );
                 let (reply, time) = ((!is_format_1).then(|| reply.clone()), self.status.now);
-                let entry = |(key, hash)| (key, UsedKey { hash, reply, time, may_be_forgotten: false });
+                let entry =
+                    |(key, hash)| (key, UsedKey { hash, reply, time, may_be_forgotten: false });
                 self.ledger.keys.extend(key.map(entry));
                 "request handled"
             }
             (Err(failure), _) => {
-                require!(times == 0, "delivery", "the request was handled, but its caller got: {failure}");
+                require!(
+                    times == 0,
+                    "delivery",
+                    "the request was handled, but its caller got: {failure}"
+                );
                 match failure {
                     Failure::Panicked => "request panicked",
                     Failure::Unencodable { .. } => "request unreadable",
                     Failure::Overloaded { .. } => "request overloaded",
-                    Failure::TooLarge { limit, .. } if limit == "state_bytes_max" => "actor too large",
+                    Failure::TooLarge { limit, .. } if limit == "state_bytes_max" => {
+                        "actor too large"
+                    }
                     _ => "request refused",
                 }
             }
@@ -308,9 +347,15 @@ impl Model {
             Source::Timer(message) => self.on_timer(to, message)?,
             Source::Queue(message) => {
                 let next = self.ledger.queues.get_mut(&route).and_then(VecDeque::pop_front);
-                let sender = || from.as_ref().map_or("an effect or a retry".into(), ActorId::to_string);
+                let sender =
+                    || from.as_ref().map_or("an effect or a retry".into(), ActorId::to_string);
                 let is_next = next.is_some_and(|(_, next)| next == *message);
-                require!(is_next, "delivery", "{to} got a message from {} twice or out of order", sender());
+                require!(
+                    is_next,
+                    "delivery",
+                    "{to} got a message from {} twice or out of order",
+                    sender()
+                );
                 self.count("message delivered", true);
             }
         }
@@ -327,12 +372,22 @@ impl Model {
 
     fn on_timer(&mut self, actor: &ActorId, message: &Encoded) -> Result<(), Violation> {
         let timers = &mut self.ledger.timers;
-        let first = timers.iter().filter(|((owner, _), _)| owner == actor).min_by_key(|(_, it)| it.due);
+        let first =
+            timers.iter().filter(|((owner, _), _)| owner == actor).min_by_key(|(_, it)| it.due);
         let Some((key, timer)) = first.filter(|(_, it)| it.message == *message) else {
-            return Err(Violation::new("timer", format!("{actor} got a timer that is not its next one")));
+            return Err(Violation::new(
+                "timer",
+                format!("{actor} got a timer that is not its next one"),
+            ));
         };
         let (key, due, now) = (key.clone(), timer.due, self.status.now);
-        require!(due <= now, "timer", "the timer {:?} of {actor} fired {} ns early", key.1, due - now);
+        require!(
+            due <= now,
+            "timer",
+            "the timer {:?} of {actor} fired {} ns early",
+            key.1,
+            due - now
+        );
         if let Some(timer) = timers.remove(&key).filter(|timer| timer.period > 0) {
             let next = now - (now - due) % timer.period + timer.period;
             timers.insert(key, Timer { due: next, set_at: self.status.op, ..timer });
@@ -348,9 +403,12 @@ impl Model {
     fn on_output(&mut self, actor: &ActorId, output: &Emitted) -> Result<(), Violation> {
         let (ledger, op) = (&mut self.ledger, self.status.op);
         match output {
-            Emitted::Send(to, message) => self.enqueue((Some(actor.clone()), to.clone()), message.clone()),
+            Emitted::Send(to, message) => {
+                self.enqueue((Some(actor.clone()), to.clone()), message.clone())
+            }
             Emitted::SetTimer { name, due, period, message } => {
-                let timer = Timer { due: *due, set_at: op, period: *period, message: message.clone() };
+                let timer =
+                    Timer { due: *due, set_at: op, period: *period, message: message.clone() };
                 let replaced = ledger.timers.insert((actor.clone(), name.to_string()), timer);
                 self.count("timer replaced", replaced.is_some());
             }
@@ -363,7 +421,11 @@ impl Model {
                 self.count("actor deleted", true);
             }
             Emitted::Effect(id, name) => {
-                require!(self.effect_keys.insert(id.to_string()), "effect", "two effects have the key {id}");
+                require!(
+                    self.effect_keys.insert(id.to_string()),
+                    "effect",
+                    "two effects have the key {id}"
+                );
                 let effect = Effect {
                     actor: actor.clone(),
                     name: name.to_string(),
@@ -392,12 +454,24 @@ impl Model {
             ("delivery", "dead letters", stats.dead_letters, ledger.dead_letters.len()),
             ("timer", "timers", stats.timers, ledger.timers.len()),
         ];
-        if let Some((property, name, found, expected)) = counts.iter().find(|it| it.2 != it.3 as u64) {
-            return Err(Violation::new(property, format!("there are {found} {name} instead of {expected}")));
+        if let Some((property, name, found, expected)) =
+            counts.iter().find(|it| it.2 != it.3 as u64)
+        {
+            return Err(Violation::new(
+                property,
+                format!("there are {found} {name} instead of {expected}"),
+            ));
         }
-        for ((id, (from, to), message), found) in ledger.dead_letters.iter_mut().zip(view.dead_letters()) {
+        for ((id, (from, to), message), found) in
+            ledger.dead_letters.iter_mut().zip(view.dead_letters())
+        {
             let is_same = (&*from, &*to, &*message) == (&found.from, &found.to, &found.message);
-            require!(is_same, "delivery", "dead letter {} is not the message that failed", found.id);
+            require!(
+                is_same,
+                "delivery",
+                "dead letter {} is not the message that failed",
+                found.id
+            );
             *id = found.id;
         }
         let pending = ledger.effects.iter().filter(|(_, it)| it.finished_at.is_none());
@@ -410,7 +484,8 @@ impl Model {
             "effect",
             "the pending effects are not those that were requested and have no result"
         );
-        let (found, expected) = (stats.effects_held, ledger.is_held || ledger.holds.contains_key(&None));
+        let (found, expected) =
+            (stats.effects_held, ledger.is_held || ledger.holds.contains_key(&None));
         require!(found == expected, "effect", "effects_held is {found} instead of {expected}");
         Ok(())
     }

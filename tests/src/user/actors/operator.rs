@@ -55,13 +55,19 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(prng: &mut Prng) -> Self {
-        let repairs = [Input::ResumeEffects, Input::RetryEffects(None), Input::RetryDeadLetters(None)];
+        let repairs =
+            [Input::ResumeEffects, Input::RetryEffects(None), Input::RetryDeadLetters(None)];
         let mut chores = vec![Chore::Submit(Action::Settle), Chore::RaiseLimits];
         chores.extend(repairs.map(|input| Chore::Submit(Action::Actors(input))));
         // An effect that the last crashes have interrupted is set aside only now.
         let retry = Chore::Submit(Action::Actors(Input::RetryEffects(None)));
-        chores.extend((0..ROUNDS).flat_map(|_| [Chore::BeginRound, Chore::AwaitWork, retry.clone()]));
-        chores.extend([Chore::Finish(ROUNDS_TO_FINISH), Chore::Submit(Action::Stop), Chore::AwaitWatchers]);
+        chores
+            .extend((0..ROUNDS).flat_map(|_| [Chore::BeginRound, Chore::AwaitWork, retry.clone()]));
+        chores.extend([
+            Chore::Finish(ROUNDS_TO_FINISH),
+            Chore::Submit(Action::Stop),
+            Chore::AwaitWatchers,
+        ]);
         chores.reverse();
         Self {
             pace: prng.pick(&[100, 300, 700]),
@@ -76,7 +82,11 @@ impl Operator {
     }
 
     /// Returns whether the run is complete.
-    pub(super) fn step(&mut self, cx: &mut Context<'_>, watchers: &Watchers) -> Result<bool, Violation> {
+    pub(super) fn step(
+        &mut self,
+        cx: &mut Context<'_>,
+        watchers: &Watchers,
+    ) -> Result<bool, Violation> {
         if self.ticket.is_some_and(|ticket| !cx.model.tickets.contains_key(&ticket)) {
             return Ok(false);
         }
@@ -109,7 +119,9 @@ impl Operator {
         let (model, prng) = (&*cx.model, &mut *cx.prng);
         let (ledger, is_for_one) = (&model.ledger, prng.chance(500));
         let input = match prng.below(10) {
-            0 if !cx.settings.has_no_panics => return Some(Action::SetPanics(prng.pick(&[0, 30, 150]))),
+            0 if !cx.settings.has_no_panics => {
+                return Some(Action::SetPanics(prng.pick(&[0, 30, 150])));
+            }
             // The actor layer cannot tell a restore of an empty state from a new group.
             1 if self.restores && ledger.timeline.len() > 1 => {
                 return Some(if prng.chance(500) { Action::Backup } else { Action::CutOff });
@@ -125,8 +137,10 @@ impl Operator {
             4..7 => {
                 let (id, ..) = ledger.dead_letters.get(prng.index(ledger.dead_letters.len()))?;
                 // A dead letter for which a workflow waits is delivered again, which the model does not know.
-                let discards = self.discards_letters && model.stats.workflows.is_empty() && prng.chance(500);
-                let command = if discards { Input::DiscardDeadLetters } else { Input::RetryDeadLetters };
+                let discards =
+                    self.discards_letters && model.stats.workflows.is_empty() && prng.chance(500);
+                let command =
+                    if discards { Input::DiscardDeadLetters } else { Input::RetryDeadLetters };
                 command(is_for_one.then_some(*id))
             }
             7.. if (ledger.is_held || !ledger.holds.is_empty()) && prng.chance(600) => {
@@ -139,7 +153,8 @@ impl Operator {
             7.. if ledger.is_held || model.stats.failed_effects > 0 || prng.chance(300) => {
                 // The oldest effects are most often in flight.
                 let id = view.effects().nth(prng.index(view.effects().take(8).count()))?.id;
-                let command = if prng.chance(500) { Input::DiscardEffects } else { Input::RetryEffects };
+                let command =
+                    if prng.chance(500) { Input::DiscardEffects } else { Input::RetryEffects };
                 command(is_for_one.then_some(id))
             }
             _ => return None,
@@ -170,7 +185,8 @@ impl Operator {
                     view.workflows().into_iter().filter(|(_, it)| *it == WorkflowStatus::UndoFailed)
                 {
                     cx.model.count("undo action retried", true);
-                    let earlier = action.replace(Action::Actors(Input::for_workflow(workflow, false)));
+                    let earlier =
+                        action.replace(Action::Actors(Input::for_workflow(workflow, false)));
                     earlier.into_iter().for_each(|earlier| _ = cx.submit(earlier));
                 }
             }
@@ -181,11 +197,14 @@ impl Operator {
             }
             Chore::AwaitWork => {
                 let (op, time) = self.round;
-                let messages = ledger.queues.values().flatten().filter(|(queued_at, _)| *queued_at <= op);
+                let messages =
+                    ledger.queues.values().flatten().filter(|(queued_at, _)| *queued_at <= op);
                 let timers = ledger.timers.values().filter(|it| it.set_at <= op && it.due <= time);
-                let effects = view.effects().filter(|it| !matches!(it.status, EffectStatus::Failed(_)));
                 let effects =
-                    effects.filter(|it| ledger.effects.get(&it.id).is_some_and(|it| it.requested_at <= op));
+                    view.effects().filter(|it| !matches!(it.status, EffectStatus::Failed(_)));
+                let effects = effects.filter(|it| {
+                    ledger.effects.get(&it.id).is_some_and(|it| it.requested_at <= op)
+                });
                 left = vec![
                     ("messages", messages.count()),
                     ("timers", timers.count()),

@@ -86,7 +86,12 @@ impl Primary {
 }
 
 impl Executor for Primary {
-    fn execute(&mut self, work: &mut Work, committed: Lent, _: &ExecutionBudget) -> Result<(), ReadError> {
+    fn execute(
+        &mut self,
+        work: &mut Work,
+        committed: Lent,
+        _: &ExecutionBudget,
+    ) -> Result<(), ReadError> {
         let Some(item) = work.next_request() else { return Ok(()) };
         let commit = self.status.begin(&Commit::of_work(work, &item));
         let submitted =
@@ -106,12 +111,17 @@ impl Executor for Primary {
         };
         if let Some(Some(Input::Call { to, message, .. })) = input {
             self.calls.drain(..self.calls.len().saturating_sub(TAIL_CALLS - 1));
-            self.calls.push(Input::Call { to: to.clone(), message: message.clone(), idempotency: None });
+            self.calls.push(Input::Call {
+                to: to.clone(),
+                message: message.clone(),
+                idempotency: None,
+            });
         }
         if let Some(input) = input {
             let part_bytes = if mix(commit.seed).is_multiple_of(8) { 100 } else { usize::MAX };
             let execute = || self.fork.execute(&committed, &commit, input, part_bytes);
-            let (parts, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, execute);
+            let (parts, handlings) =
+                inject::observed(commit.seed, self.status.panics_per_mille, execute);
             let mut parts = parts?;
             (outcome.bytes, outcome.handlings) = (parts.pop().unwrap_or_default(), handlings);
             for bytes in parts {

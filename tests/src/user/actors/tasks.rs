@@ -64,7 +64,10 @@ impl<'a> Context<'a> {
     pub(super) fn runs_former(&self, replica: usize) -> bool {
         let (host, probes) = (&self.hosts[replica], &self.settings.probes);
         let runs = |index: usize| {
-            probes.get(index).zip(host.machine().as_any()).is_some_and(|(probe, it)| probe(it).is_some())
+            probes
+                .get(index)
+                .zip(host.machine().as_any())
+                .is_some_and(|(probe, it)| probe(it).is_some())
         };
         runs(1) && (!runs(0) || host.boots % 2 == 1)
     }
@@ -72,7 +75,9 @@ impl<'a> Context<'a> {
     /// Returns the state of a random replica that has executed `op`.
     pub(super) fn state_after(&mut self, op: u64) -> Option<(Status, View<'a>)> {
         let (first, count) = (self.prng.index(self.hosts.len()), self.hosts.len());
-        (first..first + count).filter_map(|it| self.state_of(it % count)).find(|(status, _)| status.op >= op)
+        (first..first + count)
+            .filter_map(|it| self.state_of(it % count))
+            .find(|(status, _)| status.op >= op)
     }
 
     /// Returns `true` with a probability of `per_mille` in 1000, until the run is ending.
@@ -114,12 +119,27 @@ impl ActorTasks {
         let (operator, runners, watchers) =
             (Operator::new(&mut prng), Runners::new(&mut prng), Watchers::new(&mut prng));
         let outbox = Outbox::default();
-        Self { settings, model, prng, outbox, now: 0, is_ending: false, operator, runners, watchers }
+        Self {
+            settings,
+            model,
+            prng,
+            outbox,
+            now: 0,
+            is_ending: false,
+            operator,
+            runners,
+            watchers,
+        }
     }
 }
 
 impl Tasks for ActorTasks {
-    fn step(&mut self, hosts: &[Host], trace: &mut Trace, is_ending: bool) -> Result<bool, Violation> {
+    fn step(
+        &mut self,
+        hosts: &[Host],
+        trace: &mut Trace,
+        is_ending: bool,
+    ) -> Result<bool, Violation> {
         (self.now, self.is_ending) = (self.now + 1, is_ending);
         let Self { settings, prng, outbox, now, .. } = self;
         let model = &mut *self.model.borrow_mut();
@@ -134,7 +154,8 @@ impl Tasks for ActorTasks {
         if !self.is_ending && self.prng.chance(300) {
             return None;
         }
-        let (send_at, bytes) = self.outbox.waiting.values_mut().find(|(send_at, _)| *send_at <= self.now)?;
+        let (send_at, bytes) =
+            self.outbox.waiting.values_mut().find(|(send_at, _)| *send_at <= self.now)?;
         *send_at = self.now + RESEND_STEPS;
         Some(bytes.clone())
     }

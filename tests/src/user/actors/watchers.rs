@@ -26,13 +26,20 @@ impl Reading {
             && let Some((status, view)) = cx.state_after(*op)
         {
             let (answer, timeline) = (query.run(view), &cx.model.ledger.timeline);
-            if let Some(after) = query.after.filter(|after| answer.is_reset() && timeline.contains_key(after))
+            if let Some(after) =
+                query.after.filter(|after| answer.is_reset() && timeline.contains_key(after))
                 && status.generation == cx.model.status.generation
             {
                 let stats = view.stats();
-                let later = timeline.range(after..).skip(1).take_while(|(at, _)| **at <= stats.position);
-                let has_dropped = later.filter(|(_, event)| event.is_some()).count() as u64 > stats.events;
-                require!(has_dropped, "watch", "a read after {after} got a reset, but no event is missing");
+                let later =
+                    timeline.range(after..).skip(1).take_while(|(at, _)| **at <= stats.position);
+                let has_dropped =
+                    later.filter(|(_, event)| event.is_some()).count() as u64 > stats.events;
+                require!(
+                    has_dropped,
+                    "watch",
+                    "a read after {after} got a reset, but no event is missing"
+                );
             }
             *reading = Some(Self::Answered(answer));
         }
@@ -72,8 +79,8 @@ impl Consumer {
         end: Option<Position>,
     ) -> Option<(Position, &'a ActorId, &'a Encoded)> {
         let range = timeline.range((Excluded(self.position), end.map_or(Unbounded, Included)));
-        let mut events =
-            range.filter_map(|(at, event)| event.as_ref().map(|(actor, event)| (*at, actor, event)));
+        let mut events = range
+            .filter_map(|(at, event)| event.as_ref().map(|(actor, event)| (*at, actor, event)));
         events.find(|(_, actor, _)| {
             **actor == self.actor || self.is_for_type && actor.type_name() == self.actor.type_name()
         })
@@ -87,8 +94,12 @@ impl Consumer {
         } else if let Some(item) = self.watcher.next_item() {
             self.consume(cx, item)?;
         } else {
-            self.reading = self.watcher.step(feed).map(|query| Reading::Asked(query, cx.model.status.op));
-            cx.model.count("watcher dropped by its feed", std::mem::take(&mut self.watcher.overflows) > 0);
+            self.reading =
+                self.watcher.step(feed).map(|query| Reading::Asked(query, cx.model.status.op));
+            cx.model.count(
+                "watcher dropped by its feed",
+                std::mem::take(&mut self.watcher.overflows) > 0,
+            );
         }
         Ok(())
     }
@@ -100,18 +111,22 @@ impl Consumer {
             Watched::Progress(position) => (position, None),
             Watched::Reset => {
                 let is_lost = !model.ledger.timeline.contains_key(&from);
-                model.count(if is_lost { "watcher reset by a restore" } else { "watcher too slow" }, true);
+                model.count(
+                    if is_lost { "watcher reset by a restore" } else { "watcher too slow" },
+                    true,
+                );
                 self.resume(model.stats.position);
                 return Ok(());
             }
         };
         // An item that was read before a restore may be consumed after it.
         let mut timelines = model.lost.iter().chain(std::iter::once(&model.ledger.timeline));
-        let timeline =
-            timelines.find(|it| from < position && it.contains_key(&from) && it.contains_key(&position));
+        let timeline = timelines
+            .find(|it| from < position && it.contains_key(&from) && it.contains_key(&position));
         let Some(timeline) = timeline else {
-            let what =
-                format!("a watcher of {actor} went from {from} to {position}, which does not follow it");
+            let what = format!(
+                "a watcher of {actor} went from {from} to {position}, which does not follow it"
+            );
             return Err(Violation::new("watch", what));
         };
         let expected = self.expected(timeline, Some(position));
@@ -124,8 +139,8 @@ impl Consumer {
         if let Some((key, event)) = &event {
             // Two binaries may encode one event differently.
             let is_upgrade = cx.settings.probes.len() > 1;
-            let is_same =
-                expected.is_some_and(|(_, by, bytes)| by.key() == key && (is_upgrade || bytes == event));
+            let is_same = expected
+                .is_some_and(|(_, by, bytes)| by.key() == key && (is_upgrade || bytes == event));
             require!(
                 is_same,
                 "watch",
@@ -160,7 +175,12 @@ impl Watchers {
             && let Some((actor, _)) = timeline.values().rev().flatten().next()
             && let Some(start) = timeline.keys().nth(cx.prng.index(timeline.len()))
         {
-            self.consumers.push(Consumer::new(actor.clone(), cx.prng.chance(500), *start, cx.prng.index(2)));
+            self.consumers.push(Consumer::new(
+                actor.clone(),
+                cx.prng.chance(500),
+                *start,
+                cx.prng.index(2),
+            ));
         }
         for (feed, reading) in &mut self.feeds {
             if reading.is_none() {
@@ -189,8 +209,9 @@ impl Watchers {
     /// Returns the number of watchers that have not seen all their events, or that still need a reset.
     pub(super) fn behind(&self, model: &Model) -> usize {
         let timeline = &model.ledger.timeline;
-        let is_behind =
-            |it: &&Consumer| !timeline.contains_key(&it.position) || it.expected(timeline, None).is_some();
+        let is_behind = |it: &&Consumer| {
+            !timeline.contains_key(&it.position) || it.expected(timeline, None).is_some()
+        };
         self.consumers.iter().filter(is_behind).count()
     }
 }

@@ -21,14 +21,18 @@ pub(super) struct Workflows {
 impl Workflows {
     /// Returns the names of the actor type and of the effect, for turns and steps.
     pub(super) fn kinds(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let turns = self.code.keys().filter(|(_, is_former)| !is_former).map(|(name, _)| (*name, TURN));
+        let turns =
+            self.code.keys().filter(|(_, is_former)| !is_former).map(|(name, _)| (*name, TURN));
         turns.chain(self.steps.keys().copied())
     }
 
     /// Returns the code for an effect, if that is one of a workflow.
     pub(super) fn code_of(&self, effect: &PendingEffect, is_former: bool) -> Option<&WorkflowCode> {
         let chosen = self.code.iter().filter(|((name, _), _)| *name == effect.actor.type_name());
-        chosen.filter(|((_, of_former), _)| is_former || !of_former).map(|(_, code)| code).next_back()
+        chosen
+            .filter(|((_, of_former), _)| is_former || !of_former)
+            .map(|(_, code)| code)
+            .next_back()
     }
 
     /// Returns the message for the actor. An attempt that succeeds passes the seed of the run.

@@ -46,7 +46,8 @@ impl DirectoryEngineSet {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
-            let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
+            let name =
+                entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
             if let Some(name) = name
                 && self.place(name) == entry.path()
             {
@@ -77,7 +78,11 @@ impl DirectoryEngineSet {
         if *is_closed { Err(io::Error::other("the replica has stopped")) } else { Ok(is_closed) }
     }
 
-    fn lock_place(&self, place: &Path, open_file: fn(&Path) -> io::Result<File>) -> io::Result<File> {
+    fn lock_place(
+        &self,
+        place: &Path,
+        open_file: fn(&Path) -> io::Result<File>,
+    ) -> io::Result<File> {
         let open = self.keep_open()?;
         let file = open_file(&place.join(LOCK))?;
         drop(open);
@@ -157,7 +162,8 @@ impl EngineSet for DirectoryEngineSet {
 
     fn remove_others(&self, kept: &[u64]) {
         let _creating = lock(&self.creating);
-        for name in self.names().unwrap_or_default().into_iter().filter(|name| !kept.contains(name)) {
+        for name in self.names().unwrap_or_default().into_iter().filter(|name| !kept.contains(name))
+        {
             let place = self.place(name);
             if !is_open(&place) && self.keep_open().is_ok() {
                 drop(fs::remove_dir_all(place));
@@ -185,7 +191,10 @@ impl EngineSet for DirectoryEngineSet {
 
     fn note_erased(&self, name: u64, erasure: u64) -> io::Result<()> {
         if let Some(other) = self.names()?.into_iter().find(|other| *other != name) {
-            return Err(io::Error::other(format!("{:?} still has replaced records", self.place(other))));
+            return Err(io::Error::other(format!(
+                "{:?} still has replaced records",
+                self.place(other)
+            )));
         }
 
         if let Some(path) = self.left_by_forces()?.first() {

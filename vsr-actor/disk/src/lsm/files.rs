@@ -85,7 +85,9 @@ impl Files {
     /// `lsm-tree` allocates memory for the sections of a table before it compares their checksum, so a flipped bit
     /// in their number would abort the process.
     fn check_tables(&self) -> Result<(), EngineError> {
-        for entry in fs::read_dir(self.directory.join("tables")).map_err(|error| self.error(error))? {
+        for entry in
+            fs::read_dir(self.directory.join("tables")).map_err(|error| self.error(error))?
+        {
             let path = entry.map_err(|error| self.error(error))?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
 
@@ -94,9 +96,9 @@ impl Files {
                 continue;
             }
             if name.parse::<u64>().is_err() || path.is_dir() {
-                return Err(
-                    self.error(io::Error::other(format!("{path:?} does not belong here: move it away")))
-                );
+                return Err(self.error(io::Error::other(format!(
+                    "{path:?} does not belong here: move it away"
+                ))));
             }
 
             let count = match section_count(&path) {
@@ -138,8 +140,12 @@ impl Files {
         let directory = self.directory.clone();
         match error.into() {
             lsm_tree::Error::Io(source) => match source.kind() {
-                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineError::Full { directory },
-                ErrorKind::UnexpectedEof if is_short_read(&source) => EngineError::Io { directory, source },
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+                    EngineError::Full { directory }
+                }
+                ErrorKind::UnexpectedEof if is_short_read(&source) => {
+                    EngineError::Io { directory, source }
+                }
                 // A damaged offset leads behind the end of a file, or to a seek that is refused.
                 ErrorKind::NotFound
                 | ErrorKind::UnexpectedEof
@@ -147,7 +153,9 @@ impl Files {
                 | ErrorKind::InvalidInput => self.damaged(source.to_string()),
                 _ => EngineError::Io { directory, source },
             },
-            lsm_tree::Error::ChecksumMismatch { .. } => self.damaged("a block has a wrong checksum".into()),
+            lsm_tree::Error::ChecksumMismatch { .. } => {
+                self.damaged("a block has a wrong checksum".into())
+            }
             other => self.damaged(format!("a file is missing or cannot be decoded ({other:?})")),
         }
     }
@@ -169,10 +177,13 @@ fn is_short_read(error: &io::Error) -> bool {
 /// Returns `None` if the file does not end as a table does. `lsm-tree` then deletes it as unfinished, or refuses it.
 fn section_count(table: &Path) -> io::Result<Option<u32>> {
     let mut file = File::open(table)?;
-    let Some(trailer_at) = file.metadata()?.len().checked_sub(TRAILER_BYTES as u64) else { return Ok(None) };
+    let Some(trailer_at) = file.metadata()?.len().checked_sub(TRAILER_BYTES as u64) else {
+        return Ok(None);
+    };
 
     let trailer: [u8; TRAILER_BYTES] = read_at(&mut file, trailer_at)?;
-    let contents_at = u64::from_le_bytes(array::from_fn(|index| trailer[CONTENTS_OFFSET_AT + index]));
+    let contents_at =
+        u64::from_le_bytes(array::from_fn(|index| trailer[CONTENTS_OFFSET_AT + index]));
     if !trailer.starts_with(b"SFA!") || contents_at > trailer_at {
         return Ok(None);
     }

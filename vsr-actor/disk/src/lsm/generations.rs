@@ -8,7 +8,8 @@ use super::{
     files::{Files, failed, sync_directory},
 };
 use crate::{
-    Bytes, Change, Engine, EngineError, Expired, RESERVED_TABLE, RewriteStep, Rewritten, Scan, checked, lock,
+    Bytes, Change, Engine, EngineError, Expired, RESERVED_TABLE, RewriteStep, Rewritten, Scan,
+    checked, lock,
 };
 use lsm_tree::Cache;
 use std::{
@@ -79,22 +80,32 @@ fn boundary_of(tree: &LsmEngine) -> Result<Bytes, EngineError> {
 
 impl Generations {
     /// The directory must have no tree.
-    pub(super) fn create(directory: PathBuf, cache_bytes: u64, lock: File) -> Result<Self, EngineError> {
+    pub(super) fn create(
+        directory: PathBuf,
+        cache_bytes: u64,
+        lock: File,
+    ) -> Result<Self, EngineError> {
         let cache = cache_of(cache_bytes);
         let new = Arc::new(LsmEngine::new(tree_in(&directory, 0), cache.clone(), Files::create)?);
-        let layout = Layout { number: 0, new, boundary: END.into(), old: None, is_rewriting: false };
+        let layout =
+            Layout { number: 0, new, boundary: END.into(), old: None, is_rewriting: false };
         Ok(Self::with(directory, cache, layout, lock))
     }
 
-    pub(super) fn open(directory: PathBuf, cache_bytes: u64, lock: File) -> Result<Self, EngineError> {
+    pub(super) fn open(
+        directory: PathBuf,
+        cache_bytes: u64,
+        lock: File,
+    ) -> Result<Self, EngineError> {
         // A killed process may not have synced the name of the newest tree.
         let numbers = sync_directory(&directory).and_then(|()| tree_numbers(&directory));
         let numbers = numbers.map_err(|error| failed(directory.clone(), error))?;
         let number = numbers.iter().copied().max().unwrap_or(0);
 
         let cache = cache_of(cache_bytes);
-        let open =
-            |number| LsmEngine::new(tree_in(&directory, number), cache.clone(), Files::open).map(Arc::new);
+        let open = |number| {
+            LsmEngine::new(tree_in(&directory, number), cache.clone(), Files::open).map(Arc::new)
+        };
         let new = open(number)?;
         if new.get(&SUCCESSOR_KEY)?.is_some() {
             let reason = format!("{:?} is missing", tree_in(&directory, number + 1));
@@ -172,7 +183,9 @@ impl Engine for Generations {
             // A scan ends after its first error, instead of continuing in the other tree.
             let mut has_failed = false;
             let all = moved.chain(old.scan(from.max(&layout.boundary), Some(end)));
-            Box::new(all.take_while(move |record| !std::mem::replace(&mut has_failed, record.is_err())))
+            Box::new(
+                all.take_while(move |record| !std::mem::replace(&mut has_failed, record.is_err())),
+            )
         })
     }
 
@@ -183,7 +196,8 @@ impl Engine for Generations {
 
         let mut changes = checked(changes).peekable();
         let Some((_, first)) = changes.peek().cloned() else { return Ok(()) };
-        let moved: Vec<_> = iter::from_fn(|| changes.next_if(|(key, _)| *key < layout.boundary)).collect();
+        let moved: Vec<_> =
+            iter::from_fn(|| changes.next_if(|(key, _)| *key < layout.boundary)).collect();
 
         // The first change tells whether the commit is complete, so the tree with the lower keys is written last.
         old.commit(&mut changes.chain([(SUCCESSOR_KEY.into(), Some(first.unwrap_or_default()))]))?;
@@ -197,8 +211,9 @@ impl Engine for Generations {
         // The reserved records have no time, and must never expire.
         let mut expired = expired.clone();
         if let Some(has_expired) = expired.records.take() {
-            expired.records =
-                Some(Arc::new(move |key, value| key[0] != RESERVED_TABLE && has_expired(key, value)));
+            expired.records = Some(Arc::new(move |key, value| {
+                key[0] != RESERVED_TABLE && has_expired(key, value)
+            }));
         }
 
         if let Some(old) = layout.source()

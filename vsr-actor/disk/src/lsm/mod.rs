@@ -89,7 +89,10 @@ impl LsmEngine {
         Ok(Self { files, expiry, tree, scans: Mutex::default(), writer: Mutex::default() })
     }
 
-    fn read<T>(&self, read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, EngineError> {
+    fn read<T>(
+        &self,
+        read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>,
+    ) -> Result<T, EngineError> {
         loop {
             if let Some(tree) = &*self.tree.read().unwrap_or_else(PoisonError::into_inner) {
                 return read(tree).map_err(|error| self.files.error(error));
@@ -182,7 +185,8 @@ impl Engine for LsmEngine {
                 Err(error) => Err(files.error(error)),
             });
             // A shortened start bound may admit a key before `from`.
-            let records = records.skip_while(move |record| matches!(record, Ok((key, _)) if *key < from));
+            let records =
+                records.skip_while(move |record| matches!(record, Ok((key, _)) if *key < from));
             *lock(&shared) = Some(Box::new(records));
 
             // The scan is registered while the tree is locked, so that `reopen` cannot miss it.
@@ -253,7 +257,9 @@ fn end_bound(end: Option<&[u8]>) -> Bound<&[u8]> {
 
 /// Does one step of compaction, and returns whether the tree has changed.
 fn compact_once(tree: &AnyTree) -> lsm_tree::Result<bool> {
-    let shape = || (tree.disk_space(), array::from_fn::<_, LEVELS, _>(|level| tree.level_table_count(level)));
+    let shape = || {
+        (tree.disk_space(), array::from_fn::<_, LEVELS, _>(|level| tree.level_table_count(level)))
+    };
 
     let before = shape();
     tree.compact(Arc::new(Leveled::default()), NEWEST)?;

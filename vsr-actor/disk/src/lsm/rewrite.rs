@@ -77,11 +77,21 @@ impl Generations {
         self.checked(sync_directory(&self.directory))?;
 
         let new = Arc::new(LsmEngine::new(path, self.cache.clone(), Files::open)?);
-        self.set_layout(Layout { number, new, boundary, old: Some(layout.new.clone()), is_rewriting: true });
+        self.set_layout(Layout {
+            number,
+            new,
+            boundary,
+            old: Some(layout.new.clone()),
+            is_rewriting: true,
+        });
         Ok(())
     }
 
-    fn remove_old_trees(&self, layout: &Layout, step: RewriteStep) -> Result<Rewritten, EngineError> {
+    fn remove_old_trees(
+        &self,
+        layout: &Layout,
+        step: RewriteStep,
+    ) -> Result<Rewritten, EngineError> {
         if let Some(old) = &layout.old {
             if old.has_scans() && !step.ends_scans {
                 return Ok(Rewritten::AwaitsScans);
@@ -121,7 +131,12 @@ struct Batch {
 }
 
 /// Reads about `bytes_max` of records, and returns the live ones.
-fn next_batch(old: &LsmEngine, from: &[u8], expired: &Expired, bytes_max: u64) -> Result<Batch, EngineError> {
+fn next_batch(
+    old: &LsmEngine,
+    from: &[u8],
+    expired: &Expired,
+    bytes_max: u64,
+) -> Result<Batch, EngineError> {
     let mut live = Vec::new();
     let mut bytes = 0;
     let mut previous = Bytes::default();
@@ -130,7 +145,8 @@ fn next_batch(old: &LsmEngine, from: &[u8], expired: &Expired, bytes_max: u64) -
         let (key, value) = record?;
         if bytes > bytes_max {
             // The boundary is the shortest prefix that separates the keys, because the whole key may have to be erased.
-            let common = iter::zip(&*previous, &*key).take_while(|(left, right)| left == right).count();
+            let common =
+                iter::zip(&*previous, &*key).take_while(|(left, right)| left == right).count();
             return Ok(Batch { records: live, boundary: key[..=common].into() });
         }
 

@@ -1,8 +1,8 @@
 //! What has changed in the records since the previous checkpoint, and its encoding in a snapshot.
 
 use super::{
-    BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records, RecordsConfig,
-    Retention, cursors::Cursors, stream::read_into,
+    BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records,
+    RecordsConfig, Retention, cursors::Cursors, stream::read_into,
 };
 use crate::{Bytes, Change, Engine, EngineError, error::invalid, lock};
 use bincode::config::standard;
@@ -132,8 +132,19 @@ impl Checkpoint {
     pub const MAGIC: [u8; 11] = *b"vsr-changes";
     const FORMAT: u8 = 1;
 
-    fn new(records: Arc<Records>, header: Header, head: Bytes, changes: Option<Unpublished>) -> Arc<Self> {
-        Arc::new(Self { records, header, head, changes: Mutex::new(changes), cursors: Cursors::default() })
+    fn new(
+        records: Arc<Records>,
+        header: Header,
+        head: Bytes,
+        changes: Option<Unpublished>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            records,
+            header,
+            head,
+            changes: Mutex::new(changes),
+            cursors: Cursors::default(),
+        })
     }
 
     /// Returns the records that it belongs to.
@@ -158,7 +169,8 @@ impl Checkpoint {
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let changes = lock(&self.changes).as_ref().map(|unpublished| unpublished.changes.clone());
         let changes = changes.expect("a checkpoint is stored before it is published");
-        let header = bincode::serde::encode_to_vec(&self.header, standard()).map_err(io::Error::other)?;
+        let header =
+            bincode::serde::encode_to_vec(&self.header, standard()).map_err(io::Error::other)?;
 
         let mut to = BufWriter::with_capacity(BUFFER_BYTES, to);
         to.write_all(&Self::MAGIC)?;
@@ -185,8 +197,12 @@ impl Checkpoint {
     ) -> Result<Arc<Self>, EngineError> {
         let Decoded { header, head, changes } = decode(from).map_err(EngineError::of_source)?;
         let Header { name, number, base, .. } = header;
-        let mut current =
-            Current { number, totals: header.totals.clone(), pending: Some(changes.into()), engine: None };
+        let mut current = Current {
+            number,
+            totals: header.totals.clone(),
+            pending: Some(changes.into()),
+            engine: None,
+        };
         let damaged = |reason| Records::new(config.clone(), name).damaged(reason);
 
         // The first checkpoint has all records, so its engine is simply made again.
@@ -200,12 +216,15 @@ impl Checkpoint {
             if found == number {
                 current.pending = None;
             } else if found != base {
-                return Err(damaged(format!("they are at checkpoint {found}, but the log needs {number}")));
+                return Err(damaged(format!(
+                    "they are at checkpoint {found}, but the log needs {number}"
+                )));
             }
             current.engine = Some(engine);
         }
 
-        let checkpoint = Self::new(Records::with(config.clone(), name, current), header, head, None);
+        let checkpoint =
+            Self::new(Records::with(config.clone(), name, current), header, head, None);
         *lock(&checkpoint.records.changing) = Arc::downgrade(&checkpoint);
         Ok(checkpoint)
     }
@@ -271,10 +290,11 @@ fn write_field(bytes: Option<&[u8]>, to: &mut impl Write) -> io::Result<()> {
 }
 
 fn read_field(from: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Option<Bytes>> {
-    let length: u64 = bincode::decode_from_std_read(from, standard()).map_err(|error| match error {
-        bincode::error::DecodeError::Io { inner, .. } => inner,
-        other => invalid(other),
-    })?;
+    let length: u64 =
+        bincode::decode_from_std_read(from, standard()).map_err(|error| match error {
+            bincode::error::DecodeError::Io { inner, .. } => inner,
+            other => invalid(other),
+        })?;
 
     let Some(length) = length.checked_sub(1) else { return Ok(None) };
     Ok(Some(read_into(from, length, buffer)?.into()))
@@ -293,7 +313,8 @@ fn decode(from: &mut dyn Read) -> io::Result<Decoded> {
     let mut buffer = Vec::new();
     let mut next_field = || read_field(&mut from, &mut buffer);
     let header = next_field()?.unwrap_or_default();
-    let (header, _): (Header, _) = bincode::serde::decode_from_slice(&header, standard()).map_err(invalid)?;
+    let (header, _): (Header, _) =
+        bincode::serde::decode_from_slice(&header, standard()).map_err(invalid)?;
     let head = next_field()?.unwrap_or_default();
 
     // No memory is reserved in advance, because the count may be damaged.

@@ -65,7 +65,9 @@ impl Cursor {
             }
 
             match records.next().transpose().map_err(|error| BlobError::new(error.to_string()))? {
-                Some((key, value)) => put_frame(&key, value.as_deref().unwrap_or_default(), &mut self.bytes),
+                Some((key, value)) => {
+                    put_frame(&key, value.as_deref().unwrap_or_default(), &mut self.bytes)
+                }
                 None => {
                     self.bytes.extend(END);
                     self.records = None;

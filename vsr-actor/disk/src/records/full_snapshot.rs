@@ -49,7 +49,8 @@ impl Checkpoint {
     }
 
     fn new_cursor(&self) -> Result<Cursor, BlobError> {
-        let outdated = |_| BlobError::new("a newer checkpoint has replaced the one that was being sent");
+        let outdated =
+            |_| BlobError::new("a newer checkpoint has replaced the one that was being sent");
         let (_, totals, records) = self.records.scan_all(self.header.number).map_err(outdated)?;
         Ok(Cursor { offset: 0, bytes: start(&totals, &self.head), records: Some(records) })
     }
@@ -81,7 +82,8 @@ impl Blob for FullSnapshot {
         let offset = offset.min(self.bytes);
         let mut cursor = self.checkpoint.cursor_for(offset)?;
         cursor.advance(offset, offset.saturating_add(bytes_max as u64))?;
-        let chunk = bytes::Bytes::copy_from_slice(&cursor.bytes[..cursor.bytes.len().min(bytes_max)]);
+        let chunk =
+            bytes::Bytes::copy_from_slice(&cursor.bytes[..cursor.bytes.len().min(bytes_max)]);
 
         self.checkpoint.cursors.put_back(cursor);
         Ok(chunk)

@@ -105,7 +105,8 @@ struct Current {
 impl Current {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let pending = self.pending.as_deref().map_or(&[][..], Vec::as_slice);
-        let value = if let Ok(index) = pending.binary_search_by(|(changed, _)| changed[..].cmp(key)) {
+        let value = if let Ok(index) = pending.binary_search_by(|(changed, _)| changed[..].cmp(key))
+        {
             pending[index].1.clone()
         } else if let Some(engine) = &self.engine {
             engine.get(key)?
@@ -118,7 +119,8 @@ impl Current {
 
     /// Returns the live records in a range: the engine's, with the pending changes applied.
     fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Changes<'static, EngineError> {
-        let stored = self.engine.as_ref().map(|engine| engine.scan(from, end)).into_iter().flatten();
+        let stored =
+            self.engine.as_ref().map(|engine| engine.scan(from, end)).into_iter().flatten();
         let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
 
         let pending = self.pending.clone().unwrap_or_default();
@@ -202,7 +204,10 @@ impl Records {
     }
 
     fn current(&self, view: u64) -> Result<Arc<Current>, ReadError> {
-        lock(&self.current).clone().filter(|current| current.number <= view).ok_or(ReadError::Outdated)
+        lock(&self.current)
+            .clone()
+            .filter(|current| current.number <= view)
+            .ok_or(ReadError::Outdated)
     }
 
     /// Reports that a record is not what the log says.

@@ -70,7 +70,10 @@ impl Records {
     ///
     /// # Errors
     /// If the view is outdated.
-    pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<RecordTotals>, Verified), ReadError> {
+    pub fn scan_all(
+        self: &Arc<Self>,
+        view: u64,
+    ) -> Result<(u64, Arc<RecordTotals>, Verified), ReadError> {
         let (current, scan) = self.open_scan(&FIRST_KEY, None, view)?;
         let verifying = VerifyingScan {
             scan: Some(scan),
@@ -109,7 +112,8 @@ impl ResumingScan {
             return Err(self.records.give_up(FailedRead::Scan(self.keys.clone()), error));
         }
 
-        let (_, scan) = self.records.open_scan(&self.keys.start, Some(&self.keys.end), self.number)?;
+        let (_, scan) =
+            self.records.open_scan(&self.keys.start, Some(&self.keys.end), self.number)?;
         self.scan = Some(scan);
         Ok(())
     }

@@ -40,7 +40,9 @@ impl Records {
 
         let error = match &read {
             FailedRead::Get(key) => current.get(key).err(),
-            FailedRead::Scan(keys) => current.scan(&keys.start, Some(&keys.end)).next().and_then(Result::err),
+            FailedRead::Scan(keys) => {
+                current.scan(&keys.start, Some(&keys.end)).next().and_then(Result::err)
+            }
         };
         match error {
             Some(error) => _ = self.give_up(read, error),

@@ -31,8 +31,8 @@ pub(super) const END: [u8; 4] = [0; 4];
 /// Returns the bytes in front of the records.
 pub(super) fn start(totals: &RecordTotals, head: &[u8]) -> Vec<u8> {
     let mut bytes = StateDigest::RECORDS_MAGIC.to_vec();
-    let outline =
-        bincode::serde::encode_to_vec(totals.outline(), standard()).expect("totals can always be encoded");
+    let outline = bincode::serde::encode_to_vec(totals.outline(), standard())
+        .expect("totals can always be encoded");
     put_frame(&OUTLINE_KEY, &outline, &mut bytes);
 
     for (index, part) in (0_u32..).zip(head.chunks(HEAD_PART_BYTES)) {
@@ -111,8 +111,13 @@ impl<'a> Stream<'a> {
     /// If it is no stream of a known format.
     pub fn read(from: &'a mut dyn Read) -> Result<Self, EngineError> {
         let from = BufReader::with_capacity(BUFFER_BYTES, from);
-        let mut stream =
-            Self { head: Vec::new(), outline: RecordTotals::default(), from, buffer: Vec::new(), next: None };
+        let mut stream = Self {
+            head: Vec::new(),
+            outline: RecordTotals::default(),
+            from,
+            buffer: Vec::new(),
+            next: None,
+        };
         stream.read_start().map_err(EngineError::of_source)?;
         Ok(stream)
     }
@@ -131,7 +136,8 @@ impl<'a> Stream<'a> {
         // The first call only reads ahead.
         self.advance()?;
         let (_, outline) = self.advance()?.unwrap_or_default();
-        (self.outline, _) = bincode::serde::decode_from_slice(&outline, standard()).map_err(invalid)?;
+        (self.outline, _) =
+            bincode::serde::decode_from_slice(&outline, standard()).map_err(invalid)?;
 
         while self.next.as_ref().is_some_and(|(key, _)| key[..] < FIRST_KEY[..]) {
             let (_, part) = self.advance()?.unwrap_or_default();
@@ -154,7 +160,9 @@ impl<'a> Stream<'a> {
         // An engine would panic at keys that do not ascend.
         let previous_key = previous.as_ref().map_or(&[][..], |(key, _)| key);
         match split_frame(body) {
-            Some((key, value)) if key > previous_key => self.next = Some((key.into(), value.into())),
+            Some((key, value)) if key > previous_key => {
+                self.next = Some((key.into(), value.into()))
+            }
             _ => return Err(invalid("a record is out of place")),
         }
         Ok(previous)
@@ -195,7 +203,8 @@ impl<'a> Stream<'a> {
         }
         committed?;
 
-        let current = Current { number: 1, totals: Arc::new(totals), pending: None, engine: Some(engine) };
+        let current =
+            Current { number: 1, totals: Arc::new(totals), pending: None, engine: Some(engine) };
         Ok(Records::with(config.clone(), name, current))
     }
 }

@@ -115,7 +115,8 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub(super) const ALL: Self = Self { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
+    pub(super) const ALL: Self =
+        Self { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
 }
 
 /// The records of one class that have not expired.
@@ -150,7 +151,8 @@ impl Segment {
 
     /// Returns whether the segment may grow to include a later time.
     fn has_room_for(&self, time: u64, retention: Retention) -> bool {
-        time - self.oldest() < retention.time / TIME_SHARE && self.sum.bytes < retention.bytes / BYTES_SHARE
+        time - self.oldest() < retention.time / TIME_SHARE
+            && self.sum.bytes < retention.bytes / BYTES_SHARE
     }
 
     fn extend_to(&mut self, time: u64) {
@@ -217,7 +219,11 @@ impl Class {
         match self.segments.back_mut() {
             Some(last) if time <= last.newest() => {}
             Some(last) if last.has_room_for(time, retention) => last.extend_to(time),
-            _ => self.segments.push_back(Segment { times: (time, time), sum: Sum::default(), keys: None }),
+            _ => self.segments.push_back(Segment {
+                times: (time, time),
+                sum: Sum::default(),
+                keys: None,
+            }),
         }
 
         let sum = Sum::of(key, value);
@@ -282,7 +288,8 @@ impl RecordTotals {
     }
 
     pub(super) fn has_expired(&self, key: &[u8], value: &[u8]) -> bool {
-        class_of(key).is_some_and(|class| Some(time_of(value)) <= self.classes[class].expired_through)
+        class_of(key)
+            .is_some_and(|class| Some(time_of(value)) <= self.classes[class].expired_through)
     }
 
     pub(super) fn add(&mut self, key: &Bytes, value: &[u8], retention: [Retention; 2]) {

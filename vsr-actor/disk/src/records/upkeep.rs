@@ -52,14 +52,17 @@ impl Records {
     pub fn rewrite(&self, step: RewriteStep) -> Result<Rewritten, EngineError> {
         let _flushing = lock(&self.flushing);
         self.commit_pending()?;
-        self.tidy(|engine, expired| engine.rewrite(expired, step)).unwrap_or(Err(EngineError::Closed))
+        self.tidy(|engine, expired| engine.rewrite(expired, step))
+            .unwrap_or(Err(EngineError::Closed))
     }
 
     /// Returns whether a rewrite is unfinished. It does not block.
     #[must_use]
     pub fn is_rewriting(&self) -> bool {
         let current = self.current(u64::MAX);
-        current.is_ok_and(|current| current.engine.as_ref().is_some_and(|engine| engine.is_rewriting()))
+        current.is_ok_and(|current| {
+            current.engine.as_ref().is_some_and(|engine| engine.is_rewriting())
+        })
     }
 
     /// Returns `None` if there is no engine.

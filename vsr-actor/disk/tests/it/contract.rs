@@ -28,7 +28,8 @@ fn reads_see_the_last_commit_and_scans_their_own_whenever_compaction_runs() {
             let from = key(random.u32(..HISTORY.keys));
             scans.push((engine.scan(&from, None), HISTORY.after(number).split_off(&from)));
             let end = key(random.u32(..HISTORY.keys));
-            let within = HISTORY.after(number).into_iter().filter(|(key, _)| (&from..&end).contains(&key));
+            let within =
+                HISTORY.after(number).into_iter().filter(|(key, _)| (&from..&end).contains(&key));
             scans.push((engine.scan(&from, Some(&end)), within.collect()));
             if random.bool() {
                 engine.compact(&Expired::default()).unwrap();
@@ -45,12 +46,14 @@ fn reads_see_the_last_commit_and_scans_their_own_whenever_compaction_runs() {
 fn a_scan_during_commits_and_compaction_sees_whole_commits() {
     on_both(|engine| {
         thread::scope(|scope| {
-            let writer = scope.spawn(|| (1..=60).for_each(|number| HISTORY.commit(engine, number).unwrap()));
+            let writer =
+                scope.spawn(|| (1..=60).for_each(|number| HISTORY.commit(engine, number).unwrap()));
             let mut last = 0;
             while !writer.is_finished() {
                 engine.compact(&Expired::default()).unwrap();
                 let records = scanned(engine).unwrap();
-                let number = (last..=last_number(engine)).find(|number| HISTORY.after(*number) == records);
+                let number =
+                    (last..=last_number(engine)).find(|number| HISTORY.after(*number) == records);
                 last = number.expect("the scan matches no commit since the last scan");
             }
         });
@@ -70,18 +73,27 @@ fn the_shortest_and_longest_keys_and_values_are_kept() {
         engine.commit(&mut [].into_iter()).unwrap();
         assert!(scanned(engine).unwrap().is_empty());
         for _ in 0..5 {
-            engine.commit(&mut records.clone().into_iter().map(|(key, value)| (key, Some(value)))).unwrap();
+            engine
+                .commit(&mut records.clone().into_iter().map(|(key, value)| (key, Some(value))))
+                .unwrap();
             compact_fully(engine, &Expired::default());
             assert!(scanned(engine).unwrap() == records);
-            assert!(records.iter().all(|(key, value)| engine.get(key).unwrap().as_ref() == Some(value)));
+            assert!(
+                records.iter().all(|(key, value)| engine.get(key).unwrap().as_ref() == Some(value))
+            );
         }
         let too_long = vec![7; KEY_BYTES_MAX + 1];
         assert_eq!((engine.get(&[]).unwrap(), engine.get(&too_long).unwrap()), (None, None));
         assert!(engine.scan(&too_long, None).map(|record| record.unwrap().0).eq([[8].into()]));
-        let count = |from: &[u8], end: &[u8]| engine.scan(from, Some(end)).map(Result::unwrap).count();
+        let count =
+            |from: &[u8], end: &[u8]| engine.scan(from, Some(end)).map(Result::unwrap).count();
         assert_eq!([count(&[], &too_long), count(&[], &too_long[1..]), count(&[], &[])], [2, 1, 0]);
         assert_eq!(
-            [count(&[8], &[8]), count(&[9], &[0]), count(&too_long, &[&too_long[..], &[0]].concat())],
+            [
+                count(&[8], &[8]),
+                count(&[9], &[0]),
+                count(&too_long, &[&too_long[..], &[0]].concat())
+            ],
             [0; 3]
         );
     });
@@ -127,6 +139,9 @@ fn an_expired_range_is_removed_although_nothing_overwrites_it() {
         expired.ranges.push(key(0)..key(19));
         compact_fully(engine, &expired);
         let left = scanned(engine).unwrap();
-        assert!(left.range(..key(10)).next().is_none() && (19..30).all(|it| left.contains_key(&key(it))));
+        assert!(
+            left.range(..key(10)).next().is_none()
+                && (19..30).all(|it| left.contains_key(&key(it)))
+        );
     });
 }

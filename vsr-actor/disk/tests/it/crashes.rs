@@ -58,7 +58,9 @@ impl Writer {
 fn write_forever(engine: &LsmEngine) {
     thread::scope(|scope| {
         let (committed, commits) = std::sync::mpsc::channel();
-        scope.spawn(|| commits.into_iter().for_each(|()| _ = engine.compact(&Expired::default()).unwrap()));
+        scope.spawn(|| {
+            commits.into_iter().for_each(|()| _ = engine.compact(&Expired::default()).unwrap())
+        });
         for number in last_number(engine) + 1.. {
             HISTORY.commit(engine, number).unwrap();
             println!("committed {number}");

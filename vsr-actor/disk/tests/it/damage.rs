@@ -33,13 +33,19 @@ impl Sample {
 
     /// Returns whether damage was reported. Every read that succeeds must be right.
     fn is_damaged(&self, what: &str) -> bool {
-        let reported = |error| assert!(matches!(error, EngineError::Damaged { .. }), "{what}: {error:?}");
-        let Ok(engine) = LsmEngine::open(&self.directory, CACHE).map_err(reported) else { return true };
-        let mut is_damaged =
-            scanned(&engine).map(|all| assert!(all == self.records, "{what}")).map_err(reported).is_err();
+        let reported =
+            |error| assert!(matches!(error, EngineError::Damaged { .. }), "{what}: {error:?}");
+        let Ok(engine) = LsmEngine::open(&self.directory, CACHE).map_err(reported) else {
+            return true;
+        };
+        let mut is_damaged = scanned(&engine)
+            .map(|all| assert!(all == self.records, "{what}"))
+            .map_err(reported)
+            .is_err();
         for key in (0..HISTORY.keys).map(key) {
-            let read =
-                engine.get(&key).map(|value| assert_eq!(value.as_ref(), self.records.get(&key), "{what}"));
+            let read = engine
+                .get(&key)
+                .map(|value| assert_eq!(value.as_ref(), self.records.get(&key), "{what}"));
             is_damaged |= read.map_err(reported).is_err();
         }
         is_damaged
@@ -52,7 +58,8 @@ impl Sample {
                 let mut flipped = bytes.clone();
                 flipped[at] ^= 1 << bit;
                 fs::write(file, flipped).unwrap();
-                found += usize::from(self.is_damaged(&format!("bit {bit} of byte {at} in {file:?}")));
+                found +=
+                    usize::from(self.is_damaged(&format!("bit {bit} of byte {at} in {file:?}")));
             }
             fs::write(file, bytes).unwrap();
             assert!(found > bytes.len() / 2, "only {found} flips in {file:?} had an effect");
@@ -120,7 +127,10 @@ fn compaction_does_not_hide_damage_and_a_scan_ends_at_it() {
     let engine = LsmEngine::open(&sample.directory, CACHE).unwrap();
     (6..=9).for_each(|number| HISTORY.commit(&engine, number).unwrap());
     assert!(matches!(engine.compact(&Expired::default()), Err(EngineError::Damaged { .. })));
-    assert!(matches!(engine.scan(&[], None).collect::<Vec<_>>()[..], [Err(EngineError::Damaged { .. })]));
+    assert!(matches!(
+        engine.scan(&[], None).collect::<Vec<_>>()[..],
+        [Err(EngineError::Damaged { .. })]
+    ));
     fs::write(file, bytes).unwrap();
     compact_fully(&engine, &Expired::default());
     assert_eq!(HISTORY.check(&engine), 9);
@@ -134,7 +144,9 @@ fn an_engine_that_cannot_be_opened_again_after_a_failed_write_fails_its_reads() 
     let engine = LsmEngine::create(&path, 0).unwrap();
     fs::remove_dir_all(&path).unwrap();
     engine.commit(&mut [change].into_iter()).unwrap_err();
-    for error in [engine.get(&key(1)).unwrap_err(), engine.scan(b"", None).next().unwrap().unwrap_err()] {
+    for error in
+        [engine.get(&key(1)).unwrap_err(), engine.scan(b"", None).next().unwrap().unwrap_err()]
+    {
         assert!(matches!(error, EngineError::Io { .. } | EngineError::Damaged { .. }), "{error}");
     }
 }

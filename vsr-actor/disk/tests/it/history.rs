@@ -28,7 +28,8 @@ impl History {
         let mut changes = BTreeMap::from([(NUMBER.into(), Some(key(number)))]);
         for _ in 0..self.changes {
             let value = vec![random.u8(..); random.usize(..=self.value_bytes_max)];
-            changes.insert(key(random.u32(..self.keys)), (random.u8(..5) > 0).then(|| value.into()));
+            changes
+                .insert(key(random.u32(..self.keys)), (random.u8(..5) > 0).then(|| value.into()));
         }
         changes.into_iter()
     }
@@ -49,14 +50,20 @@ impl History {
         let records = self.after(number);
         assert!(scanned(engine).unwrap() == records, "the scan differs after commit {number}");
         for key in (0..self.keys).map(key) {
-            assert!(engine.get(&key).unwrap().as_ref() == records.get(&key), "{key:?} after commit {number}");
+            assert!(
+                engine.get(&key).unwrap().as_ref() == records.get(&key),
+                "{key:?} after commit {number}"
+            );
         }
         number
     }
 }
 
 pub(crate) fn last_number(engine: &dyn Engine) -> u32 {
-    engine.get(NUMBER).unwrap().map_or(0, |number| u32::from_be_bytes(number[..].try_into().unwrap()))
+    engine
+        .get(NUMBER)
+        .unwrap()
+        .map_or(0, |number| u32::from_be_bytes(number[..].try_into().unwrap()))
 }
 
 pub(crate) fn scanned(engine: &dyn Engine) -> Result<Records, EngineError> {

@@ -20,7 +20,9 @@ fn run(command: &mut Command) {
 fn new_image(directory: &Path) -> PathBuf {
     let image = directory.join("image");
     File::create(&image).unwrap().set_len(16 << 20).unwrap();
-    run(Command::new("mkfs.ext4").args(["-q", "-b", "4096", "-E", "lazy_itable_init=0"]).arg(&image));
+    run(Command::new("mkfs.ext4")
+        .args(["-q", "-b", "4096", "-E", "lazy_itable_init=0"])
+        .arg(&image));
     image
 }
 
@@ -31,7 +33,10 @@ impl Mounted {
         let at = image.with_extension("mounted");
         fs::create_dir_all(&at).unwrap();
         // Nothing is written to the image without an fsync, not even before a rename.
-        run(Command::new("mount").args(["-o", "loop,commit=300,noauto_da_alloc"]).arg(image).arg(&at));
+        run(Command::new("mount")
+            .args(["-o", "loop,commit=300,noauto_da_alloc"])
+            .arg(image)
+            .arg(&at));
         Self(at)
     }
 }
@@ -57,7 +62,10 @@ fn a_power_cut_leaves_a_whole_commit_and_no_confirmed_one_is_lost() {
         drop(disk);
         fs::rename(&copy, &image).unwrap();
         disk = Mounted::new(&image);
-        assert!(fs::read(disk.0.join("unsynced")).unwrap_or_default().is_empty(), "the cut has lost nothing");
+        assert!(
+            fs::read(disk.0.join("unsynced")).unwrap_or_default().is_empty(),
+            "the cut has lost nothing"
+        );
         let found = HISTORY.check(&LsmEngine::open(disk.0.join("records"), CACHE).unwrap());
         assert!((confirmed..=confirmed + 1).contains(&found), "{found} after {confirmed}");
     }

@@ -8,11 +8,12 @@ use std::{
 use tempfile::TempDir;
 use vsr_core::{State, StateDigest};
 use vsr_disk::{
-    Bytes, Change, Checkpoint, DirectoryEngineSet, Engine, EngineError, EngineSet, Expired, LOG_TABLE,
-    MemoryEngineSet, ReadError, Records, RecordsConfig, Retention, Scan, Stream,
+    Bytes, Change, Checkpoint, DirectoryEngineSet, Engine, EngineError, EngineSet, Expired,
+    LOG_TABLE, MemoryEngineSet, ReadError, Records, RecordsConfig, Retention, Scan, Stream,
 };
 
-const FOREVER: Retention = Retention { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
+const FOREVER: Retention =
+    Retention { time: u64::MAX, bytes: u64::MAX, evicts: false, starts_over: false };
 
 fn config() -> (RecordsConfig, TempDir) {
     let directory = tempfile::tempdir().unwrap();
@@ -40,7 +41,14 @@ fn prepare(
 ) -> Arc<Checkpoint> {
     changes.sort();
     records
-        .prepare(records.published() + 1, Bytes::from(*b"the head"), changes, &|_| false, now, retention)
+        .prepare(
+            records.published() + 1,
+            Bytes::from(*b"the head"),
+            changes,
+            &|_| false,
+            now,
+            retention,
+        )
         .unwrap()
 }
 
@@ -96,7 +104,11 @@ fn a_crash_after_each_step_leaves_the_checkpoint_that_the_log_names() {
         records.close();
         let Some(named) = named else { continue };
         let opened = Checkpoint::open(&config, &mut &named[..], true).unwrap();
-        assert_eq!(first(opened.records()), Some(value(if steps >= 2 { 2 } else { 1 })), "{earlier} {steps}");
+        assert_eq!(
+            first(opened.records()),
+            Some(value(if steps >= 2 { 2 } else { 1 })),
+            "{earlier} {steps}"
+        );
         set_and_flush(opened.records(), 1, 3);
         assert_eq!(all(opened.records()).len(), if earlier > 0 { 10 } else { 5 });
     }
@@ -256,15 +268,22 @@ fn a_short_stream_or_one_of_a_later_format_is_refused() {
         read(&checkpoint.full_snapshot(), 0),
         RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 0 },
     );
-    let load = |mut bytes: &[u8]| Stream::read(&mut bytes)?.load(&config, 1, |_, _| Ok::<_, EngineError>(()));
+    let load = |mut bytes: &[u8]| {
+        Stream::read(&mut bytes)?.load(&config, 1, |_, _| Ok::<_, EngineError>(()))
+    };
     assert!(load(&bytes).is_ok() && (0..bytes.len()).all(|length| load(&bytes[..length]).is_err()));
     assert!(
-        (0..encoded.len()).all(|length| Checkpoint::open(&config, &mut &encoded[..length], true).is_err())
+        (0..encoded.len())
+            .all(|length| Checkpoint::open(&config, &mut &encoded[..length], true).is_err())
     );
     (bytes[11], encoded[11]) = (2, 2);
-    for error in [load(&bytes).unwrap_err(), Checkpoint::open(&config, &mut &encoded[..], true).unwrap_err()]
+    for error in
+        [load(&bytes).unwrap_err(), Checkpoint::open(&config, &mut &encoded[..], true).unwrap_err()]
     {
-        assert!(error.to_string().ends_with("format 2, but this binary reads 1: upgrade it"), "{error}");
+        assert!(
+            error.to_string().ends_with("format 2, but this binary reads 1: upgrade it"),
+            "{error}"
+        );
     }
 }
 
@@ -273,8 +292,10 @@ fn a_short_stream_or_one_of_a_later_format_is_refused() {
 fn records_expire_by_time_and_by_space_without_deletions() {
     const RETENTION: u64 = 100_000;
     const BUDGET: u64 = 200_000;
-    let retention =
-        [Retention { time: RETENTION, ..FOREVER }, Retention { bytes: BUDGET, evicts: true, ..FOREVER }];
+    let retention = [
+        Retention { time: RETENTION, ..FOREVER },
+        Retention { bytes: BUDGET, evicts: true, ..FOREVER },
+    ];
     let ((config, _directory), mut random, mut keys, mut now) =
         (config(), fastrand::Rng::with_seed(1), BTreeMap::new(), 0);
     let records = Records::new(config, 1);
@@ -283,7 +304,10 @@ fn records_expire_by_time_and_by_space_without_deletions() {
         for _ in 0..200 {
             now += random.u64(1..100);
             let reused = key(0x40, random.u64(..3000));
-            changes.extend([(reused.clone(), Some(value(now))), (key(LOG_TABLE, now), Some(value(now)))]);
+            changes.extend([
+                (reused.clone(), Some(value(now))),
+                (key(LOG_TABLE, now), Some(value(now))),
+            ]);
             keys.insert(reused, now);
         }
         prepare(&records, changes.into_iter().collect(), (now, retention)).publish();
@@ -339,6 +363,7 @@ fn a_full_cache_takes_in_a_new_hot_set() {
     let earlier = (HOT..10_000).map(|number| (key(1, number), Some(value(0)))).collect();
     prepare(&records, earlier, (0, [FOREVER; 2])).publish();
     (1..=3).for_each(|to| drop(set_and_flush(&records, HOT, to)));
-    let cached = (0..HOT).filter(|number| records.cached_for(&key(1, *number), u64::MAX) == Some(value(3)));
+    let cached =
+        (0..HOT).filter(|number| records.cached_for(&key(1, *number), u64::MAX) == Some(value(3)));
     assert_eq!(cached.count() as u64, HOT);
 }

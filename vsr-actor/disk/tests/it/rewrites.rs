@@ -9,7 +9,9 @@ use std::{
     thread,
 };
 use tempfile::{TempDir, tempdir};
-use vsr_disk::{DirectoryEngineSet, Engine, EngineError, EngineSet, Expired, RewriteStep, Rewritten};
+use vsr_disk::{
+    DirectoryEngineSet, Engine, EngineError, EngineSet, Expired, RewriteStep, Rewritten,
+};
 
 /// Has the format "record directories 2", and is in the middle of a rewrite.
 const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/record_directories_v2");
@@ -20,7 +22,8 @@ const KEYS: u32 = 100;
 
 /// Moves about a tenth of the records.
 const STEP: RewriteStep = RewriteStep { bytes: 750, is_short_of_space: false, ends_scans: false };
-const SHORT_OF_SPACE: RewriteStep = RewriteStep { is_short_of_space: true, ends_scans: true, ..STEP };
+const SHORT_OF_SPACE: RewriteStep =
+    RewriteStep { is_short_of_space: true, ends_scans: true, ..STEP };
 
 fn engine_set(directory: impl AsRef<Path>) -> DirectoryEngineSet {
     DirectoryEngineSet::new(directory.as_ref().into())
@@ -154,9 +157,13 @@ fn expired_records_leave_every_file() {
     assert_eq!(rewrite_rest(&*engine, &expired, STEP), Rewritten::All);
     assert_holds(&*engine, &records(10..90));
 
-    let bytes: Vec<_> = files(directory.path()).iter().flat_map(|file| fs::read(file).unwrap()).collect();
+    let bytes: Vec<_> =
+        files(directory.path()).iter().flat_map(|file| fs::read(file).unwrap()).collect();
     let text = String::from_utf8_lossy(&bytes);
-    assert_eq!(["value 00", "value 05", "value 09"].map(|value| text.contains(value)), [false, true, false]);
+    assert_eq!(
+        ["value 00", "value 05", "value 09"].map(|value| text.contains(value)),
+        [false, true, false]
+    );
 }
 
 #[test]

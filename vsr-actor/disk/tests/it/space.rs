@@ -44,7 +44,9 @@ fn a_scan_that_outlives_its_engine_deletes_no_file_of_the_next() {
     let parent = tempfile::tempdir().unwrap();
     let directory = parent.path().join("records");
     let engine = LsmEngine::create(&directory, CACHE).unwrap();
-    (0..3).for_each(|number| engine.commit(&mut [(key(number), Some([].into()))].into_iter()).unwrap());
+    (0..3).for_each(|number| {
+        engine.commit(&mut [(key(number), Some([].into()))].into_iter()).unwrap()
+    });
     let (scan, mut expired) = (engine.scan(&[], None), Expired::default());
     expired.ranges.push(key(0)..key(3));
     compact_fully(&engine, &expired);

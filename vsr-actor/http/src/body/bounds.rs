@@ -24,7 +24,9 @@ pub(super) fn check(node: &Node<'_>, applicable: &Applicable<'_>) -> Result<(), 
         Node::String(text) => {
             check_count(text.chars().count(), "characters", "minLength", "maxLength", applicable)
         }
-        Node::Array(elements) => check_count(elements.len(), "elements", "minItems", "maxItems", applicable),
+        Node::Array(elements) => {
+            check_count(elements.len(), "elements", "minItems", "maxItems", applicable)
+        }
         Node::Object(_) | Node::Boolean | Node::Null => Ok(()),
     }
 }
@@ -36,7 +38,8 @@ fn check_number(text: &str, applicable: &Applicable<'_>) -> Result<(), String> {
     }
 
     for NumberBound { keyword, words, holds } in NUMBER_BOUNDS {
-        let is_broken = |bound: &&Value| compare(text, bound, is_single).is_some_and(|order| !holds(order));
+        let is_broken =
+            |bound: &&Value| compare(text, bound, is_single).is_some_and(|order| !holds(order));
         if let Some(bound) = applicable.values(keyword).find(is_broken) {
             return Err(format!("it must be {words} {bound}"));
         }

@@ -24,15 +24,26 @@ pub(super) struct Inspection<'a> {
 
 impl<'a> Inspection<'a> {
     /// Returns the fields that the schema does not list, in the order of the text, or why the body is refused.
-    pub(super) fn run(text: &'a str, root: &'a Value, is_strict: bool) -> Result<Vec<Unlisted<'a>>, String> {
+    pub(super) fn run(
+        text: &'a str,
+        root: &'a Value,
+        is_strict: bool,
+    ) -> Result<Vec<Unlisted<'a>>, String> {
         let mut inspection = Self { root, is_strict, path: Vec::new(), unlisted: Vec::new() };
         inspection.visit(text, &[root], false)?;
         Ok(inspection.unlisted)
     }
 
     /// Returns whether the value has the type that its schemas give it.
-    fn visit(&mut self, text: &'a str, schemas: &[&'a Value], is_guess: bool) -> Result<bool, String> {
-        let Some(node) = Node::parse(text).filter(|_| self.path.len() <= DEPTH_MAX) else { return Ok(true) };
+    fn visit(
+        &mut self,
+        text: &'a str,
+        schemas: &[&'a Value],
+        is_guess: bool,
+    ) -> Result<bool, String> {
+        let Some(node) = Node::parse(text).filter(|_| self.path.len() <= DEPTH_MAX) else {
+            return Ok(true);
+        };
         let mut applicable = Applicable::to(&node, schemas, self.root);
         applicable.is_guess |= is_guess;
 
@@ -44,7 +55,9 @@ impl<'a> Inspection<'a> {
 
         match node {
             Node::Object(_) if self.is_strict && applicable.has_unclear_tag => {
-                return Err(self.refusal("it must name exactly one of the variants in openapi.json"));
+                return Err(
+                    self.refusal("it must name exactly one of the variants in openapi.json")
+                );
             }
             Node::Object(fields) => self.visit_fields(&fields, &applicable)?,
             Node::Array(_) if self.is_strict && !is_guess && applicable.allows_only("object") => {
@@ -53,8 +66,11 @@ impl<'a> Inspection<'a> {
             Node::Array(elements) => {
                 for (index, element) in elements.iter().enumerate() {
                     self.path.push(format!("[{index}]"));
-                    has_its_type &=
-                        self.visit(element.get(), &applicable.of_element(index), applicable.is_guess)?;
+                    has_its_type &= self.visit(
+                        element.get(),
+                        &applicable.of_element(index),
+                        applicable.is_guess,
+                    )?;
                     self.path.pop();
                 }
             }
@@ -63,7 +79,11 @@ impl<'a> Inspection<'a> {
         Ok(has_its_type)
     }
 
-    fn visit_fields(&mut self, fields: &Fields<'a>, applicable: &Applicable<'a>) -> Result<(), String> {
+    fn visit_fields(
+        &mut self,
+        fields: &Fields<'a>,
+        applicable: &Applicable<'a>,
+    ) -> Result<(), String> {
         let present: HashSet<_> = fields.iter().map(|(name, _)| name.as_str()).collect();
         let mut seen = HashSet::new();
         let owner = applicable.schemas.last().map(|schema| std::ptr::from_ref(*schema).addr());
@@ -81,7 +101,8 @@ impl<'a> Inspection<'a> {
                 None => false,
             };
             if !is_expected {
-                let mut absent = applicable.field_names().filter(|listed| !present.contains(listed));
+                let mut absent =
+                    applicable.field_names().filter(|listed| !present.contains(listed));
                 self.unlisted.push(Unlisted {
                     path: self.shown_path(),
                     place: Place { owner, name: name.clone() },
@@ -101,6 +122,10 @@ impl<'a> Inspection<'a> {
     }
 
     fn refusal(&self, reason: impl Display) -> String {
-        if self.path.is_empty() { reason.to_string() } else { format!("{}: {reason}", self.shown_path()) }
+        if self.path.is_empty() {
+            reason.to_string()
+        } else {
+            format!("{}: {reason}", self.shown_path())
+        }
     }
 }

@@ -20,7 +20,9 @@ impl<'a> Node<'a> {
     pub(super) fn parse(text: &'a str) -> Option<Self> {
         let text = text.trim();
         Some(match text.as_bytes().first()? {
-            b'{' => Self::Object(serde_json::Deserializer::from_str(text).deserialize_map(AllFields).ok()?),
+            b'{' => Self::Object(
+                serde_json::Deserializer::from_str(text).deserialize_map(AllFields).ok()?,
+            ),
             b'[' => Self::Array(serde_json::from_str(text).ok()?),
             b'"' => Self::String(serde_json::from_str(text).ok()?),
             b't' | b'f' => Self::Boolean,

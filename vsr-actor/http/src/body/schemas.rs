@@ -97,8 +97,9 @@ impl<'s> Applicable<'s> {
         let best = equals.next().unwrap_or_default();
 
         let has_rival = equals.any(|rival| !rival.schemas.iter().copied().all(allows_everything));
-        let is_unclear =
-            has_rival && is_tagged && matches!((node, best_fit), (Node::Object(_), Fit::None | Fit::Whole));
+        let is_unclear = has_rival
+            && is_tagged
+            && matches!((node, best_fit), (Node::Object(_), Fit::None | Fit::Whole));
         let lacks_tag = is_tagged
             && best_fit == Fit::LacksField
             && best.schemas.first().copied().is_some_and(is_externally_tagged);
@@ -120,9 +121,9 @@ impl<'s> Applicable<'s> {
         };
 
         match node {
-            Node::Object(fields) => {
-                fields.iter().all(|(name, value)| fits(value, self.of_field(name).unwrap_or_default()))
-            }
+            Node::Object(fields) => fields
+                .iter()
+                .all(|(name, value)| fits(value, self.of_field(name).unwrap_or_default())),
             Node::Array(elements) => elements
                 .iter()
                 .enumerate()
@@ -143,7 +144,8 @@ impl<'s> Applicable<'s> {
 
     /// Returns the schemas of a field, or `None` if this is a struct that does not list it.
     pub(super) fn of_field(&self, name: &str) -> Option<Vec<&'s Value>> {
-        let listed: Vec<_> = self.values("properties").filter_map(|fields| fields.get(name)).collect();
+        let listed: Vec<_> =
+            self.values("properties").filter_map(|fields| fields.get(name)).collect();
         if !listed.is_empty() {
             return Some(listed);
         }
@@ -152,8 +154,10 @@ impl<'s> Applicable<'s> {
             .values("patternProperties")
             .filter_map(Value::as_object)
             .flat_map(|patterns| patterns.values());
-        let of_others = self.values("additionalProperties").chain(self.values("unevaluatedProperties"));
-        let of_map: Vec<_> = of_others.chain(by_pattern).filter(|schema| **schema != false).collect();
+        let of_others =
+            self.values("additionalProperties").chain(self.values("unevaluatedProperties"));
+        let of_map: Vec<_> =
+            of_others.chain(by_pattern).filter(|schema| **schema != false).collect();
         (!of_map.is_empty() || !self.allows_only("object")).then_some(of_map)
     }
 
@@ -205,7 +209,9 @@ fn allows_everything(schema: &Value) -> bool {
 /// Such a variant has one field, which is named after it. Any other tag is a field with a constant value.
 fn is_externally_tagged(variant: &Value) -> bool {
     let fields = variant["properties"].as_object();
-    fields.is_some_and(|fields| fields.len() == 1 && fields.values().all(|field| field["const"].is_null()))
+    fields.is_some_and(|fields| {
+        fields.len() == 1 && fields.values().all(|field| field["const"].is_null())
+    })
 }
 
 fn allows_name(schema: &Value, text: &str) -> bool {
@@ -217,7 +223,9 @@ fn allows_type(schema: &Value, node: &Node<'_>) -> bool {
     let found = node.type_name();
     let allows = |name| name == found || name == "number" && found == "integer";
     let is_out_of_range = match (node, schema["format"].as_str().and_then(range_of)) {
-        (Node::Number(text), Some(range)) => text.parse().is_ok_and(|number| !range.contains(&number)),
+        (Node::Number(text), Some(range)) => {
+            text.parse().is_ok_and(|number| !range.contains(&number))
+        }
         _ => false,
     };
 
@@ -255,7 +263,9 @@ fn own_fit(schema: &Value, node: &Node<'_>) -> Fit {
 
     let is_other_tag = |(name, value): &(String, &str)| {
         let tag = schema["properties"][name]["const"].as_str();
-        tag.is_some_and(|tag| !serde_json::from_str::<String>(value).is_ok_and(|value| value == tag))
+        tag.is_some_and(|tag| {
+            !serde_json::from_str::<String>(value).is_ok_and(|value| value == tag)
+        })
     };
     let has_other_type = |(name, value): &(String, &str)| {
         Node::outline(value).is_some_and(|value| !allows_type(&schema["properties"][name], &value))
@@ -265,7 +275,9 @@ fn own_fit(schema: &Value, node: &Node<'_>) -> Fit {
         Fit::None
     } else if fields.iter().any(has_other_type) {
         Fit::FieldOfOtherType
-    } else if list(&schema["required"]).iter().all(|required| fields.iter().any(|(name, _)| required == name))
+    } else if list(&schema["required"])
+        .iter()
+        .all(|required| fields.iter().any(|(name, _)| required == name))
     {
         Fit::Whole
     } else {

@@ -67,7 +67,8 @@ pub(super) fn check(
 
     let bytes_per_trial = body.len() + groups.len() * 2 * NONSENSE.len();
     let trials_max = (TRIAL_BYTES_MAX / bytes_per_trial).clamp(2, TRIALS_MAX);
-    let mut trials = Trials { body, accepts, left: trials_max, ignored: Vec::new(), untried: Vec::new() };
+    let mut trials =
+        Trials { body, accepts, left: trials_max, ignored: Vec::new(), untried: Vec::new() };
     trials.sort_out(&groups);
 
     if let Some((field, meant)) = trials.misspelt(trials_max) {

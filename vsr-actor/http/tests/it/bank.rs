@@ -97,7 +97,8 @@ pub(super) fn gateway() -> Gateway {
 
 /// A body without an announced length.
 pub(super) fn chunked(text: &str) -> Body {
-    let parts = text.as_bytes().chunks(text.len() / 3 + 1).map(|part| io::Result::Ok(part.to_vec()));
+    let parts =
+        text.as_bytes().chunks(text.len() / 3 + 1).map(|part| io::Result::Ok(part.to_vec()));
     Body::from_stream(stream::iter(Vec::from_iter(parts)))
 }
 
@@ -115,7 +116,10 @@ pub(super) fn assert_problem((status, problem): (u16, Value), expected: u16, cod
 #[track_caller]
 pub(super) fn assert_refused((status, problem): (u16, Value), reason: &str) {
     let message = problem["message"].as_str().unwrap_or_default();
-    assert!(status == 400 && message.contains(reason), "expected {reason:?}, got {status} {problem}");
+    assert!(
+        status == 400 && message.contains(reason),
+        "expected {reason:?}, got {status} {problem}"
+    );
 }
 
 impl Bank {
@@ -125,7 +129,8 @@ impl Bank {
         let system = ActorSystem::new(cluster.client_at(cluster.primary().await.unwrap()).unwrap());
         system.actor::<Note>("first").request(String::new()).await.unwrap();
 
-        let router = gateway.router(system.clone(), |access| ready(access.bearer_token().map(Into::into)));
+        let router =
+            gateway.router(system.clone(), |access| ready(access.bearer_token().map(Into::into)));
         Self { cluster, system, router: Router::new().nest("/api", router) }
     }
 
@@ -144,7 +149,12 @@ impl Bank {
         self.system.actor::<A>(key).state().await.unwrap().0
     }
 
-    pub(super) async fn send(&self, line: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Response {
+    pub(super) async fn send(
+        &self,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> Response {
         send(&self.router, line, headers, body.into()).await
     }
 

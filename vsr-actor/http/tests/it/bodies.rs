@@ -110,7 +110,9 @@ async fn a_misspelt_field_is_refused_at_any_depth() {
     for bank in echoes::<Claim>().await {
         for name in ["amountCents", "amount_cent", "amuont_cents"] {
             for (path, body) in claims(&format!(r#""{name}": 500"#)) {
-                let reason = format!(r#"{path}.{name}: there is no such field: did you mean "amount_cents""#);
+                let reason = format!(
+                    r#"{path}.{name}: there is no such field: did you mean "amount_cents""#
+                );
                 assert_refused(bank.ask_with(ECHO, ONCE, body).await, &reason);
             }
         }
@@ -191,16 +193,19 @@ async fn a_bound_of_the_schema_is_checked_at_any_depth() {
                 &format!("{path}.amount_cents: it must be at least 1"),
             );
         }
-        assert_arrives(&bank, r#"{"refund": {"amount_cents": 1}}"#, r#""amount_cents":1"#, None).await;
+        assert_arrives(&bank, r#"{"refund": {"amount_cents": 1}}"#, r#""amount_cents":1"#, None)
+            .await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_repeated_key_of_a_map_is_refused() {
     for bank in echoes::<BTreeMap<String, Value>>().await {
-        for body in
-            [r#"{"ink": 3, "ink": 2}"#, r#"{"ink": 3, "\u0069nk": 2}"#, r#"{"a": [{"ink": 3, "ink": 2}]}"#]
-        {
+        for body in [
+            r#"{"ink": 3, "ink": 2}"#,
+            r#"{"ink": 3, "\u0069nk": 2}"#,
+            r#"{"a": [{"ink": 3, "ink": 2}]}"#,
+        ] {
             assert_refused(bank.ask_with(ECHO, ONCE, body).await, "ink: this key is repeated");
         }
     }
@@ -219,9 +224,14 @@ async fn only_strict_refuses_an_array_for_a_struct() {
 #[tokio::test(start_paused = true)]
 async fn a_route_without_a_body_takes_only_a_blank_one_however_it_is_sent() {
     for bank in echoes::<()>().await {
-        for (text, status) in
-            [("", 200), ("{}", 200), (" { }\n", 200), ("null", 200), ("5", 400), (r#"{"cents": 5}"#, 400)]
-        {
+        for (text, status) in [
+            ("", 200),
+            ("{}", 200),
+            (" { }\n", 200),
+            ("null", 200),
+            ("5", 400),
+            (r#"{"cents": 5}"#, 400),
+        ] {
             for body in [Body::from(text), chunked(text)] {
                 assert_eq!(bank.ask_with(ECHO, ONCE, body).await.0, status, "{text:?}");
             }
@@ -261,7 +271,10 @@ async fn a_type_with_any_name_is_checked() {
     }
 
     for bank in echoes::<Vec<Part>>().await {
-        assert_refused(bank.ask_with(ECHO, ONCE, r#"[{"amountCents": 500}]"#).await, "did you mean");
+        assert_refused(
+            bank.ask_with(ECHO, ONCE, r#"[{"amountCents": 500}]"#).await,
+            "did you mean",
+        );
     }
 }
 
@@ -298,9 +311,11 @@ async fn a_field_is_named_or_refused_if_a_mistake_in_it_selects_another_variant(
     }
 
     let [lenient, strict] = echoes::<Extent>().await;
-    for amount in
-        [r#"{"count": 1}"#, r#"{"count": 300, "paid_by": "Nothing"}"#, r#"{"count": 1, "paid_by": "none"}"#]
-    {
+    for amount in [
+        r#"{"count": 1}"#,
+        r#"{"count": 300, "paid_by": "Nothing"}"#,
+        r#"{"count": 1, "paid_by": "none"}"#,
+    ] {
         let body = format!(r#"{{"order": 1, "amount": {amount}}}"#);
         assert_arrives(&lenient, &body, r#"{"order":1}"#, Some("amount")).await;
         assert_refused(strict.ask_with(ECHO, ONCE, body).await, "amount");

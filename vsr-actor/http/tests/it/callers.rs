@@ -28,15 +28,23 @@ fn expenses() -> Gateway {
 #[tokio::test(start_paused = true)]
 async fn a_call_knows_its_caller_and_its_key() {
     let routes = gateway()
-        .call_as::<Note, u8>("sign", |caller, page| format!("{} {} {page}", caller.name, caller.key))
+        .call_as::<Note, u8>("sign", |caller, page| {
+            format!("{} {} {page}", caller.name, caller.key)
+        })
         .try_call_as::<Wallet, i64>(
             "settle",
             |caller, cents| if caller.name == "bob" { -cents } else { cents },
         );
     let bank = Bank::start(routes).await;
 
-    assert_eq!(bank.ask_with("POST /note/sign?key=lease", BOB, "3").await, (200, json!("bob lease 3")));
-    assert_eq!(bank.ask_with("POST /wallet/settle?key=a", BOB, "5").await, (409, json!("overdrawn")));
+    assert_eq!(
+        bank.ask_with("POST /note/sign?key=lease", BOB, "3").await,
+        (200, json!("bob lease 3"))
+    );
+    assert_eq!(
+        bank.ask_with("POST /wallet/settle?key=a", BOB, "5").await,
+        (409, json!("overdrawn"))
+    );
     assert_eq!(bank.ask("POST /wallet/settle?key=a", "5").await, (200, json!(5)));
 }
 

@@ -26,8 +26,10 @@ async fn a_number_beyond_f32_does_not_become_infinity() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_null_that_stands_for_a_number_has_the_header() {
-    let bank =
-        Bank::start(gateway().call::<Rate, String>("set", |text| text.parse().ok()).state::<Rate>()).await;
+    let bank = Bank::start(
+        gateway().call::<Rate, String>("set", |text| text.parse().ok()).state::<Rate>(),
+    )
+    .await;
 
     for (text, has_header) in [("NaN", true), ("-inf", true), ("none", false), ("1.5", false)] {
         let reply = bank.send(SET, &[], json!(text).to_string()).await;

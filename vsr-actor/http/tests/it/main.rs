@@ -97,7 +97,9 @@ impl Site {
     /// Each token is its caller's name.
     async fn start() -> Self {
         let cluster = Cluster::in_process(3, Actors::default).await.unwrap();
-        tokio::spawn(Effects::new().workflow(|_: Review, cx| cx.signal(Duration::MAX)).run_in(&cluster));
+        tokio::spawn(
+            Effects::new().workflow(|_: Review, cx| cx.signal(Duration::MAX)).run_in(&cluster),
+        );
         let gateway = Gateway::new("test")
             .try_call::<Wallet, _>("add", |it: Wallet| it.cents)
             .call::<Wallet, ()>("tip", |()| 1)
@@ -115,8 +117,8 @@ impl Site {
                 access.bearer_token().map(Into::into)
             })
         };
-        let router =
-            Router::new().nest("/api", gateway.router(ActorSystem::new(cluster.client()), authorize));
+        let router = Router::new()
+            .nest("/api", gateway.router(ActorSystem::new(cluster.client()), authorize));
         Self { cluster, router, is_closed }
     }
 
@@ -136,8 +138,11 @@ impl Site {
 
 async fn send(router: &Router, line: &str, headers: &[(&str, &str)], body: Body) -> Response {
     let (method, path) = line.split_once(' ').unwrap();
-    let all = headers.iter().chain(&[("authorization", "Bearer ada"), ("content-type", "application/json")]);
-    let request = all.fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
+    let all = headers
+        .iter()
+        .chain(&[("authorization", "Bearer ada"), ("content-type", "application/json")]);
+    let request =
+        all.fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
     let request = request.method(method).uri(format!("/api{path}")).body(body).unwrap();
     router.clone().oneshot(request).await.unwrap()
 }
@@ -153,7 +158,9 @@ async fn parsed(response: Response) -> (u16, Value) {
 async fn next(stream: &mut Response) -> Option<String> {
     let read = async {
         loop {
-            let text = String::from_utf8(stream.frame().await?.unwrap().into_data().unwrap().into()).unwrap();
+            let text =
+                String::from_utf8(stream.frame().await?.unwrap().into_data().unwrap().into())
+                    .unwrap();
             if text.contains("data: ") {
                 return Some(text);
             }
@@ -164,7 +171,8 @@ async fn next(stream: &mut Response) -> Option<String> {
 
 #[tokio::test(start_paused = true)]
 async fn any_key_is_called_read_and_found_page_by_page() {
-    let (site, keys) = (Site::start().await, ["..", "a/b", "\"'; --", "größe 💶", "a+b&key=c%20", "\0\n"]);
+    let (site, keys) =
+        (Site::start().await, ["..", "a/b", "\"'; --", "größe 💶", "a+b&key=c%20", "\0\n"]);
     for (key, cents) in keys.iter().zip(1..) {
         assert_eq!(site.add(key, cents, &[]).await, (200, json!(cents)));
     }
@@ -172,8 +180,9 @@ async fn any_key_is_called_read_and_found_page_by_page() {
     assert_eq!(site.ask("POST /wallet/times?key=a/b", "\u{feff}7\r\n").await, (200, json!(14)));
     let mut after = json!("");
     for (key, value) in keys.iter().zip(1..) {
-        let (_, page) =
-            site.ask(&format!("POST /wallet/by-cents?limit=1&after={}", after.as_str().unwrap()), "1").await;
+        let (_, page) = site
+            .ask(&format!("POST /wallet/by-cents?limit=1&after={}", after.as_str().unwrap()), "1")
+            .await;
         assert_eq!(page["rows"], json!([{ "key": key, "value": value }]));
         after = page["next"].clone();
     }
@@ -220,7 +229,10 @@ async fn a_full_table_of_idempotency_keys_refuses_only_the_calls_that_have_one()
     system.set_limits(limits).await.unwrap();
     assert_eq!(site.add("w", 1, &[("idempotency-key", "1")]).await.0, 200);
     assert_eq!(site.add("w", 1, &[("idempotency-key", "2")]).await.1["code"], "unavailable");
-    assert_eq!([site.add("w", 1, &[]).await.0, site.ask("POST /review/start?key=r", "1").await.0], [200; 2]);
+    assert_eq!(
+        [site.add("w", 1, &[]).await.0, site.ask("POST /review/start?key=r", "1").await.0],
+        [200; 2]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -270,7 +282,8 @@ async fn a_stream_resumes_reports_a_gap_and_ends_once_its_caller_is_refused() {
     let first = next(&mut all).await.unwrap();
     assert!(first.contains(r#"data: {"key":"a","event":1,"time":"2"#), "{first}");
     let id = first.lines().find_map(|line| line.strip_prefix("id: ")).unwrap();
-    let mut one = site.send("GET /wallet/events?key=a&after=0-0-0", &[("last-event-id", id)], "").await;
+    let mut one =
+        site.send("GET /wallet/events?key=a&after=0-0-0", &[("last-event-id", id)], "").await;
     assert!(next(&mut one).await.unwrap().contains(r#""event":2"#));
 
     let mut foreign = site.send("GET /wallet/events?key=a&after=1-1-1", &[], "").await;
@@ -308,18 +321,23 @@ async fn a_workflow_is_started_once_and_its_result_is_a_long_poll() {
 #[tokio::test(start_paused = true)]
 async fn the_document_has_two_schemas_for_a_type_that_is_read_differently() {
     let (_, document) = Site::start().await.ask("GET /openapi.json", "").await;
-    let schema = |reference: &Value| document.pointer(&reference["$ref"].as_str().unwrap()[1..]).unwrap();
-    let body =
-        &document["paths"]["/wallet/add"]["post"]["requestBody"]["content"]["application/json"]["schema"];
+    let schema =
+        |reference: &Value| document.pointer(&reference["$ref"].as_str().unwrap()[1..]).unwrap();
+    let body = &document["paths"]["/wallet/add"]["post"]["requestBody"]["content"]["application/json"]
+        ["schema"];
     let state = &document["components"]["schemas"]["WalletState"]["properties"]["state"];
-    assert_eq!([&schema(body)["required"], &schema(state)["required"]], [&Value::Null, &json!(["cents"])]);
+    assert_eq!(
+        [&schema(body)["required"], &schema(state)["required"]],
+        [&Value::Null, &json!(["cents"])]
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_in_the_function_of_a_route_is_status_500() {
     let mut site = Site::start().await;
     let gateway = Gateway::new("test").call::<Wallet, _>("share", |people: i64| 100 / people);
-    let router = gateway.router(ActorSystem::new(site.cluster.client()), |_| ready(Ok(String::new())));
+    let router =
+        gateway.router(ActorSystem::new(site.cluster.client()), |_| ready(Ok(String::new())));
     site.router = Router::new().nest("/api", router);
     assert_eq!(site.ask("POST /wallet/share?key=w", "0").await.0, 500);
 }

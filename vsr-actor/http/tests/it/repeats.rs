@@ -64,7 +64,9 @@ async fn strict_requires_a_key_where_a_repeat_would_count_and_its_document_says_
 
 fn requires_key(document: &Value, path: &str) -> bool {
     let parameters = document["paths"][path]["post"]["parameters"].as_array().unwrap();
-    parameters.iter().any(|parameter| parameter["name"] == "Idempotency-Key" && parameter["required"] == true)
+    parameters
+        .iter()
+        .any(|parameter| parameter["name"] == "Idempotency-Key" && parameter["required"] == true)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -97,7 +99,9 @@ async fn the_text_of_a_panic_in_a_step_stays_private() {
     let bank = Bank::start(gateway().workflow::<Payout>().workflow_events::<Payout>()).await;
     let mut config = EffectConfig::default();
     config.attempts_max = Some(2);
-    let pay = |_: Payout, cx: WorkflowContext<Payout>| cx.step("pay", |_| async { panic!("private data") });
+    let pay = |_: Payout, cx: WorkflowContext<Payout>| {
+        cx.step("pay", |_| async { panic!("private data") })
+    };
     bank.run(Effects::new().workflow(pay).step_config::<Payout>("pay", config));
 
     let stream = bank.send("GET /payout/all-events", &[], "").await;

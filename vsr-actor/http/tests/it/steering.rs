@@ -238,7 +238,10 @@ async fn states_updates_and_reasons_are_private_unless_they_are_listed() {
     assert_eq!(bank.ask(MOVE, to("home")).await.0, 404);
 
     bank.ask("POST /order/signal?key=o", "2").await;
-    assert_eq!(bank.ask(RESULT, "").await, (409, json!({ "code": "failed", "message": "not today" })));
+    assert_eq!(
+        bank.ask(RESULT, "").await,
+        (409, json!({ "code": "failed", "message": "not today" }))
+    );
 }
 
 #[test]
@@ -250,8 +253,10 @@ fn listing_an_update_that_is_not_declared_panics() {
 #[test]
 fn the_document_has_the_types_of_states_updates_and_reasons() {
     let document = all_routes().openapi();
-    let resolved = |schema: &Value| document.pointer(&schema["$ref"].as_str().unwrap()[1..]).unwrap();
-    let fields = |body: &Value| &resolved(&body["content"]["application/json"]["schema"])["properties"];
+    let resolved =
+        |schema: &Value| document.pointer(&schema["$ref"].as_str().unwrap()[1..]).unwrap();
+    let fields =
+        |body: &Value| &resolved(&body["content"]["application/json"]["schema"])["properties"];
     let paths = &document["paths"];
 
     let state = &fields(&paths["/order/state"]["get"]["responses"]["200"])["state"];
@@ -259,8 +264,14 @@ fn the_document_has_the_types_of_states_updates_and_reasons() {
 
     let update = &paths["/order/move"]["post"];
     assert_eq!(fields(&update["requestBody"])["to"]["type"], "string");
-    assert_eq!(update["responses"]["200"]["content"]["application/json"]["schema"]["type"], "string");
-    assert_eq!(fields(&paths["/order/stock"]["post"]["responses"]["200"])["changed"]["type"], "boolean");
+    assert_eq!(
+        update["responses"]["200"]["content"]["application/json"]["schema"]["type"],
+        "string"
+    );
+    assert_eq!(
+        fields(&paths["/order/stock"]["post"]["responses"]["200"])["changed"]["type"],
+        "boolean"
+    );
 
     for operation in [update, &paths["/order/result"]["get"]] {
         let reason = &fields(&operation["responses"]["409"])["reason"];

@@ -50,7 +50,8 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
                     notes.push(note);
                 }
 
-                let is_value = matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
+                let is_value =
+                    matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
                 let output = if is_value { json::indented(&output) + "\n" } else { output };
                 // Without a reader, the pages end here, but the further requests still make their changes.
                 page = if write(&output)? { next } else { None };

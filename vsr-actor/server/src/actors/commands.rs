@@ -110,10 +110,14 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-pub(super) fn actors(program: &Program, ActorsCommand { action, client }: ActorsCommand) -> ExitCode {
+pub(super) fn actors(
+    program: &Program,
+    ActorsCommand { action, client }: ActorsCommand,
+) -> ExitCode {
     let request = match action {
         ActorsAction::List { type_name, format: Format { json } } => {
-            let list = type_name.map_or(List::Types, |type_name| List::Keys { type_name, after: None });
+            let list =
+                type_name.map_or(List::Types, |type_name| List::Keys { type_name, after: None });
             Request::List { list, json }
         }
         ActorsAction::Show { type_name, key, quoted } => {
@@ -124,7 +128,9 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Send(Call { type_name, key, message, idempotency_key })
         }
-        ActorsAction::Delete { type_name, key: None, .. } => Request::DeleteType { type_name, count: 0 },
+        ActorsAction::Delete { type_name, key: None, .. } => {
+            Request::DeleteType { type_name, count: 0 }
+        }
         ActorsAction::Delete { type_name, key: Some(key), quoted, .. } => {
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::DeleteActor { type_name, key }
@@ -178,8 +184,12 @@ pub(super) fn dead_letters(program: &Program, command: DeadLettersCommand) -> Ex
         DeadLettersAction::List(Format { json }) => {
             vec![Request::List { list: List::DeadLetters { after: None }, json }]
         }
-        DeadLettersAction::Retry(LetterIds { ids, all }) => each(ids, all, Request::RetryDeadLetters),
-        DeadLettersAction::Discard(LetterIds { ids, all }) => each(ids, all, Request::DiscardDeadLetters),
+        DeadLettersAction::Retry(LetterIds { ids, all }) => {
+            each(ids, all, Request::RetryDeadLetters)
+        }
+        DeadLettersAction::Discard(LetterIds { ids, all }) => {
+            each(ids, all, Request::DiscardDeadLetters)
+        }
     };
     send(program, &command.client, requests)
 }
@@ -251,10 +261,14 @@ struct EffectIds {
 }
 
 fn effect_id(text: &str) -> Result<Position, &'static str> {
-    text.parse().map_err(|_| "not the id of an effect: copy one from the list, such as 9f3a61c2-1200-1")
+    text.parse()
+        .map_err(|_| "not the id of an effect: copy one from the list, such as 9f3a61c2-1200-1")
 }
 
-pub(super) fn effects(program: &Program, EffectsCommand { action, client }: EffectsCommand) -> ExitCode {
+pub(super) fn effects(
+    program: &Program,
+    EffectsCommand { action, client }: EffectsCommand,
+) -> ExitCode {
     let requests = match action {
         // A replica of the first release understands only the first of these two.
         EffectsAction::List { name: None, failing: false, format: Format { json } } => {
@@ -274,7 +288,9 @@ pub(super) fn effects(program: &Program, EffectsCommand { action, client }: Effe
             vec![Request::ChangeEffects { name, discards: true, after: None, count: 0 }]
         }
         EffectsAction::Retry(EffectIds { ids, all, .. }) => each(ids, all, Request::RetryEffects),
-        EffectsAction::Discard(EffectIds { ids, all, .. }) => each(ids, all, Request::DiscardEffects),
+        EffectsAction::Discard(EffectIds { ids, all, .. }) => {
+            each(ids, all, Request::DiscardEffects)
+        }
         EffectsAction::Delete { ids } => ids.into_iter().map(Request::DeleteEffect).collect(),
     };
 

@@ -31,7 +31,10 @@ impl EffectsTask {
 }
 
 /// Fails unless `name` is one of the `known` names of effects.
-pub(crate) fn check_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Result<(), String> {
+pub(crate) fn check_name<'a>(
+    name: &str,
+    known: impl Iterator<Item = &'a str>,
+) -> Result<(), String> {
     let known: std::collections::BTreeSet<_> = known.collect();
     if known.contains(name) {
         return Ok(());
@@ -77,7 +80,9 @@ async fn hold(system: ActorSystem, holds: Vec<Option<String>>) {
     for name in holds {
         while let Err(error) = system.hold_effects(name.as_deref()).await {
             if let ActorError::Failed(failure) = error {
-                warn!("this replica runs no effects until it restarts without a hold, because {failure}");
+                warn!(
+                    "this replica runs no effects until it restarts without a hold, because {failure}"
+                );
                 pending::<()>().await;
             }
             sleep(RETRY_DELAY).await;

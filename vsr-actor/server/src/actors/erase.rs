@@ -43,19 +43,23 @@ pub(super) async fn answer(
     system: ActorSystem,
     body: String,
 ) -> Result<String, String> {
-    let request = serde_json::from_str(&body).map_err(|error| format!("the request is invalid: {error}"))?;
+    let request =
+        serde_json::from_str(&body).map_err(|error| format!("the request is invalid: {error}"))?;
     let read = program.actors.ok_or("this server has no actors")?;
 
     let begun = match request {
-        Request::Begin => {
-            system.erase().await.map(Some).inspect(|_| tracing::info!("an operator has begun an erasure"))
-        }
+        Request::Begin => system
+            .erase()
+            .await
+            .map(Some)
+            .inspect(|_| tracing::info!("an operator has begun an erasure")),
         Request::Follow => system.stats().await.map(|stats| stats.last_erasure),
     };
     let begun = begun.map_err(|error| ErrorChain(&error).to_string())?;
     let begun = begun.ok_or("the group has begun no erasure yet: run `actors erase`")?;
 
-    let own = read(&replica).await.ok_or("this replica does not answer reads yet: try again later")?;
+    let own =
+        read(&replica).await.ok_or("this replica does not answer reads yet: try again later")?;
     if !own.is_on_disk {
         return Err("this replica does not keep its actors on disk, so it erases nothing".into());
     }
@@ -93,16 +97,17 @@ pub(super) fn run(program: &Program, client: &AdminClient, only_follows: bool) -
             }
 
             tokio::time::sleep(POLL).await;
-            latest = ask(Request::Follow)
-                .await
-                .map_err(|error| format!("{error}. The erasure continues: see `actors erase --follow`"))?;
+            latest = ask(Request::Follow).await.map_err(|error| {
+                format!("{error}. The erasure continues: see `actors erase --follow`")
+            })?;
         }
         drop(report);
 
         let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(erasure));
         print(&format!("this replica has erased what was deleted before {time}\n"));
         if !only_follows {
-            let advice = "All replicas do the same. `actors erase --follow` at each one waits for it.";
+            let advice =
+                "All replicas do the same. `actors erase --follow` at each one waits for it.";
             eprintln!("{}", program.message(advice));
         }
         Ok(())

@@ -45,7 +45,9 @@ fn index_row(index: &IndexStats, stats: &Stats) -> Row {
 fn status(index: &IndexStats, stats: &Stats) -> String {
     let actors = stats.actors.get(&index.actor_type).copied().unwrap_or_default();
     match (index.is_ready, index.failed_actors, index.visited) {
-        (false, _, visited) => format!("filling: {} of {actors} actors", visited.unwrap_or_default()),
+        (false, _, visited) => {
+            format!("filling: {} of {actors} actors", visited.unwrap_or_default())
+        }
         (true, 0, None) => "ready".into(),
         (true, 0, Some(visited)) => format!("ready, checking: {visited} of {actors} actors"),
         (true, failed, _) => format!("failed for {failed} of {actors} actors"),
@@ -66,7 +68,8 @@ pub(super) async fn page(system: &ActorSystem, stats: &Stats, search: Search) ->
         .limit(search.limit.unwrap_or(PAGE_MAX).min(PAGE_MAX))
         .after(search.after.as_deref().map(str::parse::<Cursor>).transpose()?);
     let (rows, next): (Vec<_>, _) = if let Some(query) = &search.query {
-        let page = listing.query_by_name(query, Plain(&argument(search.argument.as_deref())?)).await?;
+        let page =
+            listing.query_by_name(query, Plain(&argument(search.argument.as_deref())?)).await?;
         let rows = page.rows.iter().map(|(key, value)| Row {
             cells: vec![json::word(key), json::value(value)],
             json: json::object(&[("key", json::string(key)), ("value", json::value(value))]),
@@ -87,12 +90,17 @@ pub(super) async fn page(system: &ActorSystem, stats: &Stats, search: Search) ->
     Ok(Answer { output, note: None, next: rest.map(Request::Find) })
 }
 
-pub(super) async fn query(system: &ActorSystem, stats: &Stats, question: Question) -> Outcome<String> {
+pub(super) async fn query(
+    system: &ActorSystem,
+    stats: &Stats,
+    question: Question,
+) -> Outcome<String> {
     check_type(stats, &question.type_name)?;
     let argument = argument(question.argument.as_deref())?;
 
-    let answer =
-        system.query_by_name(&question.type_name, &question.key, &question.query, Plain(&argument)).await?;
+    let answer = system
+        .query_by_name(&question.type_name, &question.key, &question.query, Plain(&argument))
+        .await?;
     Ok(json::value(&answer))
 }
 

@@ -9,7 +9,9 @@ use vsr_actor::actors::Encoded;
 
 /// Returns a stored value as JSON on one line.
 pub(super) fn value(encoded: &Encoded) -> String {
-    encoded.decode().map_or_else(|error| string(&format!("cannot be shown: {error}")), |Json(text)| text)
+    encoded
+        .decode()
+        .map_or_else(|error| string(&format!("cannot be shown: {error}")), |Json(text)| text)
 }
 
 /// Returns a JSON string that is safe to print to a terminal.
@@ -28,8 +30,9 @@ pub(super) fn string(text: &str) -> String {
 
 /// Makes JSON safe to print to a terminal. Hidden characters can occur only in its strings.
 pub(super) fn harmless(json: &str) -> String {
-    let escape =
-        |letter| if is_hidden(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
+    let escape = |letter| {
+        if is_hidden(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
+    };
     json.chars().map(escape).collect()
 }
 
@@ -158,7 +161,11 @@ impl<'de> Visitor<'de> for ToJson {
         }
 
         let name = |key: String| if key.starts_with('"') { key } else { string(&key) };
-        Ok(joined('{', entries.into_iter().map(|(key, value)| format!("{}:{value}", name(key))), '}'))
+        Ok(joined(
+            '{',
+            entries.into_iter().map(|(key, value)| format!("{}:{value}", name(key))),
+            '}',
+        ))
     }
 }
 
@@ -199,10 +206,12 @@ mod tests {
         let system = ActorSystem::new(cluster.client());
         system.actor::<Odd>("a").request(450).await.expect("it is within the limits");
         let stored = system.inspect("odd", "a").await.expect("it answers").expect("it exists");
-        let flat =
-            r#"{"numbers":{"-1":[0.1,"NaN"]},"pairs":[[[1,true],null],[[2,false],18446744073709551615]],"#;
+        let flat = r#"{"numbers":{"-1":[0.1,"NaN"]},"pairs":[[[1,true],null],[[2,false],18446744073709551615]],"#;
         let deep = format!("{}null{}", "[".repeat(450), ",null]".repeat(450));
-        assert_eq!(value(&stored.state), format!(r#"{flat}"wide":"0x{:032x}","deep":{deep}}}"#, 255));
+        assert_eq!(
+            value(&stored.state),
+            format!(r#"{flat}"wide":"0x{:032x}","deep":{deep}}}"#, 255)
+        );
     }
 
     #[test]
@@ -210,7 +219,10 @@ mod tests {
         let text = "a\"\\\n\t\0\u{1b}[2J\u{7f}\u{9b}\u{202e}é🦀";
         assert_eq!(string(text), r#""a\"\\\n\t\u0000\u001b[2J\u007f\u009b\u202eé🦀""#);
         assert_eq!(serde_json::from_str::<String>(&string(text)).expect("JSON"), text);
-        assert_eq!(["a/%é", "", "a b", "\"a\""].map(word), ["a/%é", r#""""#, r#""a b""#, r#""\"a\"""#]);
+        assert_eq!(
+            ["a/%é", "", "a b", "\"a\""].map(word),
+            ["a/%é", r#""""#, r#""a b""#, r#""\"a\"""#]
+        );
     }
 
     #[test]

@@ -49,7 +49,8 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             let client = handle::<Actors<T, VERSION>>(replica).client();
             Box::pin(async move { Some(client.read_stale(Actors::stats).await.ok()?.value) })
         });
-        server.machine.verify = Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
+        server.machine.verify =
+            Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
 
         server.routes.push((

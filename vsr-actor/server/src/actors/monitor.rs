@@ -31,8 +31,10 @@ impl Monitor {
         let Ok(Some(stats)) = timeout(READ_TIMEOUT, read(&roster.replica)).await else { return };
 
         if is_current {
-            let warnings: Vec<_> =
-                [paused(&stats), held(&stats), never_rewritten(&stats)].into_iter().flatten().collect();
+            let warnings: Vec<_> = [paused(&stats), held(&stats), never_rewritten(&stats)]
+                .into_iter()
+                .flatten()
+                .collect();
             for warning in warnings.iter().filter(|warning| !self.logged.contains(warning)) {
                 tracing::warn!("{}", program.message(warning));
             }
@@ -61,12 +63,14 @@ impl Monitor {
 }
 
 fn panel(title: &'static str, figures: &[(&str, u64)], warning: Option<String>) -> PanelInfo {
-    let figures = figures.iter().map(|(label, count)| (label.to_string(), count.to_string())).collect();
+    let figures =
+        figures.iter().map(|(label, count)| (label.to_string(), count.to_string())).collect();
     PanelInfo { title, figures, warning }
 }
 
 fn actors_panel(stats: &Stats) -> PanelInfo {
-    let figures: Vec<_> = stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
+    let figures: Vec<_> =
+        stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
     panel("Actors", &figures, disk(stats).or(stored_values(stats)))
 }
 
@@ -77,13 +81,15 @@ fn messages_panel(stats: &Stats) -> PanelInfo {
         ("timers", stats.timers),
         ("dead letters", stats.dead_letters),
     ];
-    let advice = (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
+    let advice =
+        (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
     panel("Messages", &figures, paused(stats).or(advice))
 }
 
 fn effects_panel(stats: &Stats) -> PanelInfo {
     let totals = [("pending", stats.pending_effects), ("failed", stats.failed_effects)];
-    let advice = (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
+    let advice =
+        (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
     let mut panel = panel("Effects", &totals, held(stats).or(advice));
 
     for effect_type in &stats.effect_types {
@@ -113,12 +119,14 @@ pub(super) fn paused(stats: &Stats) -> Option<String> {
 }
 
 fn disk(stats: &Stats) -> Option<String> {
-    let advice = "This replica's disk is nearly full, so it refuses new work. Enlarge it, or delete actors.";
+    let advice =
+        "This replica's disk is nearly full, so it refuses new work. Enlarge it, or delete actors.";
     stats.disk.is_nearly_full().then(|| advice.into()).or(never_rewritten(stats))
 }
 
 fn never_rewritten(stats: &Stats) -> Option<String> {
-    let advice = "Deleted and expired records stay in the files until you raise the version of the actors.";
+    let advice =
+        "Deleted and expired records stay in the files until you raise the version of the actors.";
     (stats.stored_bytes > 0 && !stats.has_format_6).then(|| advice.into())
 }
 
@@ -126,10 +134,17 @@ fn never_rewritten(stats: &Stats) -> Option<String> {
 pub(super) fn stored_values(stats: &Stats) -> Option<String> {
     let migrations = stats.migrations.iter().map(|migration| {
         let name = json::word(&migration.actor_type);
-        format!("The migration of {name} has visited {} of {} actors.", migration.visited, migration.total)
+        format!(
+            "The migration of {name} has visited {} of {} actors.",
+            migration.visited, migration.total
+        )
     });
     let unreadable = stats.unreadable_reasons.first().map(|reason| {
-        format!("Unreadable values: {}. The first: {}.", stats.unreadable_values, json::harmless(reason))
+        format!(
+            "Unreadable values: {}. The first: {}.",
+            stats.unreadable_values,
+            json::harmless(reason)
+        )
     });
     migrations.chain(unreadable).reduce(|first, second| format!("{first} {second}"))
 }
@@ -139,7 +154,8 @@ pub(super) fn held(stats: &Stats) -> Option<String> {
     if stats.effects_held_after_restore {
         return Some(HELD.into());
     }
-    held_effects(stats).map(|which| format!("An operator has held {which}, until `effects resume`."))
+    held_effects(stats)
+        .map(|which| format!("An operator has held {which}, until `effects resume`."))
 }
 
 pub(super) fn held_effects(stats: &Stats) -> Option<String> {

@@ -49,9 +49,11 @@ impl VisitActor for Sender<'_> {
 
         let message = serde_json::from_str::<A::Message>(message).map_err(invalid);
         self.sending = Some(Box::pin(async move {
-            let reply = actor.request(message?).await.map_err(|error| failed(&error, error.outcome()))?;
-            serde_json::to_string(&reply)
-                .map_err(|error| format!("the message was handled, but its reply is no JSON: {error}"))
+            let reply =
+                actor.request(message?).await.map_err(|error| failed(&error, error.outcome()))?;
+            serde_json::to_string(&reply).map_err(|error| {
+                format!("the message was handled, but its reply is no JSON: {error}")
+            })
         }));
     }
 }

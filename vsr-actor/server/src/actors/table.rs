@@ -2,7 +2,9 @@
 
 use super::json;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use vsr_actor::actors::{ActorId, ActorOverview, DeadLetter, EffectStatus, Excerpt, PendingEffect, Stats};
+use vsr_actor::actors::{
+    ActorId, ActorOverview, DeadLetter, EffectStatus, Excerpt, PendingEffect, Stats,
+};
 
 /// A cell of a table is cut off after this many characters, unless it identifies something.
 const CELL_CHARS_MAX: usize = 100;
@@ -60,16 +62,26 @@ pub(super) fn key(key: &str) -> Row {
     Row { cells: vec![json::word(key)], json: json::object(&[("key", json::string(key))]) }
 }
 
-pub(super) const DEAD_LETTER_HEADER: &[&str] = &["id", "failed at", "to", "from", "message", "reason"];
+pub(super) const DEAD_LETTER_HEADER: &[&str] =
+    &["id", "failed at", "to", "from", "message", "reason"];
 
-pub(super) fn dead_letter(DeadLetter { id, to, from, message, reason, timestamp, .. }: &DeadLetter) -> Row {
+pub(super) fn dead_letter(
+    DeadLetter { id, to, from, message, reason, timestamp, .. }: &DeadLetter,
+) -> Row {
     let failed_at = time(*timestamp);
     let message = json::value(message);
     let reason = json::string(reason);
     let sender = from.as_ref().map_or("-".into(), name);
 
     Row {
-        cells: vec![id.to_string(), failed_at.clone(), name(to), sender, short(&message), short(&reason)],
+        cells: vec![
+            id.to_string(),
+            failed_at.clone(),
+            name(to),
+            sender,
+            short(&message),
+            short(&reason),
+        ],
         json: json::object(&[
             ("id", id.to_string()),
             ("failed_at", json::string(&failed_at)),
@@ -123,7 +135,8 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
 }
 
 fn effect_status(effect: &PendingEffect, stats: &Stats) -> &'static str {
-    let is_held = stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
+    let is_held =
+        stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
     match effect.status {
         EffectStatus::Failed(_) => "failed",
         EffectStatus::Discarded => "discarded",
@@ -149,7 +162,9 @@ pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats:
     let ActorOverview { actor, waits_for, messages, dead_letters, effects, events, .. } = overview;
 
     let timers = actor.iter().flat_map(|actor| &actor.timers).map(|timer| {
-        let period = timer.period.map(|period| json::string(&humantime::format_duration(period).to_string()));
+        let period = timer
+            .period
+            .map(|period| json::string(&humantime::format_duration(period).to_string()));
         json::object(&[
             ("name", json::string(&timer.name)),
             ("due", json::string(&time(timer.due))),

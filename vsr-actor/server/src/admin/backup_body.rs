@@ -77,7 +77,11 @@ impl BackupBody {
             never = waiting => never,
         };
         if let Some(reader) = made.map_err(|error| error.to_string())? {
-            return Ok(Self { left: reader.left(), source: Source::Checkpoint(read_ahead(reader)), timer });
+            return Ok(Self {
+                left: reader.left(),
+                source: Source::Checkpoint(read_ahead(reader)),
+                timer,
+            });
         }
         let open = async {
             let file = File::open(&path).await?;
@@ -114,7 +118,9 @@ impl Body for BackupBody {
                 let (reader, chunk) =
                     ready!(Pin::new(&mut *reading).poll(context)).map_err(io::Error::other)?;
                 *reading = read_ahead(reader);
-                chunk.inspect_err(|error| tracing::error!(%error, "cannot read the state for a backup"))?
+                chunk.inspect_err(
+                    |error| tracing::error!(%error, "cannot read the state for a backup"),
+                )?
             }
         };
         if part.is_empty() {

@@ -14,7 +14,11 @@ pub(super) async fn inject(cluster: &AnyCluster, order: &str) -> Result<String, 
         "resume" => Fault::Resume,
         "cut" => Fault::Cut,
         "heal" => Fault::Heal,
-        _ => return Err(format!("unknown action '{what}': use crash, restart, pause, resume, cut or heal")),
+        _ => {
+            return Err(format!(
+                "unknown action '{what}': use crash, restart, pause, resume, cut or heal"
+            ));
+        }
     };
     cluster.inject(fault, id).await.map(|()| "done".to_owned()).map_err(|error| error.to_string())
 }

@@ -31,8 +31,9 @@ struct Credential {
 impl Guard {
     pub(super) fn new(program: &Program, options: &Options) -> Self {
         let token = options.admin_token.clone().map(|secret| {
-            let advice =
-                format!("a token is needed: set {TOKEN_VARIABLE} to the contents of --admin-token-file");
+            let advice = format!(
+                "a token is needed: set {TOKEN_VARIABLE} to the contents of --admin-token-file"
+            );
             Credential { secret, is_token: true, advice }
         });
         let password = options.admin_password.clone().map(|secret| {
@@ -40,7 +41,11 @@ impl Guard {
             let advice = format!("a password is needed: set {variable} to the client password");
             Credential { secret, is_token: false, advice }
         });
-        Self { key: token.or(password), has_tls: options.tls.is_some(), throttle: AuthThrottle::default() }
+        Self {
+            key: token.or(password),
+            has_tls: options.tls.is_some(),
+            throttle: AuthThrottle::default(),
+        }
     }
 
     /// Returns the status and the text of the refusal, if the request is not allowed.
@@ -60,8 +65,10 @@ impl Guard {
                           --admin-token-file";
             return Err((StatusCode::FORBIDDEN, format!("{why}: {advice}")));
         }
-        let guess =
-            request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        let guess = request
+            .headers()
+            .get(AUTHORIZATION)
+            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         self.check_key(guess, caller.address).await
     }
 
@@ -81,7 +88,11 @@ impl Guard {
         if is_local { Ok(()) } else { Err("backups and changes are served to this machine only") }
     }
 
-    async fn check_key(&self, guess: Option<&[u8]>, from: IpAddr) -> Result<(), (StatusCode, String)> {
+    async fn check_key(
+        &self,
+        guess: Option<&[u8]>,
+        from: IpAddr,
+    ) -> Result<(), (StatusCode, String)> {
         let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(()) };
         let Some(guess) = guess else { return Err((StatusCode::UNAUTHORIZED, advice.clone())) };
         let is_right = secret.is(guess);
@@ -109,10 +120,15 @@ mod tests {
         for (has_tls, is_token, is_allowed) in
             [(false, false, false), (false, true, false), (true, false, false), (true, true, true)]
         {
-            let key = Credential { secret: "right".to_owned().into(), is_token, advice: String::new() };
+            let key =
+                Credential { secret: "right".to_owned().into(), is_token, advice: String::new() };
             let guard = Guard { key: Some(key), has_tls, ..Guard::default() };
             let refusal = guard.check(&request, &caller).await.err().map(|(status, _)| status);
-            assert_eq!(refusal, (!is_allowed).then_some(StatusCode::FORBIDDEN), "{has_tls} {is_token}");
+            assert_eq!(
+                refusal,
+                (!is_allowed).then_some(StatusCode::FORBIDDEN),
+                "{has_tls} {is_token}"
+            );
         }
     }
 }

@@ -10,7 +10,10 @@ pub(crate) use state::{Phase, ProcessState, refusals};
 use crate::{
     Options,
     group::Group,
-    http::{self, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody, Site, TEXT, full_response, response},
+    http::{
+        self, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody, Site, TEXT, full_response,
+        response,
+    },
     live::{self, Live},
     machine::App,
     members::{MemberChange, MembersError, Roster},
@@ -32,7 +35,8 @@ const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream")
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// The paths that answer GET and HEAD. `dev` has only the first four.
-const PAGES: [&str; 8] = ["/", "/live", "/metrics", "/members", "/healthz", "/readyz", "/status", "/backup"];
+const PAGES: [&str; 8] =
+    ["/", "/live", "/metrics", "/members", "/healthz", "/readyz", "/status", "/backup"];
 /// The maximum size of the body of a POST request.
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// How long a POST request may take.
@@ -112,7 +116,10 @@ impl Admin {
             (&Method::GET | &Method::HEAD, true, _) => return self.page(&request, caller).await,
             (&Method::POST, _, true) => return self.post(request, caller).await,
             (_, false, false) => {
-                return Err((StatusCode::NOT_FOUND, format!("not found: use one of {}", pages.join(", "))));
+                return Err((
+                    StatusCode::NOT_FOUND,
+                    format!("not found: use one of {}", pages.join(", ")),
+                ));
             }
             (_, true, true) => "GET, HEAD, POST",
             (_, true, false) => "GET, HEAD",
@@ -136,7 +143,12 @@ impl Admin {
             ("/members", _) => ok(TEXT, self.members_table().await?),
             ("/metrics", _) => match &self.metrics {
                 Some(metrics) => ok(PROMETHEUS, metrics.render()),
-                None => return Err((StatusCode::NOT_FOUND, "metrics are not exported on this port".into())),
+                None => {
+                    return Err((
+                        StatusCode::NOT_FOUND,
+                        "metrics are not exported on this port".into(),
+                    ));
+                }
             },
             ("/healthz", Some(state)) => {
                 state.health().map(|()| ok(TEXT, "ok\n".into())).map_err(unavailable)?
@@ -149,7 +161,11 @@ impl Admin {
             ("/backup", _) if request.method() == Method::HEAD => ok(BINARY, String::new()),
             ("/backup", Some(state)) => {
                 self.guard.check(request, &caller).await?;
-                response(StatusCode::OK, BINARY, state.copy(caller.timer).await.map_err(unavailable)?)
+                response(
+                    StatusCode::OK,
+                    BINARY,
+                    state.copy(caller.timer).await.map_err(unavailable)?,
+                )
             }
             _ => live::page(),
         })
@@ -168,8 +184,12 @@ impl Admin {
         // The body is read first: closing a socket with unread data would reset it, and lose a refusal.
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
         self.guard.check(&head, &caller).await?;
-        let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok()) else {
-            return Err((StatusCode::BAD_REQUEST, "the body is longer than 64 KiB, or not UTF-8".into()));
+        let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok())
+        else {
+            return Err((
+                StatusCode::BAD_REQUEST,
+                "the body is longer than 64 KiB, or not UTF-8".into(),
+            ));
         };
         tokio::select! {
             answer = self.act(head.uri().path(), text) => answer,
@@ -217,7 +237,8 @@ impl Admin {
     fn roster_of_member(&self) -> Result<Roster, Refusal> {
         let roster = self.roster()?;
         if roster.replica.members().now.members.is_empty() {
-            let reason = "this replica has no group yet: use another replica, or see /readyz for the reason";
+            let reason =
+                "this replica has no group yet: use another replica, or see /readyz for the reason";
             return Err((StatusCode::SERVICE_UNAVAILABLE, reason.into()));
         }
         Ok(roster)

@@ -17,7 +17,8 @@ use std::{
 };
 use tokio::time::timeout;
 use vsr_actor::{
-    ConnectionError, HandshakeError, Health, Members, NotReady, ReplicaId, Tcp, TcpConnection, TcpPeer,
+    ConnectionError, HandshakeError, Health, Members, NotReady, ReplicaId, Tcp, TcpConnection,
+    TcpPeer,
     vsr_core::{ClusterId, Membership, Unready},
 };
 
@@ -108,7 +109,9 @@ impl ProcessState {
             if let NotReady::Protocol(Unready::Outside) = reason {
                 details.extend(self.admission.clone());
             }
-            details.into_iter().fold(error_message(&reason), |text, detail| format!("{text}; {detail}"))
+            details
+                .into_iter()
+                .fold(error_message(&reason), |text, detail| format!("{text}; {detail}"))
         })
     }
 
@@ -125,8 +128,11 @@ impl ProcessState {
 
     /// Returns the members and their addresses from the membership, falling back to the flags.
     fn members(&self, now: &Membership) -> Vec<(ReplicaId, Option<String>)> {
-        let configured = |id| self.peers.iter().find(|peer| peer.id == id).map(|peer| peer.address.clone());
-        let place = |id| now.place(id).map(|place| place.replicas.clone()).filter(|place| !place.is_empty());
+        let configured =
+            |id| self.peers.iter().find(|peer| peer.id == id).map(|peer| peer.address.clone());
+        let place = |id| {
+            now.place(id).map(|place| place.replicas.clone()).filter(|place| !place.is_empty())
+        };
         let members = now.everybody().map(|it| (it.id, place(it.id).or_else(|| configured(it.id))));
         let first = self.peers.iter().map(|peer| (peer.id, Some(peer.address.clone())));
         if now.members.is_empty() { first.collect() } else { members.collect() }
@@ -160,7 +166,8 @@ impl ProcessState {
         let transports = self.tcp.as_deref().map(Tcp::peers).unwrap_or_default();
         let Members { now, fault_tolerance, .. } =
             replica.as_ref().map(|it| it.members()).unwrap_or_default();
-        let peers = self.members(&now).into_iter().enumerate().filter(|(_, (id, _))| *id != self.id);
+        let peers =
+            self.members(&now).into_iter().enumerate().filter(|(_, (id, _))| *id != self.id);
         let behind = behind.unwrap_or_default();
         let peers = peers.map(|(place, (id, address))| {
             let transport = transports.iter().find(|transport| transport.id == id);
@@ -193,9 +200,10 @@ impl ProcessState {
 pub(crate) fn refusals(tcp: &Tcp) -> Vec<(ReplicaId, String)> {
     let refusal = |peer: TcpPeer| match (peer.connection, peer.last_error) {
         (TcpConnection::Connected { .. }, _) => None,
-        (_, Some(error @ ConnectionError::Handshake { error: HandshakeError::Refused { .. }, .. })) => {
-            Some((peer.id, error.to_string()))
-        }
+        (
+            _,
+            Some(error @ ConnectionError::Handshake { error: HandshakeError::Refused { .. }, .. }),
+        ) => Some((peer.id, error.to_string())),
         _ => None,
     };
     tcp.peers().into_iter().filter_map(refusal).collect()

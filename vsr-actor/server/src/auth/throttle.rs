@@ -89,7 +89,8 @@ impl AuthThrottle {
             wrong: VecDeque::new(),
         });
         let is_repeat = address.wrong.contains(&hash);
-        let turn = if is_repeat { address.repeats.fail(now) } else { Ok(address.guesses.fail(now)?) };
+        let turn =
+            if is_repeat { address.repeats.fail(now) } else { Ok(address.guesses.fail(now)?) };
         address.wrong.retain(|it| *it != hash);
         if address.wrong.len() == REMEMBERED_MAX {
             address.wrong.pop_front();
@@ -115,7 +116,11 @@ impl Schedule {
     /// Takes the next turn for a wrong password.
     fn fail(&mut self, now: Instant) -> Result<Instant, Crowded> {
         let turn = self.turn(now)?;
-        self.pause = if self.is_idle(now) { PAUSE_MIN } else { (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX) };
+        self.pause = if self.is_idle(now) {
+            PAUSE_MIN
+        } else {
+            (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX)
+        };
         (self.last, self.next) = (turn, turn + self.pause);
         Ok(turn)
     }
@@ -146,11 +151,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_wrong_password_doubles_the_pause_and_correct_ones_add_none() {
         let guesses = AuthThrottle::default();
-        for (password, pause) in [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000].into_iter().enumerate() {
+        for (password, pause) in
+            [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000].into_iter().enumerate()
+        {
             assert_eq!(wait(&guesses, HERE, password), AT_ONCE);
             let pause = Duration::from_millis(pause);
             (0..100).for_each(|_| assert_eq!(wait(&guesses, HERE, RIGHT), Ok(pause)));
-            assert_eq!(wait(&guesses, [192, 0, 2, 1].into(), RIGHT), AT_ONCE, "other addresses do not wait");
+            assert_eq!(
+                wait(&guesses, [192, 0, 2, 1].into(), RIGHT),
+                AT_ONCE,
+                "other addresses do not wait"
+            );
             advance(pause).await;
         }
         for _ in 0..FORGOTTEN_AFTER.as_secs() {
@@ -169,15 +180,24 @@ mod tests {
             waits.map(|it| it.as_millis()).collect::<Vec<_>>(),
             [0, 50, 150, 350, 750, 1550, 3150, 6350]
         );
-        assert_eq!(wait(&guesses, HERE, RIGHT), Err(Crowded), "another answer would reveal the password");
-        assert_eq!(wait(&guesses, Ipv6Addr::from_bits(77).into(), 500), Err(Crowded), "the same /64");
+        assert_eq!(
+            wait(&guesses, HERE, RIGHT),
+            Err(Crowded),
+            "another answer would reveal the password"
+        );
+        assert_eq!(
+            wait(&guesses, Ipv6Addr::from_bits(77).into(), 500),
+            Err(Crowded),
+            "the same /64"
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn outdated_passwords_do_not_delay_the_correct_one() {
         let guesses = AuthThrottle::default();
         for _ in 0..200 {
-            let answered = (0..50).filter(|attempt| wait(&guesses, HERE, attempt % 3).is_ok()).count();
+            let answered =
+                (0..50).filter(|attempt| wait(&guesses, HERE, attempt % 3).is_ok()).count();
             assert!(answered <= 3 + 8, "repeats are throttled too: {answered}");
             advance(Duration::from_secs(1)).await;
             assert_eq!(wait(&guesses, HERE, RIGHT), AT_ONCE);
@@ -188,7 +208,8 @@ mod tests {
     async fn addresses_beyond_the_limit_share_a_schedule() {
         let guesses = AuthThrottle::default();
         let address = |number: usize| IpAddr::from((number as u32 + (10 << 24)).to_be_bytes());
-        (0..=ADDRESSES_MAX).for_each(|number| assert_eq!(wait(&guesses, address(number), 0), AT_ONCE));
+        (0..=ADDRESSES_MAX)
+            .for_each(|number| assert_eq!(wait(&guesses, address(number), 0), AT_ONCE));
         assert_eq!(wait(&guesses, address(2 * ADDRESSES_MAX), 1), Ok(PAUSE_MIN));
     }
 }

@@ -41,7 +41,9 @@ impl Download {
         let address = address.to_owned();
         let answer = match asked {
             Ok(answer) => answer,
-            Err(Failure::Unreachable(source)) => return Err(BackupError::Unreachable { address, source }),
+            Err(Failure::Unreachable(source)) => {
+                return Err(BackupError::Unreachable { address, source });
+            }
             Err(Failure::Broken(source)) => return Err(BackupError::Broken { address, source }),
             Err(Failure::Refused(reason) | Failure::Final(reason)) => {
                 return Err(BackupError::Refused { address, reason });
@@ -53,8 +55,9 @@ impl Download {
 
     /// Returns the next chunk, or `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
-        let frame =
-            timeout(SILENCE_MAX, self.answer.body.frame()).await.map_err(|_| timed_out(&self.address))?;
+        let frame = timeout(SILENCE_MAX, self.answer.body.frame())
+            .await
+            .map_err(|_| timed_out(&self.address))?;
         let frame = frame
             .transpose()
             .map_err(|source| BackupError::Broken { address: self.address.clone(), source })?;
@@ -76,7 +79,8 @@ async fn silence(address: &str, tls: &ClientTls) {
     let answered = || async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if let Ok(_) | Err(Failure::Refused(_)) = admin_client::get(address, tls, None, "/healthz").await
+            if let Ok(_) | Err(Failure::Refused(_)) =
+                admin_client::get(address, tls, None, "/healthz").await
             {
                 return;
             }
@@ -98,7 +102,8 @@ mod tests {
         let frozen = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = frozen.local_addr().expect("it is bound").to_string();
         let directory = vsr_test_support::Directory::default();
-        let fetched = timeout(2 * SILENCE_MAX, fetch(&address, None, None, &directory.join("backup"))).await;
+        let fetched =
+            timeout(2 * SILENCE_MAX, fetch(&address, None, None, &directory.join("backup"))).await;
         assert!(matches!(fetched, Ok(Err(BackupError::TimedOut { .. }))), "{fetched:?}");
         std::fs::remove_dir(&*directory).expect("it is empty");
     }
@@ -113,7 +118,8 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n").expect("it is open");
             stream
         });
-        let mut download = Download::start(&address, &ClientTls::default(), None).await.expect("it begins");
+        let mut download =
+            Download::start(&address, &ClientTls::default(), None).await.expect("it begins");
         let _open = replica.join().expect("no panic");
         tokio::time::pause();
         assert!(matches!(download.next().await, Err(BackupError::TimedOut { .. })));

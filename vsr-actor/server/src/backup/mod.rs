@@ -41,7 +41,9 @@ pub enum BackupError {
         path: PathBuf,
     },
     /// The connection to the admin port could not be established.
-    #[error("no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT")]
+    #[error(
+        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
+    )]
     Unreachable {
         /// The address of the admin port.
         address: String,
@@ -137,8 +139,9 @@ pub(crate) async fn fetch_with(
     save(Download::start(address, tls, password).await?, file.into(), to).await?;
     let _spinner = progress::spinner("verifying the backup");
     let whole = part.path().to_owned();
-    let found =
-        spawn_blocking(move || Backup::verify(whole)).await.map_err(|error| failed(error.into()))??;
+    let found = spawn_blocking(move || Backup::verify(whole))
+        .await
+        .map_err(|error| failed(error.into()))??;
     part.publish(to)?;
     Ok(describe(to, &found))
 }

@@ -34,7 +34,9 @@ impl Part {
         let failed = |source| BackupError::File { path: to.into(), source };
         match fs::hard_link(&self.0, to) {
             Ok(()) => {}
-            Err(_) if to.symlink_metadata().is_ok() => return Err(BackupError::Exists { path: to.into() }),
+            Err(_) if to.symlink_metadata().is_ok() => {
+                return Err(BackupError::Exists { path: to.into() });
+            }
             // Some file systems have no hard links.
             Err(_) => fs::rename(&self.0, to).map_err(failed)?,
         }
@@ -58,7 +60,9 @@ fn sync_parent(file: &Path) -> io::Result<()> {
     let parent = Path::new(".").join(file.parent().unwrap_or(file));
     match fs::File::open(parent).and_then(|directory| directory.sync_all()) {
         // Windows, write-only directories and some network file systems offer no fsync of a directory.
-        Err(error) if [InvalidInput, PermissionDenied, Unsupported].contains(&error.kind()) => Ok(()),
+        Err(error) if [InvalidInput, PermissionDenied, Unsupported].contains(&error.kind()) => {
+            Ok(())
+        }
         synced => synced,
     }
 }

@@ -48,7 +48,8 @@ impl Command {
         run: fn(Arc<App>, A) -> F,
     ) -> Self {
         Self::new(name, move |app, flags| {
-            let work: std::pin::Pin<Box<dyn Future<Output = Outcome>>> = Box::pin(run(app.clone(), flags));
+            let work: std::pin::Pin<Box<dyn Future<Output = Outcome>>> =
+                Box::pin(run(app.clone(), flags));
             process::run(&app.program, Level::WARN, work)
         })
     }
@@ -100,14 +101,17 @@ fn commands(app: &App, own: &[Command]) -> Vec<Command> {
 fn parser(app: &App, commands: &[Command]) -> clap::Command {
     let Program { name, about, .. } = app.program;
     let mut line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
-    line = line.subcommands(commands.iter().map(|command| (command.flags)(clap::Command::new(command.name))));
+    line = line.subcommands(
+        commands.iter().map(|command| (command.flags)(clap::Command::new(command.name))),
+    );
     line = line.about(about.unwrap_or("A replicated service"));
     line = version::with_flags(line, app);
 
     if app.gateway.is_some() {
         for name in ["dev", "serve"] {
             line = line.mut_subcommand(name, |command| {
-                command.args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
+                command
+                    .args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
             });
         }
     }
@@ -153,7 +157,9 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
             let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
             let answer = match &action {
                 MembersAction::List => client.read(&program, "/members").await,
-                MembersAction::Change(change) => client.call(&program, "/members", change.to_string()).await,
+                MembersAction::Change(change) => {
+                    client.call(&program, "/members", change.to_string()).await
+                }
                 MembersAction::Activate { version } => {
                     client.call(&program, "/members", format!("activate {version}")).await
                 }
@@ -171,9 +177,12 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                 // The change may have been made, and only the operator knows whether to repeat it.
                 Err(error @ AdminError::NoAnswer { .. }) => return Err(error.into()),
                 Err(error @ AdminError::Refused { is_final: true, .. }) => return Err(error.into()),
-                Err(AdminError::Refused { address, reason, .. }) if reason.starts_with(UNKNOWN_CHANGE) => {
-                    failures
-                        .push(format!("{address}: its binary is too old for this command: upgrade it first"));
+                Err(AdminError::Refused { address, reason, .. })
+                    if reason.starts_with(UNKNOWN_CHANGE) =>
+                {
+                    failures.push(format!(
+                        "{address}: its binary is too old for this command: upgrade it first"
+                    ));
                 }
                 Err(error) => failures.push(error.to_string()),
             }

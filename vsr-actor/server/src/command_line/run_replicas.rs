@@ -25,7 +25,8 @@ use vsr_actor::{
 };
 
 /// Makes the effects from the application's settings.
-pub(crate) type MakeEffects<S> = Arc<dyn Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync>;
+pub(crate) type MakeEffects<S> =
+    Arc<dyn Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync>;
 
 /// Runs a group of three replicas in this process, for development.
 #[derive(Args)]
@@ -61,14 +62,19 @@ impl Command {
         let run = move |app: &Arc<App>, matches: &ArgMatches| {
             let DevCommand::<S> { port, flags, own } = parsed(matches);
             process::run(&app.program, Level::WARN, async {
-                let app = App { program: Program { is_dev: true, ..app.program.clone() }, ..App::clone(app) };
+                let app = App {
+                    program: Program { is_dev: true, ..app.program.clone() },
+                    ..App::clone(app)
+                };
                 dev(with_effects(app, make.as_ref(), own)?, port, flags, matches).await
             })
         };
         Self { name: "dev", flags: DevCommand::<S>::augment_args, run: Arc::new(run) }
     }
 
-    pub(super) fn serve<T: Overrides + 'static, S: Layer + 'static>(make: Option<MakeEffects<S>>) -> Self {
+    pub(super) fn serve<T: Overrides + 'static, S: Layer + 'static>(
+        make: Option<MakeEffects<S>>,
+    ) -> Self {
         let run = move |app: &Arc<App>, matches: &ArgMatches| {
             let ServeCommand::<WithOwn<T, S>> { settings, more } = parsed(matches);
             let prepare = || {
@@ -82,8 +88,10 @@ impl Command {
                         .load_with(more, &app.program)
                         .map(|(settings, more)| (settings, more, Default::default()))?
                 };
-                let app =
-                    with_holds(with_effects(App::clone(app), make.as_ref(), own)?, overrides.effect_holds())?;
+                let app = with_holds(
+                    with_effects(App::clone(app), make.as_ref(), own)?,
+                    overrides.effect_holds(),
+                )?;
                 let (mut config, port) = (app.config.clone(), overrides.client_port());
                 overrides.apply(&mut config);
                 let mut options = settings.options(config)?;
@@ -95,7 +103,11 @@ impl Command {
                 |(app, options, gateway)| serve(app, options, gateway),
             )
         };
-        Self { name: "serve", flags: ServeCommand::<WithOwn<T, S>>::augment_args, run: Arc::new(run) }
+        Self {
+            name: "serve",
+            flags: ServeCommand::<WithOwn<T, S>>::augment_args,
+            run: Arc::new(run),
+        }
     }
 }
 
@@ -112,8 +124,8 @@ pub(crate) fn with_effects<S>(
         let _context = runtime.enter();
 
         let made = make(&app.program, own);
-        task.effects =
-            made.map_err(|error| OptionsError::Effects { reason: ErrorChain(&*error).to_string() })?;
+        task.effects = made
+            .map_err(|error| OptionsError::Effects { reason: ErrorChain(&*error).to_string() })?;
     }
     Ok(app)
 }
@@ -121,22 +133,28 @@ pub(crate) fn with_effects<S>(
 /// Starts a runtime for what the effects share, such as the tasks of a database pool. It is not the replica's, whose
 /// heartbeats those could delay, and it lasts as long as the process.
 fn lasting_runtime() -> std::io::Result<Handle> {
-    let runtime =
-        Builder::new_multi_thread().worker_threads(2).thread_name("vsr-resources").enable_all().build()?;
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(2)
+        .thread_name("vsr-resources")
+        .enable_all()
+        .build()?;
     Ok(Box::leak(Box::new(runtime)).handle().clone())
 }
 
 fn with_holds(mut app: App, holds: Vec<Option<String>>) -> Result<App, OptionsError> {
     if let Some(task) = &mut app.effects {
-        let checked = holds.iter().flatten().try_for_each(|name| check_name(name, task.effects.names()));
-        checked
-            .map_err(|reason| OptionsError::Effects { reason: format!("--hold-effect-type: {reason}") })?;
+        let checked =
+            holds.iter().flatten().try_for_each(|name| check_name(name, task.effects.names()));
+        checked.map_err(|reason| OptionsError::Effects {
+            reason: format!("--hold-effect-type: {reason}"),
+        })?;
         task.holds = holds;
     }
     Ok(app)
 }
 
-const NO_TOKEN_IN_DEV: &str = "this page has no token in development, so put no proxy in front of it";
+const NO_TOKEN_IN_DEV: &str =
+    "this page has no token in development, so put no proxy in front of it";
 
 async fn dev(mut app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outcome {
     let mut stop = StopSignal::new()?;
@@ -144,14 +162,17 @@ async fn dev(mut app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> 
     // Bound first, so that the group never runs with a port missing.
     let listeners = listen_for_all(port).await?;
     let gateway = match &app.gateway {
-        Some(gateway) => Some(((gateway.open)(&app.program, parsed(matches)).await?, gateway.of_cluster)),
+        Some(gateway) => {
+            Some(((gateway.open)(&app.program, parsed(matches)).await?, gateway.of_cluster))
+        }
         None => None,
     };
     app.program.open_ports.push(NO_TOKEN_IN_DEV);
     app.program.open_ports.extend(gateway.as_ref().and_then(|(port, _)| port.warning));
-    let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
-    let is_in_memory =
-        flags.memory || demo.is_some() && matches.value_source("data") == Some(ValueSource::DefaultValue);
+    let addresses: Vec<_> =
+        listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
+    let is_in_memory = flags.memory
+        || demo.is_some() && matches.value_source("data") == Some(ValueSource::DefaultValue);
     let mut dev = DevGroup::start(Arc::new(app), (!is_in_memory).then_some(flags.data)).await?;
     dev.serve_clients(listeners)?;
     dev.open_page(flags.admin_port, Some(metrics)).await?;
@@ -185,7 +206,8 @@ async fn dev(mut app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> 
 
 fn serve(app: App, options: Options, gateway: GatewaySettings) -> ExitCode {
     let (app, threads) = (Arc::new(app), options.threads);
-    let start =
-        async { serve::start_with_gateway(app.clone(), options, prometheus::record()?, gateway).await };
+    let start = async {
+        serve::start_with_gateway(app.clone(), options, prometheus::record()?, gateway).await
+    };
     process::serve_boxed(&app.program, threads, Box::pin(start))
 }

@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn every_program_prints_its_versions() {
-        let details = format!("state machine version 7\nvsr-server {}\n", env!("CARGO_PKG_VERSION"));
+        let details =
+            format!("state machine version 7\nvsr-server {}\n", env!("CARGO_PKG_VERSION"));
         assert_eq!(output(&bank(), "bank --version"), format!("bank (unversioned)\n{details}"));
 
         let versioned = bank().version("1.2.3");

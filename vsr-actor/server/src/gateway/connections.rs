@@ -103,15 +103,23 @@ async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stay: S
     _ = stream.set_nodelay(true);
     let Some(tls) = tls else { return answer_all(stream, router, stay, stop).await };
 
-    let needs_tls =
-        whole_response(StatusCode::BAD_REQUEST, "bad-request", "this port requires TLS: use https://");
+    let needs_tls = whole_response(
+        StatusCode::BAD_REQUEST,
+        "bad-request",
+        "this port requires TLS: use https://",
+    );
     match tls.accept(stream, &needs_tls).await {
         Ok(stream) => answer_all(stream, router, stay, stop).await,
         Err(error) => debug!(%error, "a connection at the gateway was refused"),
     }
 }
 
-async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, stay: Stay, mut stop: Stop) {
+async fn answer_all(
+    stream: impl AsyncRead + AsyncWrite,
+    router: Router,
+    stay: Stay,
+    mut stop: Stop,
+) {
     let header_timeout = if stay == Stay::Long { TIMEOUT } else { BRIEF_TIMEOUT };
     let mut stream = TimeoutWriter::new(stream);
     stream.set_timeout(Some(WRITE_TIMEOUT));
@@ -134,14 +142,18 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, stay: S
     let parts = connection.into_parts();
     let mut last_words = Vec::new();
     if ended.is_err_and(|error| error.is_timeout()) && !parts.read_buf.is_empty() {
-        let message = format!("the headers did not arrive within {header_timeout:?}: send the request again");
+        let message =
+            format!("the headers did not arrive within {header_timeout:?}: send the request again");
         last_words = whole_response(StatusCode::REQUEST_TIMEOUT, "timeout", &message);
     }
     _ = timeout(LINGER, close(parts.io.into_inner(), &last_words)).await;
 }
 
 /// Closing a socket with unread data resets the connection, and the client would lose the answer.
-async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]) -> std::io::Result<()> {
+async fn close(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    last_words: &[u8],
+) -> std::io::Result<()> {
     stream.write_all(last_words).await?;
     _ = stream.shutdown().await;
     copy(&mut stream.take(LINGER_BYTES_MAX), &mut sink()).await.map(drop)
@@ -151,7 +163,8 @@ async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8
 fn whole_response(status: StatusCode, code: &'static str, message: &str) -> Vec<u8> {
     let body = serde_json::json!(Problem::new(status, code, message)).to_string();
     let retry = if status.is_server_error() { "retry-after: 1\r\n" } else { "" };
-    let headers = format!("content-type: application/json\r\ncontent-length: {}\r\n{retry}", body.len());
+    let headers =
+        format!("content-type: application/json\r\ncontent-length: {}\r\n{retry}", body.len());
     format!("HTTP/1.1 {status}\r\n{headers}connection: close\r\n\r\n{body}").into()
 }
 

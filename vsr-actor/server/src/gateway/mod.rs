@@ -44,7 +44,9 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             of_cluster: |cluster| {
                 let cluster = cluster.downcast_ref::<Cluster<Actors<T, VERSION>>>();
                 ActorSystem::new(
-                    cluster.expect("a server starts only clusters of its own state machine").client(),
+                    cluster
+                        .expect("a server starts only clusters of its own state machine")
+                        .client(),
                 )
             },
         });
@@ -64,8 +66,11 @@ async fn open(
         return Err(invalid("--http-no-auth contradicts --http-tokens: remove one".into()));
     }
 
-    let tokens =
-        settings.http_tokens.map(|path| Tokens::read(path, &gateway)).transpose().map_err(invalid)?;
+    let tokens = settings
+        .http_tokens
+        .map(|path| Tokens::read(path, &gateway))
+        .transpose()
+        .map_err(invalid)?;
     let origins = origins::parse(&settings.http_cors_origin).map_err(invalid)?;
     let tls = read_tls(settings.http_tls_cert, settings.http_tls_key).map_err(invalid)?;
 
@@ -100,7 +105,10 @@ async fn open(
 
             let router = router(gateway, system, tokens, origins, is_open_to_all);
             Box::pin(async move {
-                _ = runtime.handle.spawn(connections::serve(listener, tls, router, places, stop)).await;
+                _ = runtime
+                    .handle
+                    .spawn(connections::serve(listener, tls, router, places, stop))
+                    .await;
 
                 // The future owns both, so that they also end if it is dropped.
                 drop(runtime);
@@ -123,7 +131,10 @@ fn read_tls(certificate: Option<PathBuf>, key: Option<PathBuf>) -> Result<Option
     Tls::new(files).map(Some).map_err(|error| format!("the gateway cannot use TLS: {error}"))
 }
 
-async fn bind(program: &Program, wanted: Option<&str>) -> Result<(TcpListener, SocketAddr), ServeError> {
+async fn bind(
+    program: &Program,
+    wanted: Option<&str>,
+) -> Result<(TcpListener, SocketAddr), ServeError> {
     let listen_at = |address| listen(address, "HTTP requests", "http-listen");
     match listen_at(wanted.unwrap_or(DEFAULT_ADDRESS)).await {
         // `dev` must start without flags, even if another program has the default port.

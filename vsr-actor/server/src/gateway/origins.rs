@@ -24,7 +24,11 @@ pub(super) fn guarded(router: Router, origins: Vec<HeaderValue>, is_open_to_all:
     }))
 }
 
-fn check_origin(request: &Request, origins: &[HeaderValue], is_open_to_all: bool) -> Result<(), Problem> {
+fn check_origin(
+    request: &Request,
+    origins: &[HeaderValue],
+    is_open_to_all: bool,
+) -> Result<(), Problem> {
     let headers = request.headers();
 
     // A proxy replaces the host, but the browser knows which site it has called.
@@ -61,8 +65,9 @@ pub(super) fn with_cors(router: Router, origins: Vec<HeaderValue>) -> Router {
 
 /// Parses the values of `--http-cors-origin`.
 pub(super) fn parse(texts: &[String]) -> Result<Vec<HeaderValue>, String> {
-    let invalid =
-        |text| format!("--http-cors-origin {text:?} is not one site: write it as https://shop.example");
+    let invalid = |text| {
+        format!("--http-cors-origin {text:?} is not one site: write it as https://shop.example")
+    };
     texts.iter().map(|text| normalized(text).ok_or_else(|| invalid(text))).collect()
 }
 

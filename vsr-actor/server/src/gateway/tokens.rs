@@ -67,14 +67,17 @@ impl Tokens {
 
     /// Returns whether the file has changed.
     fn reload(&self) -> Result<bool, String> {
-        let invalid = |reason| format!("cannot use the --http-tokens file {}: {reason}", self.path.display());
+        let invalid =
+            |reason| format!("cannot use the --http-tokens file {}: {reason}", self.path.display());
         let text = fs::read_to_string(&self.path).map_err(|error| invalid(error.to_string()))?;
-        if self.current.read().unwrap_or_else(PoisonError::into_inner).text.as_ref() == Some(&text) {
+        if self.current.read().unwrap_or_else(PoisonError::into_inner).text.as_ref() == Some(&text)
+        {
             return Ok(false);
         }
 
         let grants = parse(&text, &self.gateway).map_err(invalid)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Accepted { text: Some(text), grants };
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) =
+            Accepted { text: Some(text), grants };
         Ok(true)
     }
 
@@ -149,10 +152,12 @@ fn parse(text: &str, gateway: &Gateway) -> Result<Grants, String> {
 
 impl Grant {
     fn allows(&self, access: &Access) -> bool {
-        let has_route = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &access.route));
+        let has_route =
+            |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &access.route));
         match &access.key {
             Some(key) => {
-                has_route(&self.routes) && self.key_prefixes.iter().any(|prefix| key.starts_with(prefix))
+                has_route(&self.routes)
+                    && self.key_prefixes.iter().any(|prefix| key.starts_with(prefix))
             }
             None => has_route(&self.listings),
         }
@@ -163,12 +168,15 @@ impl Grant {
             return Err(format!("its name must have 1 to {NAME_BYTES_MAX} bytes"));
         }
         if self.sha256.len() != 64 || !self.sha256.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err("sha256 must be the 64 digits that `printf %s TOKEN | sha256sum` prints".into());
+            return Err(
+                "sha256 must be the 64 digits that `printf %s TOKEN | sha256sum` prints".into()
+            );
         }
 
         if !self.routes.is_empty() && self.key_prefixes.is_empty() {
             return Err(
-                r#"it has routes but no keys: add key-prefixes, or `key-prefixes = [""]` for all"#.into()
+                r#"it has routes but no keys: add key-prefixes, or `key-prefixes = [""]` for all"#
+                    .into(),
             );
         }
         if !self.listings.is_empty() && !self.key_prefixes.iter().all(String::is_empty) {
@@ -182,7 +190,8 @@ impl Grant {
         let keyed = gateway.routes().filter_map(|(route, takes_key)| takes_key.then_some(route));
         self.warn_of_unmatched("routes", &self.routes, &Vec::from_iter(keyed));
 
-        let listings = gateway.routes().filter_map(|(route, takes_key)| (!takes_key).then_some(route));
+        let listings =
+            gateway.routes().filter_map(|(route, takes_key)| (!takes_key).then_some(route));
         self.warn_of_unmatched("listings", &self.listings, &Vec::from_iter(listings));
         Ok(())
     }
@@ -192,7 +201,10 @@ impl Grant {
         for pattern in patterns {
             if !known.iter().any(|route| matches(pattern, route)) {
                 let known = known.join(", ");
-                warn!(token = self.name, pattern, "a grant matches none of the gateway's {field}: {known}");
+                warn!(
+                    token = self.name,
+                    pattern, "a grant matches none of the gateway's {field}: {known}"
+                );
             }
         }
     }
@@ -204,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_file_from_windows_works_and_each_mistake_is_named() {
-        let entry = |name: &str| format!("[[token]]\nname = '{name}'\nsha256 = '{}'\n", "A".repeat(64));
+        let entry =
+            |name: &str| format!("[[token]]\nname = '{name}'\nsha256 = '{}'\n", "A".repeat(64));
         let parsed = |text: &str| parse(text, &Gateway::new(""));
         let saved = format!("\u{feff}{}", entry("ada").repeat(2).replace('\n', "\r\n"));
         assert_eq!(parsed(&saved).map(|grants| grants[&"a".repeat(64)].len()), Ok(2));

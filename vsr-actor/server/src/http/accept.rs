@@ -57,7 +57,10 @@ pub(crate) async fn accept_until<Kind: Copy, Serving>(
         match accepted {
             Ok((stream, _)) => {
                 is_failing = false;
-                let pool = pools.iter_mut().find(|pool| pool.has_room()).expect("only this loop adds tasks");
+                let pool = pools
+                    .iter_mut()
+                    .find(|pool| pool.has_room())
+                    .expect("only this loop adds tasks");
                 pool.tasks.spawn(serve(stream, pool.kind));
             }
             Err(error) => {
@@ -116,7 +119,11 @@ mod tests {
             assert_eq!(third.read_u8().await.ok(), Some(2));
         };
         let pools = &mut [&mut Pool::new(1, 1), &mut Pool::new(2, 1)];
-        timeout(Duration::from_secs(60), accept_until(&listener, "in a test", pools, clients, greet)).await?;
+        timeout(
+            Duration::from_secs(60),
+            accept_until(&listener, "in a test", pools, clients, greet),
+        )
+        .await?;
 
         assert!(pools.iter().all(|pool| pool.tasks.len() == 1), "the stop closes no connection");
         Ok(())

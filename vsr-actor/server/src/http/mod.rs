@@ -56,7 +56,9 @@ type ResponseFuture = Pin<Box<dyn Future<Output = Response<ResponseBody>> + Send
 pub(crate) struct Site(Arc<dyn Fn(Request<Incoming>, Caller) -> ResponseFuture + Send + Sync>);
 
 impl Site {
-    pub(crate) fn new<F>(answer: impl Fn(Request<Incoming>, Caller) -> F + Send + Sync + 'static) -> Self
+    pub(crate) fn new<F>(
+        answer: impl Fn(Request<Incoming>, Caller) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = Response<ResponseBody>> + Send + 'static,
     {
@@ -190,7 +192,10 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_closes_its_sending_side_gets_its_answer() {
         let (mut client, server) = duplex(1024);
-        client.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.expect("it has room");
+        client
+            .write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            .await
+            .expect("it has room");
         client.shutdown().await.expect("it is open");
         let site = Site::new(|_, _| async {
             // Like a probe that waits for the replica's task.
@@ -198,8 +203,12 @@ mod tests {
             full_response(StatusCode::OK, TEXT, "ok")
         });
         let timer = IdleTimer::new(CONNECTION_TIMEOUT);
-        answer_all(server, site, Caller { address: [127, 0, 0, 1].into(), is_at_own_address: true, timer })
-            .await;
+        answer_all(
+            server,
+            site,
+            Caller { address: [127, 0, 0, 1].into(), is_at_own_address: true, timer },
+        )
+        .await;
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.expect("text");
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");

@@ -25,11 +25,13 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
     const NAMES: [&str; 6] =
         ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip"];
     const PREFIXES: [&str; 3] = ["x-forwarded-", "x-original-", "x-envoy-"];
-    let is_of_proxy =
-        |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    let is_of_proxy = |name: &str| {
+        NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    };
 
     // With nothing but `proxy_pass`, nginx adds no header. Before 1.29.7, it at least uses HTTP/1.0.
-    request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
+    request.version() < Version::HTTP_11
+        || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
 
 /// Returns whether a request comes from a page of this port, or from a client that is not a browser.
@@ -42,7 +44,9 @@ pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
     match (value(headers, ORIGIN), value(headers, HOST)) {
         // Browsers never send an `Origin` header that is not text.
         (None, _) => !headers.contains_key(ORIGIN),
-        (Some(origin), Some(host)) => origin.split_once("://").is_some_and(|(_, from)| from == host),
+        (Some(origin), Some(host)) => {
+            origin.split_once("://").is_some_and(|(_, from)| from == host)
+        }
         (Some(_), None) => false,
     }
 }
@@ -67,9 +71,15 @@ mod tests {
         assert!(from("localhost:8400", Some("http://localhost:8400")));
         assert!(from("[::1]:8400", Some("http://[::1]:8400")));
         assert!(!from("127.0.0.1:8400", Some("http://evil.example")));
-        assert!(!from("127.0.0.1:8400", Some("http://127.0.0.1:9000")), "another program of this machine");
+        assert!(
+            !from("127.0.0.1:8400", Some("http://127.0.0.1:9000")),
+            "another program of this machine"
+        );
         assert!(!from("127.0.0.1:8400", Some("null")), "a page in a sandbox, or of a file");
-        assert!(!from("evil.example:8400", Some("http://evil.example:8400")), "a name that leads here");
+        assert!(
+            !from("evil.example:8400", Some("http://evil.example:8400")),
+            "a name that leads here"
+        );
         assert!(!from("evil.example:8400", None));
     }
 }

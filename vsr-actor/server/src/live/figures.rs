@@ -10,7 +10,11 @@ const SERIES_MAX: usize = 16;
 pub(super) fn read(panels: &[Panel], metrics: &str) -> Vec<PanelInfo> {
     let fill = |panel: &Panel| PanelInfo {
         title: panel.title,
-        figures: panel.figures.iter().flat_map(|(label, name)| rows(label, name, metrics)).collect(),
+        figures: panel
+            .figures
+            .iter()
+            .flat_map(|(label, name)| rows(label, name, metrics))
+            .collect(),
         warning: None,
     };
     panels.iter().map(fill).filter(|panel| !panel.figures.is_empty()).collect()
@@ -41,11 +45,20 @@ mod tests {
         let metrics = "# TYPE loans gauge\nloans{replica=\"1\",kind=\"a b\"} 4\nloans{replica=\"0\",kind=\"c\"} 3\n\
                        loans_total 9\ncents{replica=\"0\"} 1.5\n";
         let panels = [
-            Panel { title: "Bank", figures: vec![("Loans", "loans"), ("Cents", "cents"), ("Gone", "gone")] },
+            Panel {
+                title: "Bank",
+                figures: vec![("Loans", "loans"), ("Cents", "cents"), ("Gone", "gone")],
+            },
             Panel { title: "Empty", figures: vec![("Gone", "gone")] },
         ];
-        let [bank] = &read(&panels, metrics)[..] else { panic!("a panel without figures is not shown") };
-        let rows: Vec<_> = bank.figures.iter().map(|(label, value)| format!("{label}: {value}")).collect();
-        assert_eq!(rows, ["Loans (replica 0, kind c): 3", "Loans (replica 1, kind a b): 4", "Cents: 1.5"]);
+        let [bank] = &read(&panels, metrics)[..] else {
+            panic!("a panel without figures is not shown")
+        };
+        let rows: Vec<_> =
+            bank.figures.iter().map(|(label, value)| format!("{label}: {value}")).collect();
+        assert_eq!(
+            rows,
+            ["Loans (replica 0, kind c): 3", "Loans (replica 1, kind a b): 4", "Cents: 1.5"]
+        );
     }
 }

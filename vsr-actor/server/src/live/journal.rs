@@ -39,7 +39,8 @@ impl Journal {
 impl Observer for Journal {
     fn observe(&self, record: &Record<'_>) {
         let definition = record.definition();
-        let special = record.fields().skip(COMMON_FIELDS.len()).filter(|(_, value)| *value != Value::Absent);
+        let special =
+            record.fields().skip(COMMON_FIELDS.len()).filter(|(_, value)| *value != Value::Absent);
         let format_field = |(name, value): (&str, Value<'_>)| match value {
             Value::F64(seconds) => format!("{name} {seconds:.3}"),
             // After the first epoch, the raw view number is unreadable.

@@ -134,9 +134,12 @@ impl Live {
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));
             actors.sample(program, self.group()).await;
             *lock(&self.0.actor_types) = actors.types();
-            *lock(&self.0.panels) =
-                [actors.panels(program), figures::read(&program.panels, &metrics), open_ports(program)]
-                    .concat();
+            *lock(&self.0.panels) = [
+                actors.panels(program),
+                figures::read(&program.panels, &metrics),
+                open_ports(program),
+            ]
+            .concat();
             last = now;
         }
     }
@@ -145,12 +148,20 @@ impl Live {
     /// false peak.
     fn committed(&self) -> Option<u64> {
         let statuses = self.group()?.statuses();
-        statuses.iter().filter(|status| status.is_ready()).map(|status| status.protocol.commit.0).max()
+        statuses
+            .iter()
+            .filter(|status| status.is_ready())
+            .map(|status| status.protocol.commit.0)
+            .max()
     }
 
     /// Streams updates as server-sent events. Watchers are limited, so that other requests still get a
     /// connection.
-    pub(crate) fn feed(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
+    pub(crate) fn feed(
+        &self,
+        request: &Request<Incoming>,
+        caller: Caller,
+    ) -> Response<ResponseBody> {
         if *request.method() == Method::HEAD {
             return response(StatusCode::OK, EVENTS, Empty::new().map_err(|never| match never {}));
         }
@@ -165,9 +176,9 @@ impl Live {
             Err(_) => full_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 TEXT,
-                self.0
-                    .program
-                    .message("too many viewers: close a live page or `top`, or use another replica\n"),
+                self.0.program.message(
+                    "too many viewers: close a live page or `top`, or use another replica\n",
+                ),
             ),
         }
     }
@@ -180,7 +191,8 @@ impl Live {
     async fn update(&self, seen: &Cursor) -> (Update, Cursor) {
         let (seconds, seconds_seen) = self.rates(|rates| rates.since(seen.seconds));
         let (events, events_seen) = self.0.journal.since(seen.events);
-        let mut update = Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
+        let mut update =
+            Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
         update.panels = lock(&self.0.panels).clone();
         update.actor_types = lock(&self.0.actor_types).clone();
         update.program = self.0.program.name.into();
@@ -207,8 +219,10 @@ impl Live {
                     fault.clone_into(&mut replica.state);
                 }
                 let broken = peers.iter().find(|peer| peer.id == id && !is_connected(peer));
-                replica.unready =
-                    replica.unready.take().or_else(|| Some(broken?.last_error.as_ref()?.to_string()));
+                replica.unready = replica
+                    .unready
+                    .take()
+                    .or_else(|| Some(broken?.last_error.as_ref()?.to_string()));
             }
         }
         let (replicas, tolerance) = (Some(update.replicas.clone()), update.fault_tolerance.clone());

@@ -23,13 +23,20 @@ struct Buckets(Vec<(f64, u64)>);
 
 impl Rates {
     /// Records a sample for the last `elapsed`. `committed` is the group's commit number, if it is known.
-    pub(super) fn sample(&mut self, at: u64, elapsed: Duration, committed: Option<u64>, metrics: &str) {
+    pub(super) fn sample(
+        &mut self,
+        at: u64,
+        elapsed: Duration,
+        committed: Option<u64>,
+        metrics: &str,
+    ) {
         let now = Buckets::read(metrics);
         let (before, last) = mem::replace(&mut self.last, (committed, now.clone()));
         let new = now.without(&last);
         let count = committed.zip(before).map_or(0, |(now, before)| now.saturating_sub(before));
         let writes = (count as f64 / elapsed.as_secs_f64().max(0.001)).round() as u64;
-        let [median, p99] = [0.5, 0.99].map(|share| new.quantile(share).map(|seconds| seconds * 1000.0));
+        let [median, p99] =
+            [0.5, 0.99].map(|share| new.quantile(share).map(|seconds| seconds * 1000.0));
         if self.seconds.len() == SECONDS_MAX {
             self.seconds.pop_front();
             self.before += 1;
@@ -49,11 +56,14 @@ impl Buckets {
     fn read(metrics: &str) -> Self {
         let mut all = Self::default();
         for line in metrics.lines().filter_map(|line| line.strip_prefix(HISTOGRAM)) {
-            let bound =
-                line.split_once("le=\"").and_then(|(_, rest)| rest.split_once('"')).map(|(bound, _)| bound);
+            let bound = line
+                .split_once("le=\"")
+                .and_then(|(_, rest)| rest.split_once('"'))
+                .map(|(bound, _)| bound);
             let count = line.rsplit_once(' ').and_then(|(_, count)| count.parse().ok());
             // Rust reads the bound "+Inf", too.
-            let (Some(bound), Some(count)) = (bound.and_then(|bound| bound.parse::<f64>().ok()), count)
+            let (Some(bound), Some(count)) =
+                (bound.and_then(|bound| bound.parse::<f64>().ok()), count)
             else {
                 continue;
             };
@@ -68,9 +78,15 @@ impl Buckets {
 
     /// Returns the counts added since `before`.
     fn without(&self, before: &Self) -> Self {
-        let known =
-            |bound: f64| before.0.iter().find(|(known, _)| *known == bound).map_or(0, |(_, count)| *count);
-        Self(self.0.iter().map(|(bound, count)| (*bound, count.saturating_sub(known(*bound)))).collect())
+        let known = |bound: f64| {
+            before.0.iter().find(|(known, _)| *known == bound).map_or(0, |(_, count)| *count)
+        };
+        Self(
+            self.0
+                .iter()
+                .map(|(bound, count)| (*bound, count.saturating_sub(known(*bound))))
+                .collect(),
+        )
     }
 
     fn count(&self) -> u64 {
@@ -99,8 +115,9 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn metrics(replicas: &[[u64; 3]]) -> String {
-        let mut text =
-            String::from("# TYPE vsr_request_duration_seconds histogram\nvsr_up{replica=\"0\"} 1\n");
+        let mut text = String::from(
+            "# TYPE vsr_request_duration_seconds histogram\nvsr_up{replica=\"0\"} 1\n",
+        );
         for (id, [fast, slow, all]) in replicas.iter().enumerate() {
             for (bound, count) in [("0.001", fast), ("0.01", slow), ("+Inf", all)] {
                 text += &format!(

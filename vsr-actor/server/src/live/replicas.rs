@@ -10,7 +10,8 @@ use vsr_actor::Status;
 /// Returns a row for each member, each replica that asks to join, and each other local replica. `statuses`
 /// are those of the replicas in this process.
 pub(super) fn replicas(members: &[MemberLine], statuses: &[Status]) -> Vec<ReplicaInfo> {
-    let status_of = |id: u64| statuses.iter().find(|status| u64::from(status.protocol.replica.0) == id);
+    let status_of =
+        |id: u64| statuses.iter().find(|status| u64::from(status.protocol.replica.0) == id);
     let mut replicas: Vec<_> = members
         .iter()
         .map(|member| match status_of(member.id) {
@@ -29,13 +30,19 @@ pub(super) fn replicas(members: &[MemberLine], statuses: &[Status]) -> Vec<Repli
 }
 
 /// Describes a replica of this process from its status.
-fn here(status: &Status, member: Option<&MemberLine>, members: &[MemberLine], all: &[Status]) -> ReplicaInfo {
+fn here(
+    status: &Status,
+    member: Option<&MemberLine>,
+    members: &[MemberLine],
+    all: &[Status],
+) -> ReplicaInfo {
     let (protocol, runs) = (&status.protocol, status.health.is_running());
     let furthest = all.iter().map(|status| status.protocol.op.0).max().unwrap_or_default();
     // A replica that asks to join has no position in the peer bitmap yet.
     let inside = members.iter().filter(|other| other.role != "outside").enumerate();
     let hears = inside.filter(|(place, _)| protocol.peers >> place & 1 == 1);
-    let hears = hears.map(|(_, other)| other.id).filter(|other| *other != u64::from(protocol.replica.0));
+    let hears =
+        hears.map(|(_, other)| other.id).filter(|other| *other != u64::from(protocol.replica.0));
     ReplicaInfo {
         id: protocol.replica.0.into(),
         role: member.map_or("outside", |member| member.role).to_owned(),
@@ -57,7 +64,9 @@ fn here(status: &Status, member: Option<&MemberLine>, members: &[MemberLine], al
 /// Describes a replica of another process, as `own` sees it. A reachable replica is in the same view, or its
 /// messages would be rejected.
 fn elsewhere(member: &MemberLine, own: Option<&Status>) -> ReplicaInfo {
-    let own = own.filter(|status| member.heard && status.health.is_running()).map(|status| &status.protocol);
+    let own = own
+        .filter(|status| member.heard && status.health.is_running())
+        .map(|status| &status.protocol);
     ReplicaInfo {
         id: member.id,
         role: member.role.to_owned(),

@@ -81,8 +81,9 @@ impl From<FaultTolerance> for Tolerance {
             _ => format!("{failures} more failures"),
         };
         let voters = unreachable.iter().map(|id| format!("{id} is unreachable"));
-        let links =
-            missing_links.iter().map(|(one, other)| format!("{one} and {other} cannot reach each other"));
+        let links = missing_links
+            .iter()
+            .map(|(one, other)| format!("{one} and {other} cannot reach each other"));
         let causes = voters.chain(links).collect::<Vec<_>>().join("; ");
         let colon = if causes.is_empty() { "" } else { ": " };
         Self { failures, summary: format!("the group survives {survived}{colon}{causes}") }

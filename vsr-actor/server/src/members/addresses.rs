@@ -40,11 +40,14 @@ impl Locator {
         now: &Membership,
     ) -> Result<Addresses, String> {
         let missing = now.everybody().filter(|it| stored_address(now, it.id).is_none());
-        let mut found: Addresses =
-            missing.filter_map(|it| Some((it.id, self.candidates(now, it.id).into_iter().next()?))).collect();
+        let mut found: Addresses = missing
+            .filter_map(|it| Some((it.id, self.candidates(now, it.id).into_iter().next()?)))
+            .collect();
         let is_voter = |id| now.members.iter().any(|it| it.id == id);
         let new_voter = match change {
-            MemberChange::Add { id, address } | MemberChange::Move { id, address } if !address.is_empty() => {
+            MemberChange::Add { id, address } | MemberChange::Move { id, address }
+                if !address.is_empty() =>
+            {
                 self.check(ReplicaId(*id), address).await?;
                 None
             }
@@ -64,11 +67,13 @@ impl Locator {
     /// Where a replica may listen. Names that an operator gave come first, because they outlast an IP
     /// address.
     fn candidates(&self, now: &Membership, id: ReplicaId) -> Vec<String> {
-        let peer = self.tcp.as_ref().and_then(|tcp| tcp.peers().into_iter().find(|peer| peer.id == id));
+        let peer =
+            self.tcp.as_ref().and_then(|tcp| tcp.peers().into_iter().find(|peer| peer.id == id));
         let announced = peer.and_then(|peer| peer.listens_at).map(|address| address.to_string());
         let known = [stored_address(now, id), self.configured.get(&id).cloned(), announced];
         // A joiner's own entry is its `--listen`, which is often a wildcard that no other machine can dial.
-        let can_be_dialled = |it: &String| !it.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
+        let can_be_dialled =
+            |it: &String| !it.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
         let mut candidates: Vec<_> = known.into_iter().flatten().filter(can_be_dialled).collect();
         candidates.dedup();
         candidates
@@ -86,8 +91,9 @@ impl Locator {
                 }
             }
             if Instant::now() >= deadline {
-                let reason =
-                    reason.unwrap_or_else(|| format!("no address is known for {id}: start it with --join"));
+                let reason = reason.unwrap_or_else(|| {
+                    format!("no address is known for {id}: start it with --join")
+                });
                 let command = if now.everybody().any(|it| it.id == id) { "move" } else { "add" };
                 return Err(format!(
                     "{reason}. If it is running, give its address with `members {command} {} HOST:PORT`, and \
@@ -110,11 +116,16 @@ impl Locator {
         }
         match identify_for(address, &asks_as).await {
             Ok((cluster, found)) if cluster != asks_as.cluster && self.tcp.is_some() => {
-                Err(format!("{found} of {cluster} listens at {address}, not {id} of {}", asks_as.cluster))
+                Err(format!(
+                    "{found} of {cluster} listens at {address}, not {id} of {}",
+                    asks_as.cluster
+                ))
             }
             Ok((_, found)) if found == id => Ok(()),
             Ok((_, found)) => Err(format!("{found} listens at {address}, not {id}")),
-            Err(error) => Err(format!("{id} does not answer at {address}: start it there first ({error})")),
+            Err(error) => {
+                Err(format!("{id} does not answer at {address}: start it there first ({error})"))
+            }
         }
     }
 }
@@ -139,6 +150,9 @@ mod tests {
             .addresses_for(&MemberChange::Remove { id: 9 }, &now)
             .await
             .expect("a removal checks no address");
-        assert_eq!(Vec::from_iter(found), [(ids[1], "db-1:7400".into()), (ids[2], "db-2:7400".into())]);
+        assert_eq!(
+            Vec::from_iter(found),
+            [(ids[1], "db-1:7400".into()), (ids[2], "db-2:7400".into())]
+        );
     }
 }

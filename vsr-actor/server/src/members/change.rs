@@ -83,8 +83,7 @@ impl FromStr for MemberChange {
             ["move", id, at] => Self::Move { id: number(id)?, address: address(at)? },
             ["lead", id] => Self::Lead { id: number(id)? },
             _ => {
-                let known =
-                    "add ID HOST:PORT, promote ID, remove ID, replace ID ID, move ID HOST:PORT or lead ID";
+                let known = "add ID HOST:PORT, promote ID, remove ID, replace ID ID, move ID HOST:PORT or lead ID";
                 return Err(format!("{UNKNOWN_CHANGE}: send {known}"));
             }
         })
@@ -112,7 +111,9 @@ pub enum MembersError {
 impl From<ChangeError> for MembersError {
     fn from(error: ChangeError) -> Self {
         match error {
-            ChangeError::NotPrimary { primary } => primary.map_or(Self::NoPrimary, Self::NotPrimary),
+            ChangeError::NotPrimary { primary } => {
+                primary.map_or(Self::NoPrimary, Self::NotPrimary)
+            }
             ChangeError::Unknown => Self::Unknown,
             other => Self::Refused(other.to_string()),
         }

@@ -41,7 +41,9 @@ impl Roster {
     #[must_use]
     pub fn at(mut self, addresses: impl IntoIterator<Item = (ReplicaId, String)>) -> Self {
         // A forced group may list members with empty addresses.
-        self.locator.configured.extend(addresses.into_iter().filter(|(_, address)| !address.is_empty()));
+        self.locator
+            .configured
+            .extend(addresses.into_iter().filter(|(_, address)| !address.is_empty()));
         self
     }
 
@@ -84,7 +86,8 @@ impl Roster {
                 .find(|(of, _)| *of == id && role != "outside")
                 .map(|(_, operations)| *operations),
         };
-        let roles = now.members.iter().map(|_| "voter").chain(now.learners.iter().map(|_| "learner"));
+        let roles =
+            now.members.iter().map(|_| "voter").chain(now.learners.iter().map(|_| "learner"));
         let inside = now.everybody().zip(roles).enumerate().map(|(place, (it, role))| {
             let is_own = it.id == replica.id();
             line(it.id, role, is_own || is_heard(place))
@@ -107,7 +110,8 @@ impl Roster {
             self.check_primary()?;
         }
         let now = self.replica.members().now;
-        let found = self.locator.addresses_for(&change, &now).await.map_err(MembersError::Refused)?;
+        let found =
+            self.locator.addresses_for(&change, &now).await.map_err(MembersError::Refused)?;
         self.execute(change, &now, found).await
     }
 
@@ -149,7 +153,8 @@ impl Roster {
         now: &Membership,
         found: Addresses,
     ) -> Result<(), MembersError> {
-        let steps = found.into_iter().fold(now.change(), |steps, (id, address)| steps.at(id, address));
+        let steps =
+            found.into_iter().fold(now.change(), |steps, (id, address)| steps.at(id, address));
         let steps = match change {
             MemberChange::Add { id, address } => {
                 self.check_addition(now, ReplicaId(id), &address).map_err(MembersError::Refused)?;
@@ -159,7 +164,8 @@ impl Roster {
             MemberChange::Remove { id } => steps.without(ReplicaId(id)),
             MemberChange::Replace { old, new } => steps.instead_of(ReplicaId(old), ReplicaId(new)),
             MemberChange::Move { id, .. } if !is_member(now, ReplicaId(id)) => {
-                let reason = format!("{} is not a member: `members list` lists the members", ReplicaId(id));
+                let reason =
+                    format!("{} is not a member: `members list` lists the members", ReplicaId(id));
                 return Err(MembersError::Refused(reason));
             }
             MemberChange::Move { id, address } => steps.at(ReplicaId(id), address),
@@ -170,7 +176,10 @@ impl Roster {
 
     fn check_addition(&self, now: &Membership, id: ReplicaId, address: &str) -> Result<(), String> {
         if address.is_empty() && !self.locator.configured.is_empty() {
-            return Err("the peer address is missing: use, for example, `members add 3 10.0.0.4:7400`".into());
+            return Err(
+                "the peer address is missing: use, for example, `members add 3 10.0.0.4:7400`"
+                    .into(),
+            );
         }
         if !is_member(now, id) {
             return Ok(());
@@ -183,7 +192,9 @@ impl Roster {
             ));
         }
         if !address.is_empty() && self.address(now, id).is_some_and(|it| it != address) {
-            return Err(format!("{id} is already a member: to change its address, use `members move`"));
+            return Err(format!(
+                "{id} is already a member: to change its address, use `members move`"
+            ));
         }
         Ok(())
     }

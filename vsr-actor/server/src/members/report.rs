@@ -35,7 +35,8 @@ impl MembersReport {
     /// Formats the report for `members list`.
     pub(crate) fn table(&self, versions: &Versions, program: &Program) -> String {
         let change = if self.settled { "" } else { ", reconfiguration in progress" };
-        let width = self.members.iter().map(|it| it.address.len()).fold("address".len(), usize::max);
+        let width =
+            self.members.iter().map(|it| it.address.len()).fold("address".len(), usize::max);
         let mut text = format!("epoch {}{change}\n", self.epoch);
         // New columns go last, because scripts may count them.
         text += &format!("id   role     state      behind   {:<width$}  offers\n", "address");
@@ -48,7 +49,8 @@ impl MembersReport {
             // A replica that waits to replace a lost disk has the id of a member, but not its binary.
             let offers = if role == "outside" { "-".to_owned() } else { versions.cell(*id) };
             let address = if address.is_empty() { "-" } else { address };
-            text += &format!("{id:<4} {role:<8} {state:<10} {behind:<8} {address:<width$}  {offers}\n");
+            text +=
+                &format!("{id:<4} {role:<8} {state:<10} {behind:<8} {address:<width$}  {offers}\n");
         }
         format!("{text}\n{}\n", versions.summary(program).join("\n"))
     }

@@ -1,7 +1,8 @@
 //! `force`: makes a replica a group of one after the majority is lost.
 
 use super::{
-    Force, OfflineError, confirm, names, print, restore::restore_from, survivors::Survivors, with_history,
+    Force, OfflineError, confirm, names, print, restore::restore_from, survivors::Survivors,
+    with_history,
 };
 use crate::{
     machine::App,
@@ -76,7 +77,8 @@ impl ForceFlags {
             return force(app, &log).await;
         }
         secrets::check(&data, security.as_ref())?;
-        let survivors = Survivors::new(&found, &flags.peer, &flags.join, self.assume_lost, security)?;
+        let survivors =
+            Survivors::new(&found, &flags.peer, &flags.join, self.assume_lost, security)?;
         if survivors.is_alone() && found.damage.is_none() {
             return Err(OfflineError::Alone { id: found.record.replica });
         }

@@ -23,7 +23,10 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     };
     line("log of view", record.log_view.to_string());
     line("last operation", format!("{} ({} was known to be committed)", op.0, commit.0));
-    line("snapshot", if snapshot.0 == 0 { "none".into() } else { format!("of operation {}", snapshot.0) });
+    line(
+        "snapshot",
+        if snapshot.0 == 0 { "none".into() } else { format!("of operation {}", snapshot.0) },
+    );
     let now = record.membership.clone().unwrap_or_default();
     if let Some(history) = now.history() {
         let origin = if history.has_predecessor() { "forced" } else { "restored or seeded" };
@@ -64,9 +67,10 @@ pub(super) fn read(log: &FileLog) -> Result<Inspection, OfflineError> {
 }
 
 fn list(membership: &Membership, members: &[Member]) -> String {
-    let one = |member: &Member| match membership.place(member.id).filter(|it| !it.replicas.is_empty()) {
-        Some(place) => format!("{} at {}", member.id, place.replicas),
-        None => member.id.to_string(),
-    };
+    let one =
+        |member: &Member| match membership.place(member.id).filter(|it| !it.replicas.is_empty()) {
+            Some(place) => format!("{} at {}", member.id, place.replicas),
+            None => member.id.to_string(),
+        };
     members.iter().map(one).collect::<Vec<_>>().join(", ")
 }

@@ -167,9 +167,9 @@ fn confirm() -> Result<(), OfflineError> {
     print("Type `yes` to continue: ");
     let mut answer = String::new();
     match io::stdin().read_line(&mut answer).map_err(OfflineError::NoAnswer)? {
-        0 => {
-            Err(OfflineError::NoAnswer(io::Error::other("standard input is closed, so nothing was changed")))
-        }
+        0 => Err(OfflineError::NoAnswer(io::Error::other(
+            "standard input is closed, so nothing was changed",
+        ))),
         _ if answer.trim() == "yes" => Ok(()),
         _ => Err(OfflineError::Declined),
     }

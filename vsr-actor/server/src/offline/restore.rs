@@ -43,12 +43,14 @@ pub(super) async fn restore_from(
     }
     let usual = cluster_of(slice::from_ref(peer));
     // The original group may still be running, so the new one needs a different cluster id.
-    let choose =
-        |original| if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual };
+    let choose = |original| {
+        if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual }
+    };
     let _spinner = progress::spinner("restoring");
     let record = app.machine.restore(&log, input_path(from), id, &choose).await?;
     let (cluster, history) = (record.cluster, with_history(&record));
-    let flag = if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
+    let flag =
+        if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
     Ok(app.program.after_new_group(format!(
         "The new group is {cluster}{history}.\n\
          - Restore on this machine only. The other replicas start on empty directories, with --join.\n\

@@ -64,11 +64,14 @@ impl Survivors {
         let record = &found.record;
         let memberships: Vec<_> =
             record.membership.iter().cloned().chain(found.later_memberships()).collect();
-        let stored = memberships.iter().flat_map(|it| &it.places).map(|(id, place)| (*id, &place.replicas));
+        let stored =
+            memberships.iter().flat_map(|it| &it.places).map(|(id, place)| (*id, &place.replicas));
         let given = peers.iter().map(|peer| (peer.id, &peer.address));
-        let known: Vec<_> = stored.chain(given).filter(|(_, address)| !address.is_empty()).collect();
+        let known: Vec<_> =
+            stored.chain(given).filter(|(_, address)| !address.is_empty()).collect();
         let mut config = TcpConfig::new(record.replica, []);
-        (config.cluster, config.group, config.security) = (record.cluster, Some(record.group), security);
+        (config.cluster, config.group, config.security) =
+            (record.cluster, Some(record.group), security);
         let own = Member { id: record.replica, incarnation: record.incarnation };
         let survivors = Self {
             is_voter: record.membership.as_ref().is_some_and(|it| it.members.contains(&own)),
@@ -103,7 +106,8 @@ impl Survivors {
             questions.spawn(async move { (probe(&address, &config).await, address) });
         }
         let answers = questions.join_all().await.into_iter();
-        let mut answers: Vec<_> = answers.map(|(found, address)| (self.classify(found), address)).collect();
+        let mut answers: Vec<_> =
+            answers.map(|(found, address)| (self.classify(found), address)).collect();
         answers.sort_by(|(_, one), (_, other)| one.cmp(other));
         for (answer, address) in &answers {
             print(&format!("{address}: {answer}\n"));
@@ -118,9 +122,14 @@ impl Survivors {
             }
             Ok(Probe { replica, is_empty: true, .. }) => Finding::Empty(replica),
             Ok(Probe { replica: id, incarnation, .. }) => {
-                let is_listed =
-                    |incarnation| self.memberships.iter().any(|it| it.lists(Member { id, incarnation }));
-                if incarnation.is_some_and(is_listed) { Finding::Member(id) } else { Finding::Unlisted(id) }
+                let is_listed = |incarnation| {
+                    self.memberships.iter().any(|it| it.lists(Member { id, incarnation }))
+                };
+                if incarnation.is_some_and(is_listed) {
+                    Finding::Member(id)
+                } else {
+                    Finding::Unlisted(id)
+                }
             }
             // Even an answer that looks like another protocol may be a TLS error of a replica.
             Err(ConnectionError::Handshake { error, .. }) => Finding::Unknown(error),
@@ -144,7 +153,8 @@ impl Survivors {
             }
         }
         let has_majority = |membership: &Membership| {
-            let is_here = |it: &&Member| members.contains(&it.id) || self.is_voter && it.id == self.config.id;
+            let is_here =
+                |it: &&Member| members.contains(&it.id) || self.is_voter && it.id == self.config.id;
             membership.members.iter().filter(is_here).count() > membership.members.len() / 2
         };
         if !members.is_empty() && self.memberships.iter().all(has_majority) {

@@ -32,7 +32,11 @@ pub fn run(
     run_boxed(program, level, Box::pin(work))
 }
 
-fn run_boxed(program: &Program, level: Level, work: Work<'_, Result<(), Box<dyn Error>>>) -> ExitCode {
+fn run_boxed(
+    program: &Program,
+    level: Level,
+    work: Work<'_, Result<(), Box<dyn Error>>>,
+) -> ExitCode {
     log_to_stderr(level.into());
     let result = Runtime::new().map_err(Into::into).and_then(|runtime| complete(runtime, work));
     result.map_or_else(|error| fail(program, &*error), |()| ExitCode::SUCCESS)
@@ -40,11 +44,19 @@ fn run_boxed(program: &Program, level: Level, work: Work<'_, Result<(), Box<dyn 
 
 /// Runs the replica that `start` starts until it fails or the process receives a stop signal, as `serve`
 /// does. `start` is given the metrics of the process.
-pub fn serve<M, F>(program: &Program, threads: NonZeroUsize, start: impl FnOnce(Metrics) -> F) -> ExitCode
+pub fn serve<M, F>(
+    program: &Program,
+    threads: NonZeroUsize,
+    start: impl FnOnce(Metrics) -> F,
+) -> ExitCode
 where
     F: Future<Output = Result<Running<M>, ServeError>>,
 {
-    serve_boxed(program, threads, Box::pin(async { Ok(start(prometheus::record()?).await?.process) }))
+    serve_boxed(
+        program,
+        threads,
+        Box::pin(async { Ok(start(prometheus::record()?).await?.process) }),
+    )
 }
 
 pub(crate) fn serve_boxed(
@@ -91,7 +103,8 @@ pub fn fail(program: &Program, error: &(dyn Error + 'static)) -> ExitCode {
 }
 
 fn explain(program: &Program, error: &(dyn Error + 'static)) -> u8 {
-    if error.is::<OptionsError>() || matches!(error.downcast_ref(), Some(OfflineError::Options(_))) {
+    if error.is::<OptionsError>() || matches!(error.downcast_ref(), Some(OfflineError::Options(_)))
+    {
         // These errors quote keys and values in backticks, which are not commands.
         eprintln!("error: {}", error_message(error));
         return WRONG_SETTINGS;
@@ -112,7 +125,9 @@ fn complete<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     result
 }
 
-async fn serve_until_signal(start: Work<'_, Result<Process, ServeError>>) -> Result<(), ServeError> {
+async fn serve_until_signal(
+    start: Work<'_, Result<Process, ServeError>>,
+) -> Result<(), ServeError> {
     let mut stop = StopSignal::new()?;
     #[cfg(unix)]
     let _hangups = signal::ignore_hangups()?;
@@ -125,7 +140,9 @@ async fn serve_until_signal(start: Work<'_, Result<Process, ServeError>>) -> Res
         error = serve.failed() => return Err(error),
         signal = stop.received() => signal?,
     }
-    info!("shutting down: refusing new connections, finishing requests, and handing over if primary");
+    info!(
+        "shutting down: refusing new connections, finishing requests, and handing over if primary"
+    );
     tokio::select! {
         ended = serve.shutdown() => ended?,
         signal = stop.received() => {

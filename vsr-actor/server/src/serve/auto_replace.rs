@@ -20,7 +20,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use vsr_actor::{
-    AddressBook as _, Config, DnsAddresses, ReplicaError, ReplicaId, Tcp, TcpConnection, vsr_core::StopReason,
+    AddressBook as _, Config, DnsAddresses, ReplicaError, ReplicaId, Tcp, TcpConnection,
+    vsr_core::StopReason,
 };
 
 /// How many heartbeat timeouts the conditions must hold. The protocol forgets a request to join after as
@@ -56,7 +57,12 @@ struct Applicant {
 }
 
 /// Admits the replacements of members whenever this replica is the primary. Runs until dropped.
-pub(super) async fn admit_replacements(program: Program, roster: Roster, tcp: Arc<Tcp>, config: Config) {
+pub(super) async fn admit_replacements(
+    program: Program,
+    roster: Roster,
+    tcp: Arc<Tcp>,
+    config: Config,
+) {
     let mut applicants = BTreeMap::<ReplicaId, Applicant>::new();
     loop {
         sleep(config.heartbeat_interval).await;
@@ -79,7 +85,9 @@ pub(super) async fn admit_replacements(program: Program, roster: Roster, tcp: Ar
             };
             applicant.eligible_since = None;
             match outcome {
-                Ok(()) => info!("--auto-replace: {id} has taken its old place with an empty directory"),
+                Ok(()) => {
+                    info!("--auto-replace: {id} has taken its old place with an empty directory")
+                }
                 Err(reason) if reason != applicant.logged => {
                     warn!("--auto-replace does not admit {id} yet: {}", program.message(&reason));
                     applicant.logged = reason;
@@ -94,23 +102,36 @@ pub(super) async fn admit_replacements(program: Program, roster: Roster, tcp: Ar
 async fn check(roster: &Roster, tcp: &Tcp, id: ReplicaId) -> Result<(), String> {
     let now = roster.replica.members().now;
     let Some(place) = now.everybody().position(|member| member.id == id) else {
-        return Err("it is not a member, so it has no place to take: add it with `members add`".into());
+        return Err(
+            "it is not a member, so it has no place to take: add it with `members add`".into()
+        );
     };
     if roster.replica.status().protocol.peers >> place & 1 == 1 {
-        return Err("the member with this id still answers: if two processes have the id, stop one".into());
+        return Err(
+            "the member with this id still answers: if two processes have the id, stop one".into(),
+        );
     }
     let by_hand = format!("if the member's disk is lost, run `members replace {0} {0}`", id.0);
-    let address = roster.address(&now, id).ok_or(format!("the member's address is unknown; {by_hand}"))?;
+    let address =
+        roster.address(&now, id).ok_or(format!("the member's address is unknown; {by_hand}"))?;
     // Two processes cannot listen at one address, so this rules out a member that is only slow or restarting.
-    let resolved = timeout(LOOKUP_TIMEOUT, DnsAddresses::new([(id, address.clone())]).address(id)).await;
-    let resolved = resolved.ok().and_then(Result::ok).ok_or(format!("{address} cannot be resolved"))?;
+    let resolved =
+        timeout(LOOKUP_TIMEOUT, DnsAddresses::new([(id, address.clone())]).address(id)).await;
+    let resolved =
+        resolved.ok().and_then(Result::ok).ok_or(format!("{address} cannot be resolved"))?;
     let peer = tcp.peers().into_iter().find(|peer| peer.id == id);
     let peer = peer.filter(|peer| matches!(peer.connection, TcpConnection::Connected { .. }));
     match peer.and_then(|peer| peer.listens_at) {
-        Some(at) if resolved.iter().any(|it| it.port() == at.port() && it.ip() == at.ip().to_canonical()) => {
+        Some(at)
+            if resolved
+                .iter()
+                .any(|it| it.port() == at.port() && it.ip() == at.ip().to_canonical()) =>
+        {
             Ok(())
         }
-        Some(at) => Err(format!("it listens at {at}, but the member's address is {address}; {by_hand}")),
+        Some(at) => {
+            Err(format!("it listens at {at}, but the member's address is {address}; {by_hand}"))
+        }
         None => Err("it is not connected".into()),
     }
 }

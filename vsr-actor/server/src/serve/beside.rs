@@ -7,7 +7,11 @@ use tokio::task::JoinSet;
 ///
 /// # Errors
 /// Returns the message of a task that panicked.
-pub(crate) async fn run_tasks(app: &App, replica: &AnyReplica, stop_effects: Stop) -> Result<(), String> {
+pub(crate) async fn run_tasks(
+    app: &App,
+    replica: &AnyReplica,
+    stop_effects: Stop,
+) -> Result<(), String> {
     let mut tasks: JoinSet<()> = app.tasks.iter().map(|task| task(replica)).collect();
     // Without effects, this drops the receiver, for which a shutdown waits.
     tasks.extend(app.effects.as_ref().map(move |effects| effects.start(replica, stop_effects)));

@@ -51,10 +51,13 @@ fn check_members(
     let names_others =
         options.peers.len() > 1 || options.join.iter().any(|address| *address != options.listen);
     let own = options.peers.iter().find(|peer| peer.id == options.id);
-    if let Some(own) = own.filter(|_| names_others && !record.is_removed() && is_freshly_restored(membership))
+    if let Some(own) =
+        own.filter(|_| names_others && !record.is_removed() && is_freshly_restored(membership))
     {
-        let error =
-            DirectoryError::Restored { path: options.data.clone(), flags: flags_alone(own, record.cluster) };
+        let error = DirectoryError::Restored {
+            path: options.data.clone(),
+            flags: flags_alone(own, record.cluster),
+        };
         // A group that an earlier release restored may be in service with these flags, and an upgrade must
         // not stop it.
         let has_started_so = membership.history().is_none()
@@ -70,7 +73,9 @@ fn check_members(
 /// Returns whether the members have not changed since a restore. A force and every change store addresses; a
 /// restore stores none.
 fn is_freshly_restored(membership: &Membership) -> bool {
-    membership.epoch > EpochNumber(0) && membership.everybody().count() == 1 && membership.places.is_empty()
+    membership.epoch > EpochNumber(0)
+        && membership.everybody().count() == 1
+        && membership.places.is_empty()
 }
 
 fn flags_alone(own: &Peer, cluster: ClusterId) -> String {
@@ -83,11 +88,18 @@ fn flags_alone(own: &Peer, cluster: ClusterId) -> String {
 
 /// Refuses a directory that was prepared for another cluster. With `--join`, call it once the cluster is
 /// known.
-pub(super) fn check_cluster(options: &Options, record: Option<&Record>) -> Result<(), DirectoryError> {
+pub(super) fn check_cluster(
+    options: &Options,
+    record: Option<&Record>,
+) -> Result<(), DirectoryError> {
     let wanted = options.config.cluster;
     match record {
         Some(Record { membership: None, cluster: found, .. }) if *found != wanted => {
-            Err(DirectoryError::PreparedForOtherCluster { path: options.data.clone(), found: *found, wanted })
+            Err(DirectoryError::PreparedForOtherCluster {
+                path: options.data.clone(),
+                found: *found,
+                wanted,
+            })
         }
         _ => Ok(()),
     }
@@ -103,7 +115,8 @@ mod tests {
     fn a_group_that_an_earlier_release_restored_keeps_its_flags() {
         let (replica, incarnation, view) = (ReplicaId(0), Incarnation(1), ViewNumber(0));
         let members = vec![Member { id: replica, incarnation }];
-        let membership = Membership { epoch: EpochNumber(1 << 16), members, ..Membership::default() };
+        let membership =
+            Membership { epoch: EpochNumber(1 << 16), members, ..Membership::default() };
         let record = Record {
             cluster: ClusterId(7),
             group: GroupId(0),
@@ -117,8 +130,13 @@ mod tests {
         };
         let start = |cluster_id| {
             let peer = ["0=a:1", "1=b:1"].map(|peer| peer.parse().expect("a peer")).into();
-            let flags =
-                Settings { id: Some(0), peer, data: Some("d".into()), cluster_id, ..Settings::default() };
+            let flags = Settings {
+                id: Some(0),
+                peer,
+                data: Some("d".into()),
+                cluster_id,
+                ..Settings::default()
+            };
             check_members(
                 &Program::new("bank"),
                 &flags.options(Default::default()).expect("complete"),
@@ -128,6 +146,8 @@ mod tests {
             .map_err(|it| it.to_string())
         };
         assert_eq!(start(Some(7)), Ok(()));
-        assert!(start(None).is_err_and(|error| error.contains("only `--peer 0=a:1 --cluster-id 7`")));
+        assert!(
+            start(None).is_err_and(|error| error.contains("only `--peer 0=a:1 --cluster-id 7`"))
+        );
     }
 }

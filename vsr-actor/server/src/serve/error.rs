@@ -87,11 +87,12 @@ impl ServeError {
                     "if this is the right directory, and it was restored or only the addresses of peers have changed: give --cluster-id {id}"
                 ))
             }
-            Self::Replica(ReplicaError::Fenced(StopReason::LimitsDiffer { theirs, ours, .. })) => {
+            Self::Replica(ReplicaError::Fenced(StopReason::LimitsDiffer {
+                theirs, ours, ..
+            })) => {
                 let mut others = *theirs;
                 others.lease_ms = ours.lease_ms;
-                let advice =
-                    "settings without a flag are built into the binary: run the same version everywhere";
+                let advice = "settings without a flag are built into the binary: run the same version everywhere";
                 (others != *ours).then(|| advice.to_owned())
             }
             _ => None,
@@ -123,14 +124,17 @@ impl ServeError {
                     _ => MAY_BE_TRIED_AGAIN,
                 }
             }
-            Self::Replica(ReplicaError::Storage(error)) if !error.needs_a_person() => MAY_BE_TRIED_AGAIN,
-            Self::Replica(ReplicaError::Aborted | ReplicaError::Handlers { .. }) | Self::Task(_) => {
+            Self::Replica(ReplicaError::Storage(error)) if !error.needs_a_person() => {
                 MAY_BE_TRIED_AGAIN
             }
+            Self::Replica(ReplicaError::Aborted | ReplicaError::Handlers { .. })
+            | Self::Task(_) => MAY_BE_TRIED_AGAIN,
             // An operator or the application asked for this, so it is not a failure.
             Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) | Self::Stopped => 0,
             Self::Replica(_) | Self::Directory(_) => NEEDS_A_PERSON,
-            Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => MAY_BE_TRIED_AGAIN,
+            Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => {
+                MAY_BE_TRIED_AGAIN
+            }
         }
     }
 }
@@ -241,8 +245,18 @@ mod tests {
             (ServeError::Threads(io::ErrorKind::WouldBlock.into()), 1),
             (replica(StorageError::new("a flush failed").into()), 1),
             (replica(ReplicaError::Aborted), 1),
-            (replica(StopReason::Removed { replica: ReplicaId(1), epoch: EpochNumber(2) }.into()), 0),
-            (replica(StartError::Removed { replica: ReplicaId(1), epoch: EpochNumber(2) }.into()), 78),
+            (
+                replica(
+                    StopReason::Removed { replica: ReplicaId(1), epoch: EpochNumber(2) }.into(),
+                ),
+                0,
+            ),
+            (
+                replica(
+                    StartError::Removed { replica: ReplicaId(1), epoch: EpochNumber(2) }.into(),
+                ),
+                78,
+            ),
             (listen(io::ErrorKind::PermissionDenied), 78),
             (replica(StorageError::new("the record is damaged").for_a_person().into()), 78),
             (replica(StartError::OtherMembers.into()), 78),

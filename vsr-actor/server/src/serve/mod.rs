@@ -28,8 +28,8 @@ use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::interval};
 use tracing::warn;
 use vsr_actor::{
-    ClientListener, ClientSecurity, DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError, Tcp,
-    observe::prometheus::Metrics,
+    ClientListener, ClientSecurity, DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError,
+    Tcp, observe::prometheus::Metrics,
 };
 
 /// How often the transport is checked for refused connections.
@@ -76,44 +76,59 @@ async fn start_process(
         );
     }
     let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
-    let tcp = Arc::new(Tcp::listen(peers, options.tcp(options.peers.iter().map(|peer| peer.id)), book)?);
+    let tcp =
+        Arc::new(Tcp::listen(peers, options.tcp(options.peers.iter().map(|peer| peer.id)), book)?);
     let state = Arc::new(ProcessState::new(&app.program, &options, Some(tcp.clone())));
     let journal = Journal::default();
 
     let mut shown = app.program.clone();
     let asks_for_certificates = options.tls.as_ref().is_some_and(|tls| tls.asks_for_certificates());
-    shown
-        .open_ports
-        .extend((options.admin_token.is_none() && !asks_for_certificates).then_some(NO_ADMIN_TOKEN));
+    shown.open_ports.extend(
+        (options.admin_token.is_none() && !asks_for_certificates).then_some(NO_ADMIN_TOKEN),
+    );
     shown.open_ports.iter().for_each(|warning| warn!("{warning}"));
     let live = Live::new(shown, journal.clone(), metrics.clone(), Some(tcp.clone()));
     let mut background = JoinSet::new();
     background.spawn(live.clone().keep_up());
-    background.spawn(Admin::new(app.clone(), &options, state.clone(), live.clone(), metrics).serve(admin));
+    background.spawn(
+        Admin::new(app.clone(), &options, state.clone(), live.clone(), metrics).serve(admin),
+    );
     if let Some(tls) = options.tls.clone() {
         background.spawn(tls.keep_renewed(app.program.prefix(), options.id));
     }
     background.spawn(log_refusals(tcp.clone()));
-    let launcher = Launcher { app: &app, options: &options, tcp: &tcp, state: &state, live, journal };
+    let launcher =
+        Launcher { app: &app, options: &options, tcp: &tcp, state: &state, live, journal };
     let roster = launcher.start(record.is_some_and(|record| record.membership.is_some())).await?;
-    let clients =
-        clients.map(|(listener, _)| serve_clients(&app, &options, &roster.replica, listener)).transpose()?;
+    let clients = clients
+        .map(|(listener, _)| serve_clients(&app, &options, &roster.replica, listener))
+        .transpose()?;
     if options.lead {
         background.spawn(preferred::lead_when_ready(roster.replica.clone()));
     }
     if options.auto_replace {
         let (program, config) = (app.program.clone(), options.config.clone());
-        background.spawn(auto_replace::admit_replacements(program, roster.clone(), tcp.clone(), config));
+        background.spawn(auto_replace::admit_replacements(
+            program,
+            roster.clone(),
+            tcp.clone(),
+            config,
+        ));
     }
     let ((report, task_failure), replica) = (watch::channel(None), roster.replica.clone());
     let (stop_effects, stop) = watch::channel(false);
-    background
-        .spawn(async move { _ = report.send_replace(beside::run_tasks(&app, &replica, stop).await.err()) });
+    background.spawn(async move {
+        _ = report.send_replace(beside::run_tasks(&app, &replica, stop).await.err())
+    });
     Ok(Process {
         roster,
         state,
         tcp,
-        addresses: clients_at.map(|at| ("clients", at)).into_iter().chain([("peers", peers_at)]).collect(),
+        addresses: clients_at
+            .map(|at| ("clients", at))
+            .into_iter()
+            .chain([("peers", peers_at)])
+            .collect(),
         clients,
         admin: admin_at,
         scheme: if options.tls.is_some() { "https" } else { "http" },
@@ -146,7 +161,8 @@ fn serve_clients(
         config,
     };
     let address = options.clients.clone().unwrap_or_default();
-    let failed = |error| ServeError::Listen { address, whom: "remote clients", flag: "clients", error };
+    let failed =
+        |error| ServeError::Listen { address, whom: "remote clients", flag: "clients", error };
     app.machine.serve_clients(launch).map_err(failed)
 }
 
@@ -157,10 +173,13 @@ pub(crate) async fn start_with_gateway(
     metrics: Metrics,
     settings: GatewaySettings,
 ) -> Result<Process, ServeError> {
-    let Some(gateway) = app.gateway.clone() else { return start(app, options, Some(metrics)).await };
+    let Some(gateway) = app.gateway.clone() else {
+        return start(app, options, Some(metrics)).await;
+    };
     let (port, id) = ((gateway.open)(&app.program, settings).await?, options.id);
     let clients = options.client_connections.map_or(app.port_config.connections_max, usize::from);
-    let [clients, places] = sockets::shared_places([clients, port.connections + port.spare_connections]);
+    let [clients, places] =
+        sockets::shared_places([clients, port.connections + port.spare_connections]);
     let places = places.saturating_sub(port.spare_connections).max(1);
     Arc::make_mut(&mut app).program.open_ports.extend(port.warning);
     options.client_connections = clients.try_into().ok();
@@ -206,7 +225,8 @@ impl Launcher<'_> {
             );
         } else if !options.no_new_group {
             let roster = self.launch(Start::Found(members)).await?;
-            if !auto_replace::finds_group(&roster.replica, options.config.heartbeat_interval).await {
+            if !auto_replace::finds_group(&roster.replica, options.config.heartbeat_interval).await
+            {
                 return Ok(roster);
             }
             marker::write(&options.data)?;
@@ -222,23 +242,29 @@ impl Launcher<'_> {
             format!("run `members replace {0} {0}` at the primary", options.id.0)
         };
         let admission = self.app.program.message(&admission);
-        warn!("the directory holds no group, so this replica asks the others to admit it: {admission}");
+        warn!(
+            "the directory holds no group, so this replica asks the others to admit it: {admission}"
+        );
         self.launch(Start::Join(others)).await
     }
 
     async fn launch(&self, group: Start) -> Result<Roster, ServeError> {
         let Options { id, config, data, durability, peers, peer_security, .. } = self.options;
         let log = FileLog::new(data).durability(durability.0);
-        let launch = Launch { id: *id, group, config: config.clone(), log, journal: self.journal.clone() };
+        let launch =
+            Launch { id: *id, group, config: config.clone(), log, journal: self.journal.clone() };
         let replica = self.app.machine.start(launch, self.tcp).await?;
         if peer_security.as_ref().is_some_and(|it| !it.is_optional()) {
-            let failed = |error| StorageError::new(format!("cannot write into {}: {error}", data.display()));
+            let failed =
+                |error| StorageError::new(format!("cannot write into {}: {error}", data.display()));
             secrets::mark(data).map_err(failed).map_err(ReplicaError::from)?;
         }
         self.state.enter(Phase::Running(replica.clone()));
-        let roster = Roster::of(replica).at(peers.iter().map(|peer| (peer.id, peer.address.clone())));
         let roster =
-            roster.asking_as(self.options.tcp(peers.iter().map(|peer| peer.id))).over(self.tcp.clone());
+            Roster::of(replica).at(peers.iter().map(|peer| (peer.id, peer.address.clone())));
+        let roster = roster
+            .asking_as(self.options.tcp(peers.iter().map(|peer| peer.id)))
+            .over(self.tcp.clone());
         self.live.show(Group::Member(Box::new(roster.clone())));
         Ok(roster)
     }
@@ -302,7 +328,10 @@ fn exposure(
 }
 
 /// Returns a warning if others than the intended clients can get at the data.
-fn client_exposure(address: Option<SocketAddr>, options: &Options) -> Option<(SocketAddr, &'static str)> {
+fn client_exposure(
+    address: Option<SocketAddr>,
+    options: &Options,
+) -> Option<(SocketAddr, &'static str)> {
     let address = address?;
     let is_admin_guarded = options.admin_token.is_some()
         || options.admin_password.is_some()

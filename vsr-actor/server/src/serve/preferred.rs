@@ -26,7 +26,9 @@ pub(super) async fn lead_when_ready(replica: AnyReplica) {
         if status.protocol.is_primary || status.readiness().is_err() {
             since = Instant::now();
         } else if since.elapsed() >= PATIENCE {
-            info!("requesting the primary role: --lead is set, and this replica has been ready for a minute");
+            info!(
+                "requesting the primary role: --lead is set, and this replica has been ready for a minute"
+            );
             // A failed handover is retried in a later round.
             let _ = replica.hand_over(replica.id()).await;
             since = Instant::now();
@@ -42,14 +44,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_preferred_replica_leads_again_a_minute_after_it_came_back() {
-        let cluster = Cluster::in_process(3, Counter::default).await.expect("a valid configuration");
+        let cluster =
+            Cluster::in_process(3, Counter::default).await.expect("a valid configuration");
         let preferred = cluster.primary().await.expect("a primary");
         cluster.crash(preferred).await.expect("it runs");
         let other = cluster.primary().await.expect("the others go on");
         assert_ne!(other, preferred);
         cluster.restart(preferred).await.expect("its storage is whole");
         let began = Instant::now();
-        let task = tokio::spawn(lead_when_ready(Arc::new(cluster.handle(preferred).expect("it runs"))));
+        let task =
+            tokio::spawn(lead_when_ready(Arc::new(cluster.handle(preferred).expect("it runs"))));
         while cluster.primary().await.expect("there is one") != preferred {
             sleep(Duration::from_secs(1)).await;
         }

@@ -123,7 +123,12 @@ impl Process {
     pub(crate) fn failed(&self) -> BoxFuture<'_, ServeError> {
         let mut task_failure = self.task_failure.clone();
         let panicked = async move {
-            match task_failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()) {
+            match task_failure
+                .wait_for(Option::is_some)
+                .await
+                .ok()
+                .and_then(|reason| reason.clone())
+            {
                 Some(reason) => reason,
                 None => pending().await,
             }

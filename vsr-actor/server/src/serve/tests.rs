@@ -17,8 +17,8 @@ use tokio::{
     task::JoinSet,
 };
 use vsr_actor::{
-    ClientSecurity, DnsAddresses, PeerSecurity, RemoteClient, ReplicaBuilder, ReplicaId, Tcp, TcpConfig,
-    doc_example::Counter,
+    ClientSecurity, DnsAddresses, PeerSecurity, RemoteClient, ReplicaBuilder, ReplicaId, Tcp,
+    TcpConfig, doc_example::Counter,
 };
 use vsr_test_support::{Directory, Disk};
 
@@ -53,8 +53,9 @@ fn each_unprotected_port_that_other_machines_can_reach_gets_a_warning() {
 
 #[test]
 fn a_client_port_without_protection_gets_a_warning_unless_it_is_local() {
-    let warning =
-        |at: &str, options: &Options| client_exposure(at.parse().ok(), options).map_or("", |it| it.1);
+    let warning = |at: &str, options: &Options| {
+        client_exposure(at.parse().ok(), options).map_or("", |it| it.1)
+    };
     let mut options = alone();
     assert_eq!([warning("127.0.0.1:1", &options), warning("off", &options)], ["", ""]);
     assert!(warning("0.0.0.0:1", &options).contains("set --client-secret-file"));
@@ -103,7 +104,8 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
     let starting = get(admin, "/readyz").await;
     assert!(starting.0 == 503 && starting.1.starts_with("starting"), "{starting:?}");
 
-    let replica = ReplicaBuilder::new(id, [id], Counter::default()).storage(disk.clone()).start().await;
+    let replica =
+        ReplicaBuilder::new(id, [id], Counter::default()).storage(disk.clone()).start().await;
     let replica = replica.expect("it is new");
     state.enter(Phase::Running(Arc::new(replica.clone())));
     let client = replica.client();
@@ -160,6 +162,10 @@ async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
     let error = running.failed().await;
     assert!(error.code() == 1 && error.to_string().contains("on purpose"), "{error}");
     running.handle().shutdown().await.expect("the replica itself is fine");
-    assert_eq!(running.failed().await.code(), 0, "a stop that the application asked for is no failure");
+    assert_eq!(
+        running.failed().await.code(),
+        0,
+        "a stop that the application asked for is no failure"
+    );
     running.shutdown().await.expect("it has stopped without an error");
 }

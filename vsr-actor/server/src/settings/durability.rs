@@ -11,7 +11,9 @@ pub struct StoredWhen(pub Durability);
 
 /// The error for an invalid value of `--durability`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a durability mode: use `sync`, `none`, or an interval such as `interval=100ms`")]
+#[error(
+    "`{text}` is not a durability mode: use `sync`, `none`, or an interval such as `interval=100ms`"
+)]
 #[non_exhaustive]
 pub struct DurabilityError {
     /// The invalid value.
@@ -44,7 +46,9 @@ impl fmt::Display for StoredWhen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Durability::Sync => f.write_str("sync"),
-            Durability::Interval(time) => write!(f, "interval={}", humantime::format_duration(time)),
+            Durability::Interval(time) => {
+                write!(f, "interval={}", humantime::format_duration(time))
+            }
             Durability::None => f.write_str("none"),
         }
     }
@@ -61,7 +65,10 @@ mod tests {
         }
         for text in ["", "Sync", "interval", "interval=", "interval=0s", "interval=fast", "100ms"] {
             let error = text.parse::<StoredWhen>().expect_err(text).to_string();
-            assert!(error.contains(&format!("`{text}`")) && error.contains("interval=100ms"), "{error}");
+            assert!(
+                error.contains(&format!("`{text}`")) && error.contains("interval=100ms"),
+                "{error}"
+            );
         }
     }
 }

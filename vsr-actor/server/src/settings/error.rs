@@ -104,7 +104,9 @@ pub enum OptionsError {
         what: &'static str,
     },
     /// The snapshot interval exceeds the capacity of the log.
-    #[error("--snapshot-interval is {value}, but must be at most {max}: the log cannot hold more operations")]
+    #[error(
+        "--snapshot-interval is {value}, but must be at most {max}: the log cannot hold more operations"
+    )]
     SnapshotInterval {
         /// The value as given.
         value: u64,

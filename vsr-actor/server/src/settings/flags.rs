@@ -187,7 +187,9 @@ impl Settings {
         }
         Self {
             id: self.id.or(lower.id.filter(|_| self.id_from_hostname != Some(true))),
-            id_from_hostname: self.id_from_hostname.or(lower.id_from_hostname.filter(|_| self.id.is_none())),
+            id_from_hostname: self
+                .id_from_hostname
+                .or(lower.id_from_hostname.filter(|_| self.id.is_none())),
             config: self.config.or(lower.config),
             peer: list(self.peer, lower.peer),
             join: list(self.join, lower.join),

@@ -24,8 +24,8 @@ impl Settings {
     /// Fails if a variable or the file has an invalid value, or if the file has an unknown key.
     pub fn load(self, program: &Program) -> Result<Self, OptionsError> {
         warn_of_unknown(program, &[flags::<Self>()]);
-        let settings =
-            self.complete(program, Self::over, |table| Self::deserialize(Deserializer::from(table)))?;
+        let settings = self
+            .complete(program, Self::over, |table| Self::deserialize(Deserializer::from(table)))?;
         settings.refuse_empty_addresses(program)?;
         Ok(settings)
     }
@@ -88,7 +88,11 @@ const EMPTY: &str = "it is empty: set a value, or remove the variable";
 ///
 /// # Errors
 /// Fails if the value and its environment variable are empty. The error names the variable.
-pub fn refuse_empty_variable(program: &Program, flag: &str, value: Option<&str>) -> Result<(), OptionsError> {
+pub fn refuse_empty_variable(
+    program: &Program,
+    flag: &str,
+    value: Option<&str>,
+) -> Result<(), OptionsError> {
     let name = program.variable(flag);
     let is_empty = |text: &str| text.trim().is_empty();
     if value.is_some_and(is_empty) && env::var(&name).is_ok_and(|text| is_empty(&text)) {
@@ -98,8 +102,10 @@ pub fn refuse_empty_variable(program: &Program, flag: &str, value: Option<&str>)
 }
 
 fn read(path: &Path) -> Result<String, OptionsError> {
-    fs::read_to_string(path)
-        .map_err(|error| OptionsError::Unreadable { path: path.into(), error: paths::explain(path, error) })
+    fs::read_to_string(path).map_err(|error| OptionsError::Unreadable {
+        path: path.into(),
+        error: paths::explain(path, error),
+    })
 }
 
 pub(super) fn flags<T: Args>() -> Command {
@@ -109,7 +115,8 @@ pub(super) fn flags<T: Args>() -> Command {
 /// Moves the keys that are flags of `T` to a new table.
 fn take_keys<'a, T: Args>(table: &mut Spanned<DeTable<'a>>) -> Spanned<DeTable<'a>> {
     let flags = flags::<T>();
-    let taken = flags.get_arguments().filter_map(|flag| table.get_mut().remove_entry(flag.get_long()?));
+    let taken =
+        flags.get_arguments().filter_map(|flag| table.get_mut().remove_entry(flag.get_long()?));
     let taken = taken.collect();
     Spanned::new(table.span(), taken)
 }
@@ -119,7 +126,9 @@ fn warn_of_unknown(program: &Program, known: &[Command]) {
     // Settings are loaded before logging is set up. The value is left out, because it may be a secret.
     for name in names.filter(|name| is_unknown(program, known, name)) {
         let help = program.message("`serve --help`");
-        eprintln!("warning: the environment variable {name} is not a setting, and is ignored: see {help}");
+        eprintln!(
+            "warning: the environment variable {name} is not a setting, and is ignored: see {help}"
+        );
     }
     let longs = known.iter().flat_map(Command::get_arguments).filter_map(Arg::get_long);
     for name in longs.map(|long| program.variable(long)) {
@@ -151,8 +160,11 @@ pub(super) fn from_variables<T: Layer>(
     for flag in flags::<T>().get_arguments() {
         let Some(long) = flag.get_long() else { continue };
         let name = program.variable(long);
-        let Some(value) = variables(&name).filter(|_| !is_of_service(&name, variables)) else { continue };
-        let invalid = |reason: &str| OptionsError::Variable { name: name.clone(), reason: reason.to_owned() };
+        let Some(value) = variables(&name).filter(|_| !is_of_service(&name, variables)) else {
+            continue;
+        };
+        let invalid =
+            |reason: &str| OptionsError::Variable { name: name.clone(), reason: reason.to_owned() };
         let value = value.to_str().ok_or_else(|| invalid("it is not UTF-8 text"))?;
         // The line is parsed after each variable, so that an error can name the variable that caused it.
         line.extend(words(flag, long, value));
@@ -169,7 +181,9 @@ pub(super) fn from_variables<T: Layer>(
 
 fn words(flag: &Arg, long: &str, value: &str) -> Vec<String> {
     match (flag.get_action(), value) {
-        (ArgAction::Append, _) => value.split(',').map(|item| format!("--{long}={}", item.trim())).collect(),
+        (ArgAction::Append, _) => {
+            value.split(',').map(|item| format!("--{long}={}", item.trim())).collect()
+        }
         (ArgAction::SetTrue, "true") => vec![format!("--{long}")],
         (ArgAction::SetTrue, "false") => Vec::new(),
         _ => vec![format!("--{long}={value}")],
@@ -182,7 +196,8 @@ fn cause(error: &clap::Error, flag: &Arg, long: &str) -> String {
         return "it conflicts with another variable: remove one of them".to_owned();
     }
     let choices = flag.get_value_parser().possible_values();
-    let choices = choices.map(|all| all.map(|it| it.get_name().to_owned()).collect::<Vec<_>>().join(" or "));
+    let choices =
+        choices.map(|all| all.map(|it| it.get_name().to_owned()).collect::<Vec<_>>().join(" or "));
     match (std::error::Error::source(error), choices) {
         (Some(cause), _) => cause.to_string(),
         (None, Some(choices)) => format!("give {choices}, or remove the variable"),

@@ -57,7 +57,8 @@ impl Settings {
     /// Validates the settings, and applies them to the application's `config`.
     pub(crate) fn options(self, mut config: Config) -> Result<Options, OptionsError> {
         let missing = |name| OptionsError::Missing { name };
-        let admin_token = self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
+        let admin_token =
+            self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
         let client_security = secrets::of_clients(&self)?;
         let id = match (self.id, self.id_from_hostname) {
@@ -99,13 +100,18 @@ impl Settings {
         config.client.deadline = self.deadline.unwrap_or(config.client.deadline);
         // Round up to milliseconds. A lease that overflows also exceeds the timeout, so validation rejects
         // it.
-        let lease = self.lease.map(|lease| lease.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX));
+        let lease =
+            self.lease.map(|lease| lease.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX));
         config.replicated.lease_ms = lease.unwrap_or(config.replicated.lease_ms);
         let limits = &mut config.limits;
-        limits.snapshot_interval_ops = self.snapshot_interval.unwrap_or(limits.snapshot_interval_ops);
+        limits.snapshot_interval_ops =
+            self.snapshot_interval.unwrap_or(limits.snapshot_interval_ops);
         let max = limits.log_ops_max.saturating_sub(limits.log_keep_ops);
         if limits.snapshot_interval_ops > max {
-            return Err(OptionsError::SnapshotInterval { value: limits.snapshot_interval_ops, max });
+            return Err(OptionsError::SnapshotInterval {
+                value: limits.snapshot_interval_ops,
+                max,
+            });
         }
         config.validate()?;
         Ok(Options {

@@ -47,7 +47,9 @@ pub(crate) fn check_data(path: &Path, replica: &FileLog) -> Result<(), OptionsEr
 /// Adds the likely cause to the error for a file that cannot be read.
 pub(super) fn explain(path: &Path, error: io::Error) -> io::Error {
     match mistake(path).filter(|_| fs::metadata(path).is_err()) {
-        Some(reason) => io::Error::new(error.kind(), format!("{error}. The path {path:?} {reason}")),
+        Some(reason) => {
+            io::Error::new(error.kind(), format!("{error}. The path {path:?} {reason}"))
+        }
         None => error,
     }
 }
@@ -56,7 +58,8 @@ pub(super) fn explain(path: &Path, error: io::Error) -> io::Error {
 mod tests {
     #[test]
     fn unusual_but_deliberate_paths_are_accepted() {
-        for path in ["/mnt/my disk/é", "./~", "/home/o'neil/db", r"C:\RUNNER~1\db", r"\\host\c$\db", "db#1"]
+        for path in
+            ["/mnt/my disk/é", "./~", "/home/o'neil/db", r"C:\RUNNER~1\db", r"\\host\c$\db", "db#1"]
         {
             assert_eq!(super::mistake(path.as_ref()), None, "{path}");
         }

@@ -72,9 +72,17 @@ mod tests {
         for text in ["0=127.0.0.1:7400", "12=db-12.example.org:1", "3=[::1]:7403"] {
             assert_eq!(text.parse::<Peer>().expect(text).to_string(), text);
         }
-        for text in
-            ["127.0.0.1:7400", "x=h:1", "-1=h:1", "0=h", "0=:7400", "0=h:0", "0=h:70000", "0=h:x", "0= h:1"]
-        {
+        for text in [
+            "127.0.0.1:7400",
+            "x=h:1",
+            "-1=h:1",
+            "0=h",
+            "0=:7400",
+            "0=h:0",
+            "0=h:70000",
+            "0=h:x",
+            "0= h:1",
+        ] {
             let error = text.parse::<Peer>().expect_err(text).to_string();
             assert!(error.contains(text) && error.contains("0=127.0.0.1:7400"), "{error}");
         }
@@ -82,8 +90,9 @@ mod tests {
 
     #[test]
     fn the_cluster_is_that_of_the_list_in_any_order() {
-        let peers =
-            |texts: &[&str]| texts.iter().map(|text| text.parse().expect(text)).collect::<Vec<Peer>>();
+        let peers = |texts: &[&str]| {
+            texts.iter().map(|text| text.parse().expect(text)).collect::<Vec<Peer>>()
+        };
         let cluster = cluster_of(&peers(&["0=a:1", "1=b:1", "2=c:1"]));
         assert_eq!(cluster, cluster_of(&peers(&["2=c:1", "0=a:1", "1=b:1"])));
         assert_ne!(cluster, cluster_of(&peers(&["0=a:1", "1=b:1", "2=c:2"])));

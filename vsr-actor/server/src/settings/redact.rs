@@ -11,7 +11,8 @@ pub(super) fn redact(mut error: Error, text: &str) -> Error {
     error.set_input(None);
     let mut message = error.to_string().trim_end().replace('\n', " ");
     if ["invalid type", "invalid value"].iter().any(|start| message.starts_with(start)) {
-        let expected = message.rsplit_once(", expected ").map_or("another value", |(_, expected)| expected);
+        let expected =
+            message.rsplit_once(", expected ").map_or("another value", |(_, expected)| expected);
         message = format!("expected {expected}");
     }
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {

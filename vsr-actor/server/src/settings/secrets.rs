@@ -30,7 +30,8 @@ pub(crate) fn of_peers(flags: &Settings) -> Result<Option<PeerSecurity>, Options
         (None, [None, None, None]) => return Ok(None),
         (Some(path), [None, None, None]) => PeerSecurity::shared_secret(read(path)?)?,
         (None, [certificate, key, authorities]) => {
-            let given = |file: &Option<PathBuf>, name| file.clone().ok_or(OptionsError::Missing { name });
+            let given =
+                |file: &Option<PathBuf>, name| file.clone().ok_or(OptionsError::Missing { name });
             PeerSecurity::certificates(CertificateFiles {
                 certificate: given(certificate, "peer-cert-file")?,
                 key: given(key, "peer-key-file")?,
@@ -40,24 +41,34 @@ pub(crate) fn of_peers(flags: &Settings) -> Result<Option<PeerSecurity>, Options
         }
         (Some(_), _) => return Err(OptionsError::TwoProofs),
     };
-    Ok(Some(if flags.peer_security_optional == Some(true) { security.optional() } else { security }))
+    Ok(Some(if flags.peer_security_optional == Some(true) {
+        security.optional()
+    } else {
+        security
+    }))
 }
 
 /// Loads the credentials of the client port.
 pub(super) fn of_clients(flags: &Settings) -> Result<Option<ClientSecurity>, OptionsError> {
-    let files =
-        [&flags.client_cert_file, &flags.client_key_file, &flags.client_ca_cert_file, &flags.client_crl_file];
+    let files = [
+        &flags.client_cert_file,
+        &flags.client_key_file,
+        &flags.client_ca_cert_file,
+        &flags.client_crl_file,
+    ];
     let security = match (&flags.client_secret_file, files) {
         (None, [None, None, None, None]) => return Ok(None),
         (Some(path), [None, None, None, None]) => {
-            let (secret, of_peers) = (read(path)?, flags.peer_secret_file.as_deref().map(read).transpose()?);
+            let (secret, of_peers) =
+                (read(path)?, flags.peer_secret_file.as_deref().map(read).transpose()?);
             if of_peers.is_some_and(|of_peers| visible(&of_peers).eq(visible(&secret))) {
                 return Err(OptionsError::SameSecret);
             }
             ClientSecurity::shared_secret(secret)
         }
         (None, [certificate, key, authorities, revoked]) => {
-            let given = |file: &Option<PathBuf>, name| file.clone().ok_or(OptionsError::Missing { name });
+            let given =
+                |file: &Option<PathBuf>, name| file.clone().ok_or(OptionsError::Missing { name });
             ClientSecurity::certificates(CertificateFiles {
                 certificate: given(certificate, "client-cert-file")?,
                 key: given(key, "client-key-file")?,
@@ -72,7 +83,11 @@ pub(super) fn of_clients(flags: &Settings) -> Result<Option<ClientSecurity>, Opt
 
 /// Returns a secret without what editors add, in which two copies of it may differ.
 fn visible(secret: &[u8]) -> impl Iterator<Item = &u8> {
-    secret.strip_prefix("\u{feff}".as_bytes()).unwrap_or(secret).iter().filter(|it| !it.is_ascii_whitespace())
+    secret
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(secret)
+        .iter()
+        .filter(|it| !it.is_ascii_whitespace())
 }
 
 /// Loads the TLS files of the admin port.
@@ -114,8 +129,9 @@ const NOT_UTF8: &str = "it is not UTF-8 text: save it as UTF-8";
 pub fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
     let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).ok_or(NOT_UTF8)?;
     let text = without_editor_marks(text);
-    let is_invisible =
-        |it: char| it.is_control() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    let is_invisible = |it: char| {
+        it.is_control() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+    };
     if text.is_empty() {
         Err(EMPTY)
     } else if text.contains(['\r', '\n']) {
@@ -130,8 +146,10 @@ pub fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, OptionsError> {
-    fs::read(path)
-        .map_err(|error| OptionsError::Secret { path: path.into(), error: paths::explain(path, error) })
+    fs::read(path).map_err(|error| OptionsError::Secret {
+        path: path.into(),
+        error: paths::explain(path, error),
+    })
 }
 
 /// Refuses to start a secured replica without credentials, so that a forgotten flag cannot open its port.

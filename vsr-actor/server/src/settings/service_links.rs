@@ -12,11 +12,14 @@ pub(super) fn is_of_service(name: &str, variables: Variables<'_>) -> bool {
     let text = |name: &str| variables(name)?.into_string().ok();
     let link = |name: &str| {
         let url = text(name)?;
-        let address = ["tcp://", "udp://", "sctp://"].iter().find_map(|scheme| url.strip_prefix(scheme))?;
+        let address =
+            ["tcp://", "udp://", "sctp://"].iter().find_map(|scheme| url.strip_prefix(scheme))?;
         address.parse::<SocketAddr>().ok().filter(|address| !address.ip().is_unspecified())
     };
     let link_at = |service: &str, port: &str| {
-        ["TCP", "UDP", "SCTP"].iter().find_map(|protocol| link(&format!("{service}_PORT_{port}_{protocol}")))
+        ["TCP", "UDP", "SCTP"]
+            .iter()
+            .find_map(|protocol| link(&format!("{service}_PORT_{port}_{protocol}")))
     };
     // The container's own variables may have overridden the first of these.
     let first_link = |service: &str| {

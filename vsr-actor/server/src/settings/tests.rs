@@ -10,7 +10,8 @@ use std::{path::PathBuf, time::Duration};
 use vsr_actor::Config;
 
 fn flags(line: &str) -> Settings {
-    let matches = definitions::<Settings>().try_get_matches_from(line.split_whitespace()).expect(line);
+    let matches =
+        definitions::<Settings>().try_get_matches_from(line.split_whitespace()).expect(line);
     Settings::from_arg_matches(&matches).expect(line)
 }
 
@@ -32,7 +33,8 @@ fn a_flag_wins_over_the_file_and_the_peers_are_one_setting() {
 
 #[test]
 fn flags_beat_the_environment_which_beats_the_file() {
-    let environment = [("MY_BANK_ID", "1"), ("MY_BANK_PEER", "0=a:1, 1=b:1"), ("MY_BANK_LEAD", "false")];
+    let environment =
+        [("MY_BANK_ID", "1"), ("MY_BANK_PEER", "0=a:1, 1=b:1"), ("MY_BANK_LEAD", "false")];
     let in_file = file("id = 2\npeer = ['2=c:1']\nlead = true\ndeadline = '2s'");
     let all = flags("--id 0").over(variables(&environment).expect("valid")).over(in_file);
     assert_eq!(all, flags("--id 0 --peer 0=a:1 --peer 1=b:1 --lead=false --deadline 2s"));
@@ -48,8 +50,11 @@ fn every_flag_is_a_key_of_the_file_and_survives_a_merge() {
             values.iter().find_map(|it| Some((it, variables(&[(&name, it)]).ok()?))).expect(long);
         assert_eq!(given, flags(&format!("--{long}={value}")));
         assert_eq!(Settings::default().over(given.clone()), given, "{long}");
-        let forms =
-            [format!("{long} = {value}"), format!("{long} = '{value}'"), format!("{long} = ['{value}']")];
+        let forms = [
+            format!("{long} = {value}"),
+            format!("{long} = '{value}'"),
+            format!("{long} = ['{value}']"),
+        ];
         let in_file = forms.iter().find_map(|text| toml::from_str::<Settings>(text).ok());
         assert_eq!(in_file, (long != "config").then_some(given), "{long}");
     }
@@ -60,7 +65,8 @@ fn no_variable_has_a_name_that_kubernetes_gives_to_a_service() {
     for long in definitions::<Settings>().get_arguments().filter_map(|flag| flag.get_long()) {
         assert!(long.split('-').all(|word| !["port", "host", "service"].contains(&word)), "{long}");
     }
-    let injected = [("MY_BANK_PORT", "tcp://10.0.0.1:7400"), ("MY_BANK_ADMIN_PORT", "tcp://10.0.0.1:8400")];
+    let injected =
+        [("MY_BANK_PORT", "tcp://10.0.0.1:7400"), ("MY_BANK_ADMIN_PORT", "tcp://10.0.0.1:8400")];
     assert_eq!(variables(&injected), Ok(Settings::default()));
 }
 
@@ -88,7 +94,10 @@ impl Layer for Own {
 fn own(lines: &[&str]) -> Own {
     let get = |name: &str| {
         let prefix = format!("{}=", name.strip_prefix("MY_BANK_HTTP_")?);
-        lines.iter().flat_map(|line| line.split(' ')).find_map(|it| Some(it.strip_prefix(&prefix)?.into()))
+        lines
+            .iter()
+            .flat_map(|line| line.split(' '))
+            .find_map(|it| Some(it.strip_prefix(&prefix)?.into()))
     };
     from_variables(&Program::new("my-bank"), &get).expect("valid")
 }
@@ -111,7 +120,11 @@ fn the_variables_of_a_service_are_not_settings() {
     };
     assert_eq!(own(&[given, service]), expected);
     assert_eq!(own(&[given]), expected);
-    assert_eq!(own(&["NAME="]).http_name.as_deref(), Some(""), "an application may accept empty text");
+    assert_eq!(
+        own(&["NAME="]).http_name.as_deref(),
+        Some(""),
+        "an application may accept empty text"
+    );
 }
 
 #[test]
@@ -131,16 +144,23 @@ fn an_invalid_variable_is_named() {
 fn the_configuration_of_the_application_applies_unless_a_setting_is_given() {
     let mut config = Config::default();
     (config.replicated.lease_ms, config.client.deadline) = (50, Duration::from_secs(3));
-    let options = flags("--id 0 --peer 0=a:1 --data d --deadline 1s").options(config).expect("complete");
-    assert_eq!((options.config.replicated.lease_ms, options.config.client.deadline.as_secs()), (50, 1));
+    let options =
+        flags("--id 0 --peer 0=a:1 --data d --deadline 1s").options(config).expect("complete");
+    assert_eq!(
+        (options.config.replicated.lease_ms, options.config.client.deadline.as_secs()),
+        (50, 1)
+    );
     assert_eq!(options.config.cluster, cluster_of(&options.peers));
 }
 
 #[test]
 fn auto_replace_is_refused_where_it_cannot_tell_a_lost_disk_from_a_first_start() {
-    let options = |more| flags(&format!("--id 0 --data d --auto-replace {more}")).options(Config::default());
+    let options =
+        |more| flags(&format!("--id 0 --data d --auto-replace {more}")).options(Config::default());
     assert!(matches!(options("--peer 0=a:1"), Err(OptionsError::NobodyToAsk)));
-    assert!(options("--peer 0=a:1 --peer 1=b:1").is_ok() && options("--join b:1 --listen a:1").is_ok());
+    assert!(
+        options("--peer 0=a:1 --peer 1=b:1").is_ok() && options("--join b:1 --listen a:1").is_ok()
+    );
 }
 
 #[test]
@@ -174,7 +194,8 @@ fn a_mistyped_variable_is_unknown_and_those_of_others_are_not() {
     for rest in ["NO_NEW_GROUPS", "CLIENT_SECRET", "EXPORT"] {
         assert!(is_unknown(&program, &known, &format!("MY_BANK_{rest}")), "{rest}");
     }
-    for rest in ["NO_NEW_GROUP", "GREETING", "AUTH", "PORT", "ADMIN_PORT_8400_TCP", "SERVICE_HOST"] {
+    for rest in ["NO_NEW_GROUP", "GREETING", "AUTH", "PORT", "ADMIN_PORT_8400_TCP", "SERVICE_HOST"]
+    {
         assert!(!is_unknown(&program, &known, &format!("MY_BANK_{rest}")), "{rest}");
     }
     assert!(!is_unknown(&program, &known, "MY_BANKER"));
@@ -192,8 +213,11 @@ fn commas_separate_the_items_of_a_flag_and_are_refused_in_the_file() {
 #[test]
 fn two_sources_of_the_id_are_refused_in_one_layer() {
     let options = |given| flags("--peer 0=a:1 --data d").over(given).options(Config::default());
-    let environment = variables(&[("MY_BANK_ID", "0"), ("MY_BANK_ID_FROM_HOSTNAME", "true")]).expect("valid");
-    for both in [flags("--id 0 --id-from-hostname"), environment, file("id = 0\nid-from-hostname = true")] {
+    let environment =
+        variables(&[("MY_BANK_ID", "0"), ("MY_BANK_ID_FROM_HOSTNAME", "true")]).expect("valid");
+    for both in
+        [flags("--id 0 --id-from-hostname"), environment, file("id = 0\nid-from-hostname = true")]
+    {
         assert!(matches!(options(both), Err(OptionsError::TwoIds)));
     }
     assert!(options(flags("--id 0").over(file("id-from-hostname = true"))).is_ok());

@@ -107,8 +107,9 @@ impl Overrides for ActorSettings {
         self.version.apply(config);
         config.hold_deliveries = self.hold_deliveries.unwrap_or(config.hold_deliveries);
         config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
-        config.actor_memory_bytes =
-            self.actor_memory_mib.map_or(config.actor_memory_bytes, |mib| u64::from(mib.get()) << 20);
+        config.actor_memory_bytes = self
+            .actor_memory_mib
+            .map_or(config.actor_memory_bytes, |mib| u64::from(mib.get()) << 20);
         config.disk_reserve_bytes =
             self.disk_reserve_mib.map(|mib| u64::from(mib) << 20).or(config.disk_reserve_bytes);
     }
@@ -168,7 +169,8 @@ mod tests {
     fn the_hold_of_the_application_applies_unless_the_setting_is_given() {
         let mut config = Config::default();
         config.hold_version = true;
-        let holds = |upper, lower| applied::<VersionSettings>(upper, lower, config.clone()).hold_version;
+        let holds =
+            |upper, lower| applied::<VersionSettings>(upper, lower, config.clone()).hold_version;
         assert!(holds("", ""));
         assert!(!holds("", "hold-version = false"));
         assert!(holds("hold-version = true", "hold-version = false"));

@@ -64,17 +64,23 @@ impl Connector {
         stream: TcpStream,
         address: &str,
     ) -> io::Result<client::TlsStream<TcpStream>> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        self.0.connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, stream).await
+        let host =
+            address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+        self.0
+            .connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, stream)
+            .await
     }
 }
 
 /// Returns the cause in plain words if TLS has caused this error.
 pub(crate) fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
     let mut causes = successors(Some(error), |error| (*error).source());
-    let error: &Error = causes.find_map(|it| it.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())?;
+    let error: &Error =
+        causes.find_map(|it| it.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())?;
     Some(match error {
-        Error::InvalidCertificate(error) => format!("its certificate {}", pki::explain_rejection(error)),
+        Error::InvalidCertificate(error) => {
+            format!("its certificate {}", pki::explain_rejection(error))
+        }
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
             "it requires a client certificate: give --cert and --key".into()
         }

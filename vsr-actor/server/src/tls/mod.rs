@@ -135,7 +135,8 @@ impl Tls {
 
     /// Checks the files periodically and updates the metrics, until it is dropped.
     pub(crate) async fn keep_renewed(self, prefix: String, replica: ReplicaId) {
-        let [expiry, failing, renewed] = [EXPIRY, FAILING, RENEWED].map(|name| format!("{prefix}_{name}"));
+        let [expiry, failing, renewed] =
+            [EXPIRY, FAILING, RENEWED].map(|name| format!("{prefix}_{name}"));
         describe_gauge!(
             expiry.clone(),
             "Seconds until the certificate for clients expires, or the first of its CAs."
@@ -144,7 +145,10 @@ impl Tls {
             failing.clone(),
             "1 while the certificate files for clients have changed and are refused."
         );
-        describe_counter!(renewed.clone(), "Times that the certificate files for clients were reloaded.");
+        describe_counter!(
+            renewed.clone(),
+            "Times that the certificate files for clients were reloaded."
+        );
         let replica = ("replica", replica.0.to_string());
         let labels = [replica.clone()];
         let (failing, renewed) = (gauge!(failing, &labels), counter!(renewed, &labels));
@@ -162,7 +166,8 @@ impl Tls {
             }
             let loaded = self.loaded();
             for (certificate, seconds) in loaded.identity.seconds_left(loaded.trust.as_ref()) {
-                gauge!(expiry.clone(), &[replica.clone(), ("certificate", certificate.into())]).set(seconds);
+                gauge!(expiry.clone(), &[replica.clone(), ("certificate", certificate.into())])
+                    .set(seconds);
             }
             failing.set(u8::from(reloaded.is_failing));
         };
@@ -173,13 +178,20 @@ impl Tls {
     ///
     /// # Errors
     /// Fails if the handshake fails or times out.
-    pub async fn accept(&self, stream: TcpStream, answer: &[u8]) -> io::Result<server::TlsStream<TcpStream>> {
+    pub async fn accept(
+        &self,
+        stream: TcpStream,
+        answer: &[u8],
+    ) -> io::Result<server::TlsStream<TcpStream>> {
         let config = self.loaded().config.clone();
         let accepted = timeout(HANDSHAKE_TIMEOUT, async {
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {
                 refuse(stream, answer).await?;
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "the client does not use TLS"));
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the client does not use TLS",
+                ));
             }
             match TlsAcceptor::from(config).accept(stream).into_fallible().await {
                 Ok(stream) => Ok(stream),
@@ -213,8 +225,11 @@ impl Loaded {
     fn read(files: &TlsFiles) -> Result<Self, FileError> {
         let version = version(files);
         let identity = Identity::read(&files.certificate, &files.key)?;
-        let trust =
-            files.authorities.as_ref().map(|path| Trust::read(path, None, identity.chain())).transpose()?;
+        let trust = files
+            .authorities
+            .as_ref()
+            .map(|path| Trust::read(path, None, identity.chain()))
+            .transpose()?;
         Self::new(files, identity, trust, version)
     }
 
@@ -229,7 +244,9 @@ impl Loaded {
             .expect("the provider has TLS 1.3");
         let builder = match trust.as_ref().zip(files.authorities.as_ref()) {
             None => builder.with_no_client_auth(),
-            Some((trust, path)) => builder.with_client_cert_verifier(Arc::new(trust.verifier(path)?)),
+            Some((trust, path)) => {
+                builder.with_client_cert_verifier(Arc::new(trust.verifier(path)?))
+            }
         };
         let mut config = builder.with_cert_resolver(identity.resolver());
         // A resumed session skips verification, so it would outlive the certificates of both sides.
@@ -241,8 +258,12 @@ impl Loaded {
     fn renewed(&self, files: &TlsFiles) -> Result<Self, FileError> {
         let new = Self::read(files)?;
         let authorities = new.trust.as_ref().map_or(&[][..], Trust::authorities);
-        match renewal::objection(self.identity.chain(), new.identity.chain(), authorities, SystemTime::now())
-        {
+        match renewal::objection(
+            self.identity.chain(),
+            new.identity.chain(),
+            authorities,
+            SystemTime::now(),
+        ) {
             None => Ok(new),
             Some(why) => Err(FileError::new(&files.certificate, format!("the certificate {why}"))),
         }

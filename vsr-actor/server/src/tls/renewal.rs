@@ -25,7 +25,9 @@ pub(super) fn objection(
         return Some(why);
     }
     if !leaf.is_for_servers() {
-        return Some("does not allow server authentication: add serverAuth to its extendedKeyUsage".into());
+        return Some(
+            "does not allow server authentication: add serverAuth to its extendedKeyUsage".into(),
+        );
     }
     if let Some(why) = new.iter().find_map(|it| it.invalid_at(now)) {
         return Some(format!("comes with a CA certificate that {why}"));
@@ -35,10 +37,12 @@ pub(super) fn objection(
         return Some("was issued by a certificate that is not a CA".into());
     }
     // If the current chain does not verify either, its algorithm is one that only the clients know.
-    let verifies = |chain: &[&Certificate]| chain.windows(2).all(|pair| pair[0].is_signed_by(pair[1]));
+    let verifies =
+        |chain: &[&Certificate]| chain.windows(2).all(|pair| pair[0].is_signed_by(pair[1]));
     if !verifies(&new) && verifies(&current) {
         return Some(
-            "has a signature that does not verify with the CA certificate that comes with it".into(),
+            "has a signature that does not verify with the CA certificate that comes with it"
+                .into(),
         );
     }
     // Clients reject an expired certificate anyway, so there is nothing left to protect.
@@ -51,24 +55,26 @@ pub(super) fn objection(
     };
     // Clients pin a self-signed certificate, so every replacement of one is a deliberate change of trust.
     let is_self_signed = old_leaf.names_as_issuer(old_leaf);
-    let change =
-        if let Some(lost) = old_leaf.names().iter().find(|old| !names.iter().any(|new| covers(new, old))) {
-            format!("lacks the name {lost}, which the current one has")
-        } else if !is_self_signed && !new.iter().any(has_known_issuer) {
-            "is issued by another CA than the current one, or lacks its intermediate CA".into()
-        } else if !leaf.has_known_algorithm(old_leaf) {
-            "is signed with an uncommon algorithm".into()
-        } else {
-            return None;
-        };
+    let change = if let Some(lost) =
+        old_leaf.names().iter().find(|old| !names.iter().any(|new| covers(new, old)))
+    {
+        format!("lacks the name {lost}, which the current one has")
+    } else if !is_self_signed && !new.iter().any(has_known_issuer) {
+        "is issued by another CA than the current one, or lacks its intermediate CA".into()
+    } else if !leaf.has_known_algorithm(old_leaf) {
+        "is signed with an uncommon algorithm".into()
+    } else {
+        return None;
+    };
     Some(format!("{change}: if that is intended, restart the replica"))
 }
 
 /// Returns the leaf and its issuers in order, without the certificates that do not belong to its chain.
 fn path(chain: &[Certificate]) -> Vec<&Certificate> {
     let mut path: Vec<_> = chain.first().into_iter().collect();
-    while let Some(issuer) =
-        path.last().and_then(|last| chain.iter().find(|it| last.names_as_issuer(it) && !path.contains(it)))
+    while let Some(issuer) = path
+        .last()
+        .and_then(|last| chain.iter().find(|it| last.names_as_issuer(it) && !path.contains(it)))
     {
         path.push(issuer);
     }

@@ -56,8 +56,11 @@ impl Files {
     }
 
     fn client(&self, identity: Option<PathBuf>) -> Connector {
-        let flags =
-            ClientTls { cacert: Some(self.directory.join("ca")), cert: identity.clone(), key: identity };
+        let flags = ClientTls {
+            cacert: Some(self.directory.join("ca")),
+            cert: identity.clone(),
+            key: identity,
+        };
         flags.connector().expect("valid").expect("with TLS")
     }
 }
@@ -85,9 +88,15 @@ async fn connect(server: &Tls, client: &Connector, host: &str) -> Result<Handsha
 async fn a_certificate_that_clients_would_reject_is_not_used() {
     let files = Files::new();
     let (server, client, root) = (files.server(false), files.client(None), &files.root);
-    let (foreign, namesake, intermediate) = (ca("foreign", None), ca("root", None), ca("sub", Some(root)));
+    let (foreign, namesake, intermediate) =
+        (ca("foreign", None), ca("root", None), ca("sub", Some(root)));
     let cases: [(&str, &Ca, Change, &str); 7] = [
-        ("db.vsr.example", root, |it| it.not_after = date_time_ymd(2020, 1, 1), "expired at 2020-01-01"),
+        (
+            "db.vsr.example",
+            root,
+            |it| it.not_after = date_time_ymd(2020, 1, 1),
+            "expired at 2020-01-01",
+        ),
         ("db.vsr.example", root, |it| it.not_before = date_time_ymd(2060, 1, 1), "not valid yet"),
         (
             "db.vsr.example",
@@ -108,10 +117,12 @@ async fn a_certificate_that_clients_would_reject_is_not_used() {
     }
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "not a CA");
-    let not_a_ca = Ca::signed_by(params, KeyPair::generate().expect("entropy"), root).expect("valid");
-    for (ca, sent, reason) in
-        [(&not_a_ca, &not_a_ca, "not a CA"), (&intermediate, &ca("sub", Some(root)), "does not verify")]
-    {
+    let not_a_ca =
+        Ca::signed_by(params, KeyPair::generate().expect("entropy"), root).expect("valid");
+    for (ca, sent, reason) in [
+        (&not_a_ca, &not_a_ca, "not a CA"),
+        (&intermediate, &ca("sub", Some(root)), "does not verify"),
+    ] {
         files.issue("server", "db.vsr.example", ca, &sent.pem(), |_| ());
         let error = server.renew().expect_err(reason).to_string();
         assert!(error.contains(reason), "{reason}: {error}");
@@ -135,8 +146,9 @@ async fn sessions_are_not_resumed() {
 async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
     let files = Files::new();
     let server = files.server(true);
-    let client = files
-        .client(Some(files.issue("client", "app", &files.root, "", |it| it.serial_number = Some(2.into()))));
+    let client = files.client(Some(
+        files.issue("client", "app", &files.root, "", |it| it.serial_number = Some(2.into())),
+    ));
     connect(&server, &client, "db.vsr.example").await.expect("not revoked yet");
     let (past, future) = (date_time_ymd(2020, 1, 1), date_time_ymd(2090, 1, 1));
     let revoked = RevokedCertParams {
@@ -153,9 +165,10 @@ async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
         revoked_certs: vec![revoked],
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    files
-        .directory
-        .write("ca", &(files.root.pem() + &crl.signed_by(&files.root).expect("valid").pem().expect("text")));
+    files.directory.write(
+        "ca",
+        &(files.root.pem() + &crl.signed_by(&files.root).expect("valid").pem().expect("text")),
+    );
     files.directory.write("server", "");
     assert!(server.renew().is_err());
     assert_eq!(
@@ -168,8 +181,8 @@ async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
 async fn a_failed_handshake_is_explained() {
     let files = Files::new();
     let server = files.server(true);
-    let expired =
-        files.issue("expired", "app", &files.root, "", |it| it.not_after = date_time_ymd(2020, 1, 1));
+    let expired = files
+        .issue("expired", "app", &files.root, "", |it| it.not_after = date_time_ymd(2020, 1, 1));
     let foreign = files.issue("foreign", "app", &ca("foreign", None), "", |_| ());
     for (identity, host, reason) in [
         (None, "127.0.0.1:1", "its certificate is not for 127.0.0.1, but for db.vsr.example"),
@@ -190,7 +203,8 @@ fn the_time_until_expiry_is_that_of_the_leaf_and_of_the_ca() {
     let left: Vec<_> = loaded.identity.seconds_left(loaded.trust.as_ref()).collect();
     let after = SystemTime::now();
     assert_eq!(left.len(), 2);
-    for ((label, seconds), (expected, year)) in left.into_iter().zip([("leaf", 2070), ("ca", 2080)]) {
+    for ((label, seconds), (expected, year)) in left.into_iter().zip([("leaf", 2070), ("ca", 2080)])
+    {
         let end = SystemTime::from(date_time_ymd(year, 1, 1));
         let [least, most] =
             [after, before].map(|now| end.duration_since(now).expect("later").as_secs() as f64);

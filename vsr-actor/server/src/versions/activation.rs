@@ -9,7 +9,8 @@ use vsr_actor::ChangeError;
 
 /// Parses a request such as `activate 2`. Returns `None` if it is another kind of request.
 pub(crate) fn parse_activation(text: &str) -> Option<Result<u32, String>> {
-    let invalid = || "the version is missing or not a number: send, for example, activate 2".to_owned();
+    let invalid =
+        || "the version is missing or not a number: send, for example, activate 2".to_owned();
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["activate", version] => Some(version.parse().map_err(|_| invalid())),
         ["activate", ..] => Some(Err(invalid())),
@@ -23,7 +24,9 @@ pub(crate) async fn activate(roster: &Roster, version: u32) -> Result<String, Me
     let now = roster.replica.members().now;
     // The library would report success in both cases, which an operator could mistake for a rollback.
     if version == now.version {
-        return Err(MembersError::Refused(format!("version {version} is already active: nothing changed")));
+        return Err(MembersError::Refused(format!(
+            "version {version} is already active: nothing changed"
+        )));
     }
     if version < now.version {
         return Err(MembersError::Refused(format!(

@@ -4,14 +4,17 @@
 
 use super::Versions;
 
-pub(crate) const ASK_THE_PRIMARY: &str = "Only the primary knows what all members offer: give its --admin.";
+pub(crate) const ASK_THE_PRIMARY: &str =
+    "Only the primary knows what all members offer: give its --admin.";
 
 /// Returns nothing unless an upgrade is in progress.
 pub(super) fn next_steps(versions: &Versions) -> Vec<String> {
     let active = versions.active;
     let mut lines = Vec::new();
     if let Some(old) = versions.names(|it| it.version.is_some_and(|version| version < active)) {
-        lines.push(format!("Upgrade {old}: a binary older than version {active} cannot run in this group."));
+        lines.push(format!(
+            "Upgrade {old}: a binary older than version {active} cannot run in this group."
+        ));
     }
     if versions.newest() > active {
         let next = next_version(versions);
@@ -39,13 +42,19 @@ fn obstacle(versions: &Versions, next: u32) -> String {
     let holding = versions.names(|it| it.heard && it.holds);
     let silent = versions.names(|it| it.votes && !it.heard);
     match (old, holding, silent) {
-        (Some(old), Some(_), _) => format!("It is waiting for {old} to be upgraded, and then for {command}."),
+        (Some(old), Some(_), _) => {
+            format!("It is waiting for {old} to be upgraded, and then for {command}.")
+        }
         (Some(old), None, _) => {
             format!("It is waiting for {old} to be upgraded, and then becomes active by itself.")
         }
-        (None, Some(holding), _) => format!("It is held by {holding}: to end the upgrade, run {command}."),
+        (None, Some(holding), _) => {
+            format!("It is held by {holding}: to end the upgrade, run {command}.")
+        }
         (None, None, Some(silent)) => {
-            format!("It is waiting for {silent} to answer. To continue without waiting, run {command}.")
+            format!(
+                "It is waiting for {silent} to answer. To continue without waiting, run {command}."
+            )
         }
         (None, None, None) => {
             "All members offer it and none holds it, so it is about to become active.".into()
@@ -68,14 +77,20 @@ mod tests {
             ("2 2 2 1ls", "about to become active"),
         ] {
             let lines = next_steps(&Versions::example(1, members));
-            assert!(lines[0].ends_with("you can still roll back to version 1."), "{members}: {lines:?}");
+            assert!(
+                lines[0].ends_with("you can still roll back to version 1."),
+                "{members}: {lines:?}"
+            );
             assert!(lines[1].contains(expected), "{members}: {lines:?}");
         }
     }
 
     #[test]
     fn a_backup_does_not_guess_what_a_version_waits_for() {
-        assert_eq!(next_steps(&Versions { is_complete: false, ..Versions::example(1, "- 2 2") }).len(), 1);
+        assert_eq!(
+            next_steps(&Versions { is_complete: false, ..Versions::example(1, "- 2 2") }).len(),
+            1
+        );
     }
 
     #[test]

@@ -10,13 +10,19 @@ pub(super) fn next_steps(versions: &Versions) -> Vec<String> {
     if versions.logs_results {
         let Some(replaying) = versions.names(|it| it.replays) else { return Vec::new() };
         return vec![
-            format!("The group has format 2, but {replaying} would still replay format 1 after a restart."),
+            format!(
+                "The group has format 2, but {replaying} would still replay format 1 after a restart."
+            ),
             "Keep the handlers unchanged until `members list` calls the upgrade done.".to_owned(),
         ];
     }
-    let state = "The group still has format 1, in which replicas replay the handlers: keep them unchanged.";
+    let state =
+        "The group still has format 1, in which replicas replay the handlers: keep them unchanged.";
     let steps: &[&str] = if versions.newest() > versions.active {
-        &[state, "It switches to format 2 with the new version, if every replica runs this library by then."]
+        &[
+            state,
+            "It switches to format 2 with the new version, if every replica runs this library by then.",
+        ]
     } else {
         &[
             state,
@@ -36,11 +42,15 @@ pub(super) fn verdict(versions: &Versions) -> Option<String> {
         return None;
     }
     if !versions.is_complete {
-        return Some("The group has format 2. Only the primary knows whether a member still replays.".into());
+        return Some(
+            "The group has format 2. Only the primary knows whether a member still replays.".into(),
+        );
     }
     // A member that was down at the switch is not listed as replaying, although it would.
     Some(match versions.names(|it| !it.heard || it.version < Some(versions.active)) {
-        Some(unknown) => format!("The group has format 2, but no report from {unknown} confirms it."),
+        Some(unknown) => {
+            format!("The group has format 2, but no report from {unknown} confirms it.")
+        }
         None => "The actors have format 2 on all members, so handlers may change.".into(),
     })
 }
@@ -55,7 +65,8 @@ mod tests {
 
     #[test]
     fn the_report_for_a_group_with_format_1_names_the_next_step() {
-        let old = |members| text(&Versions { logs_results: false, ..Versions::example(1, members) });
+        let old =
+            |members| text(&Versions { logs_results: false, ..Versions::example(1, members) });
         assert!(old("1r 1r 1r").ends_with("when that version becomes active."));
         assert!(!old("2r 2r 1r").contains("raise"), "the version has been raised");
         assert!(old("1r 1 -").ends_with("An older library still runs on R1."));

@@ -60,7 +60,8 @@ impl Versions {
                 heard: is_own || protocol.peers >> place & 1 == 1,
             }
         };
-        let mut offers: Vec<_> = members.now.everybody().map(|it| it.id).enumerate().map(offer).collect();
+        let mut offers: Vec<_> =
+            members.now.everybody().map(|it| it.id).enumerate().map(offer).collect();
         offers.sort_by_key(|offer| offer.id);
         Self {
             active: members.now.version,
@@ -72,7 +73,10 @@ impl Versions {
 
     /// Formats the offer of a member for a table.
     pub(crate) fn cell(&self, id: u64) -> String {
-        self.offers.iter().find(|offer| u64::from(offer.id.0) == id).map_or("-".to_owned(), Offer::cell)
+        self.offers
+            .iter()
+            .find(|offer| u64::from(offer.id.0) == id)
+            .map_or("-".to_owned(), Offer::cell)
     }
 
     /// Returns the lines below the table of `members list`.
@@ -94,7 +98,8 @@ impl Versions {
         if !self.is_worth_showing(program) {
             return Vec::new();
         }
-        let offers: Vec<_> = self.offers.iter().map(|it| format!("{} {}", it.id, it.cell())).collect();
+        let offers: Vec<_> =
+            self.offers.iter().map(|it| format!("{} {}", it.id, it.cell())).collect();
         let first = format!("version {} is active; offered: {}", self.active, offers.join(", "));
         [first].into_iter().chain(self.advice(program)).collect()
     }

@@ -46,17 +46,24 @@ macro_rules! connection {
     ($client:ident, $query:ident, $may_be_older:literal) => {
         #[async_trait]
         impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
-            async fn execute(&self, command: Command, message: Bytes) -> Result<ReplyBytes, ActorError> {
+            async fn execute(
+                &self,
+                command: Command,
+                message: Bytes,
+            ) -> Result<ReplyBytes, ActorError> {
                 let caller = || Caller::with(VERSION, self.active_version());
                 let first = caller();
-                let copy =
-                    ($may_be_older && first != Caller::Older).then(|| (command.clone(), message.clone()));
+                let copy = ($may_be_older && first != Caller::Older)
+                    .then(|| (command.clone(), message.clone()));
 
                 // Decoding the message here keeps one that no replica could decode out of the log.
-                let request = CheckedCommand::new(command, message, find::<T>)?.sent_by(first, find::<T>)?;
+                let request =
+                    CheckedCommand::new(command, message, find::<T>)?.sent_by(first, find::<T>)?;
                 match (self.request(request.into()).await?.0.result, copy) {
                     // The client has only now learnt of a version that may have removed a field.
-                    (Err(Failure::Unencodable { .. }), Some((command, message))) if caller() != first => {
+                    (Err(Failure::Unencodable { .. }), Some((command, message)))
+                        if caller() != first =>
+                    {
                         self.execute(command, message).await
                     }
                     (result, _) => Ok(result?),
@@ -72,7 +79,9 @@ macro_rules! connection {
             }
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
-                Self::with_deadline(self, Duration::MAX).query_once_applied(op.next(), Read::Nothing).await
+                Self::with_deadline(self, Duration::MAX)
+                    .query_once_applied(op.next(), Read::Nothing)
+                    .await
             }
 
             fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {
@@ -153,5 +162,6 @@ impl Commits {
 }
 
 pub(in crate::actors) fn wrong_answer() -> ActorError {
-    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }.into()
+    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }
+        .into()
 }

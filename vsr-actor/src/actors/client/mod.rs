@@ -8,8 +8,8 @@ use super::{
     handler::type_list::ActorTypes,
     machine::Actors,
     model::{
-        Actor, ActorError, ActorId, ActorLimits, DiskLimits, Failure, Position, Publish, command::Command,
-        limits::check_key, value::decode,
+        Actor, ActorError, ActorId, ActorLimits, DiskLimits, Failure, Position, Publish,
+        command::Command, limits::check_key, value::decode,
     },
     state::{DeadLetter, effects::PendingEffect, events::Filter},
     wire::{
@@ -79,7 +79,9 @@ impl ActorSystem {
 
     /// Creates a system for a group in other processes. `T` needs only the types that this process calls.
     #[must_use]
-    pub fn remote<T: ActorTypes, const VERSION: u32>(client: RemoteClient<Actors<T, VERSION>>) -> Self {
+    pub fn remote<T: ActorTypes, const VERSION: u32>(
+        client: RemoteClient<Actors<T, VERSION>>,
+    ) -> Self {
         Self::over(Arc::new(client))
     }
 
@@ -158,7 +160,11 @@ impl ActorSystem {
     }
 
     /// Returns an actor of any type with its timers, or `None` if it does not exist.
-    pub async fn inspect(&self, type_name: &str, key: &str) -> Result<Option<StoredActor>, ActorError> {
+    pub async fn inspect(
+        &self,
+        type_name: &str,
+        key: &str,
+    ) -> Result<Option<StoredActor>, ActorError> {
         Ok(self.read_actor(ActorId { key: key.into(), type_name: type_name.into() }).await?.0)
     }
 
@@ -193,7 +199,10 @@ impl ActorSystem {
     }
 
     /// Like [`effects`](Self::effects), for those that are failed or whose last attempt has failed.
-    pub async fn failing_effects(&self, after: Option<Position>) -> Result<Vec<PendingEffect>, ActorError> {
+    pub async fn failing_effects(
+        &self,
+        after: Option<Position>,
+    ) -> Result<Vec<PendingEffect>, ActorError> {
         read!(self, Read::FailingEffects { after }, ReadAnswer::Effects(effects) => effects)
     }
 
@@ -229,14 +238,17 @@ impl ActorSystem {
     /// Removes an effect without a message to its actor. Returns whether it was still pending. A workflow that waits
     /// for the effect becomes stuck.
     pub async fn delete_effect(&self, id: Position) -> Result<bool, ActorError> {
-        let Some(effect) = self.effects(Some(id.previous())).await?.into_iter().find(|it| it.id == id) else {
+        let Some(effect) =
+            self.effects(Some(id.previous())).await?.into_iter().find(|it| it.id == id)
+        else {
             return Ok(false);
         };
 
         let reason = "an operator has deleted its effect. Retry the workflow to run it, or cancel the workflow to give it up";
         let message = parking_message(&effect, reason).map(|message| Bytes::from_owner(message.0));
         let finish = Command::FinishEffect { id, type_name: effect.actor.type_name };
-        let count = match self.connection.execute(finish.clone(), message.unwrap_or_default()).await {
+        let count = match self.connection.execute(finish.clone(), message.unwrap_or_default()).await
+        {
             Err(ActorError::Failed(Failure::UnknownType { .. })) => self.execute(finish).await?,
             reply => decode(&reply?)?,
         };
@@ -268,7 +280,8 @@ impl ActorSystem {
     pub async fn delete_actors(&self, type_name: &str) -> Result<u64, ActorError> {
         check_key(type_name)?;
         let stats = self.stats_in_format_2("deleting actors").await?;
-        if let Some(count @ 1..) = stats.workflows.get(type_name).map(|counts| counts.unfinished()) {
+        if let Some(count @ 1..) = stats.workflows.get(type_name).map(|counts| counts.unfinished())
+        {
             return Err(Failure::UnfinishedWorkflows { count }.into());
         }
         self.execute(Command::Delete { type_name: type_name.into(), key: None }).await

@@ -60,21 +60,28 @@ impl Completions {
 }
 
 pub(super) async fn commit_batch(batch: Vec<(Worker, Message)>) -> Vec<(Worker, Ending)> {
-    let mut bytes = Vec::with_capacity(batch.iter().map(|(_, message)| message.bytes.len() + 48).sum());
+    let mut bytes =
+        Vec::with_capacity(batch.iter().map(|(_, message)| message.bytes.len() + 48).sum());
     for (worker, message) in &batch {
         let effect = &worker.job.effect;
         append(
-            &Completion { id: effect.id, type_name: &effect.actor.type_name, message: &message.bytes },
+            &Completion {
+                id: effect.id,
+                type_name: &effect.actor.type_name,
+                message: &message.bytes,
+            },
             &mut bytes,
         );
     }
     let connection = &*batch[0].0.shared.connection;
-    let committed = commit(connection, Command::FinishEffects, Message::of_library(bytes.into())).await;
+    let committed =
+        commit(connection, Command::FinishEffects, Message::of_library(bytes.into())).await;
 
     let mut ended = Vec::with_capacity(batch.len());
     for (worker, message) in batch {
         // One result may have caused the refusal of all. Committing the others twice is harmless.
-        let ending = if committed.is_ok() { None } else { Box::pin(worker.commit_alone(message)).await };
+        let ending =
+            if committed.is_ok() { None } else { Box::pin(worker.commit_alone(message)).await };
         ended.push((worker, ending));
     }
     ended

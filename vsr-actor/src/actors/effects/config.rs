@@ -161,7 +161,11 @@ impl Retry {
     /// Starts the next attempt after `delay` instead of the backoff, as for the header `Retry-After`. The delay is
     /// at most a day, and outlasts a failover. The attempt counts as failed.
     pub fn after(delay: Duration, error: impl Into<EffectError>) -> Self {
-        Self(Advised { advice: Advice::After(delay.min(DELAY_MAX)), error: error.into(), rejection: None })
+        Self(Advised {
+            advice: Advice::After(delay.min(DELAY_MAX)),
+            error: error.into(),
+            rejection: None,
+        })
     }
 
     /// [Gives the effect up](crate::actors::GaveUp) at once.
@@ -184,7 +188,8 @@ impl Retry {
 
 impl Advised {
     fn within<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
-        iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
+        iter::successors(Some(error), |&error| error.source())
+            .find_map(|error| error.downcast_ref())
     }
 }
 

@@ -86,10 +86,14 @@ where
         let effect = &job.effect.effect;
         let running = match decode_whole(effect) {
             Ok((_, Some(field))) if writer >= version => {
-                return Err(Unfinished::Unable(Failure::unknown_field::<E>(&field, writer).to_string()));
+                return Err(Unfinished::Unable(
+                    Failure::unknown_field::<E>(&field, writer).to_string(),
+                ));
             }
             Ok((effect, _)) => (self.0)(effect, attempt),
-            Err(failure) if writer > version => return Err(Unfinished::Unable(failure.to_string())),
+            Err(failure) if writer > version => {
+                return Err(Unfinished::Unable(failure.to_string()));
+            }
             Err(failure) => return Err(Unfinished::Failed(failure.into())),
         };
         let output = running.await.map_err(|error| Unfinished::Failed(error.into()))?;
@@ -101,7 +105,11 @@ where
     }
 }
 
-fn outcome<E: Effect>(effect: &PendingEffect, version: u32, result: Result<E::Output, GaveUp>) -> Outcome {
+fn outcome<E: Effect>(
+    effect: &PendingEffect,
+    version: u32,
+    result: Result<E::Output, GaveUp>,
+) -> Outcome {
     let encode = || -> Result<_, EffectError> {
         let (effect, _) = decode_written::<E>(&effect.effect, effect.writer, version)?;
         let Some(message) = effect.into_message(result) else { return Ok(None) };
@@ -109,7 +117,8 @@ fn outcome<E: Effect>(effect: &PendingEffect, version: u32, result: Result<E::Ou
         encode_checked(&message, &mut bytes)?;
         Ok(Some(bytes.into()))
     };
-    let encoded = guard::run(sites::of_effect(Code::Outcome, effect), encode).map_err(outcome_failed)?;
+    let encoded =
+        guard::run(sites::of_effect(Code::Outcome, effect), encode).map_err(outcome_failed)?;
     encoded.map_err(|error| error.to_string())
 }
 

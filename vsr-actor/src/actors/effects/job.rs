@@ -36,7 +36,8 @@ const NO_FUNCTION: &str =
 const SET_ASIDE: &str = "it is set aside, because the primary has crashed several times in a row during its attempts, \
     which may be the cause: look for a stack overflow or a lack of memory, and then retry it";
 
-const CUT_OFF: &str = "its only attempt was cut off, so it may or may not have reached its receiver";
+const CUT_OFF: &str =
+    "its only attempt was cut off, so it may or may not have reached its receiver";
 
 pub(super) struct Worker {
     pub(super) job: Arc<Job>,
@@ -77,8 +78,8 @@ impl Message {
     fn checked(outcome: Outcome, effect: &PendingEffect, find: Find) -> Result<Self, String> {
         let Some(bytes) = outcome? else { return Ok(Self::default()) };
         let decode = || Ok((find(&effect.actor.type_name)?.decode_message)(&bytes)?.introduced_in);
-        let introduced_in =
-            guarded(sites::of_effect(Code::Outcome, effect), decode).map_err(|failed| failed.reason())?;
+        let introduced_in = guarded(sites::of_effect(Code::Outcome, effect), decode)
+            .map_err(|failed| failed.reason())?;
         Ok(Self { bytes, introduced_in })
     }
 }
@@ -120,7 +121,9 @@ impl Worker {
             Work::Attempt | Work::AnnouncedAttempt => self.attempt_and_finish(abort).await,
             Work::Notify => self.notify().await,
             // The effect was only in flight beside the cause of the crashes.
-            Work::SetAside if self.guard.culprits.explains_crashes() => self.attempt_and_finish(abort).await,
+            Work::SetAside if self.guard.culprits.explains_crashes() => {
+                self.attempt_and_finish(abort).await
+            }
             Work::SetAside => self.fail(SET_ASIDE).await,
         }
     }
@@ -141,10 +144,14 @@ impl Worker {
             }
             Problem::Unable(error) => (uncounted(backoff), Duration::ZERO, error),
             Problem::Crashes => (uncounted(backoff), backoff, SET_ASIDE.into()),
-            Problem::Aborted if self.job.config.at_most_once => {
-                (Setback { attempts: attempt, delay: Duration::ZERO }, Duration::ZERO, CUT_OFF.into())
+            Problem::Aborted if self.job.config.at_most_once => (
+                Setback { attempts: attempt, delay: Duration::ZERO },
+                Duration::ZERO,
+                CUT_OFF.into(),
+            ),
+            Problem::Aborted => {
+                (uncounted(Duration::ZERO), Duration::ZERO, "the attempt was cut off".into())
             }
-            Problem::Aborted => (uncounted(Duration::ZERO), Duration::ZERO, "the attempt was cut off".into()),
         };
         self.report(setback.attempts, &error, reported).await;
         Some((setback, error))
@@ -167,7 +174,11 @@ impl Worker {
         self.conclude(attempted).await
     }
 
-    async fn attempt_until(&self, function: &Arc<dyn Function>, abort: oneshot::Receiver<()>) -> Attempted {
+    async fn attempt_until(
+        &self,
+        function: &Arc<dyn Function>,
+        abort: oneshot::Receiver<()>,
+    ) -> Attempted {
         select! {
             biased;
             attempted = self.attempt(function.clone()) => attempted,
@@ -185,15 +196,22 @@ impl Worker {
             Ok(outcome) => match self.finish(outcome).await {
                 Ok(()) => Ok(()),
                 Err(error) => {
-                    self.fail(&format!("it has succeeded, but its result cannot be committed: {error}")).await
+                    self.fail(&format!(
+                        "it has succeeded, but its result cannot be committed: {error}"
+                    ))
+                    .await
                 }
             },
-            Err(Problem::Failed(error, advice)) if self.job.is_last() || advice == Some(Advice::Never) => {
+            Err(Problem::Failed(error, advice))
+                if self.job.is_last() || advice == Some(Advice::Never) =>
+            {
                 let reason = match self.give_up(&error).await {
                     Ok(message) if message.bytes.is_empty() => error,
                     outcome => match self.finish(outcome).await {
                         Ok(()) => return Ok(()),
-                        Err(why) => format!("its actor cannot be told ({why}) that it was given up: {error}"),
+                        Err(why) => format!(
+                            "its actor cannot be told ({why}) that it was given up: {error}"
+                        ),
                     },
                 };
                 self.report(self.job.attempt, &reason, Duration::ZERO).await;
@@ -207,29 +225,36 @@ impl Worker {
     /// Returns whether the attempt may begin.
     async fn announce(&self) -> Result<bool, Problem> {
         let effect = &self.job.effect;
-        let announce = Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
-        let outdated =
-            commit(&*self.shared.connection, announce, Message::default()).await.map_err(Problem::Unable)?;
+        let announce =
+            Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
+        let outdated = commit(&*self.shared.connection, announce, Message::default())
+            .await
+            .map_err(Problem::Unable)?;
         Ok(outdated == 0)
     }
 
     async fn withdraw(&self) -> Result<(), Problem> {
         let effect = &self.job.effect;
-        let Some(message) = self.function.as_ref().and_then(|function| function.withdrawn(effect)) else {
+        let Some(message) = self.function.as_ref().and_then(|function| function.withdrawn(effect))
+        else {
             return self.notify().await;
         };
-        let finish = Command::FinishUntried { id: effect.id, type_name: effect.actor.type_name.clone() };
+        let finish =
+            Command::FinishUntried { id: effect.id, type_name: effect.actor.type_name.clone() };
         self.commit(finish, Message::of_library(message)).await.map_err(Problem::Unable)
     }
 
     async fn attempt(&self, function: Arc<dyn Function>) -> Attempted {
         // The next attempt may succeed while this one still blocks its thread.
-        let site =
-            Site { input: self.job.attempt.into(), ..sites::of_effect(Code::Effect, &self.job.effect) };
+        let site = Site {
+            input: self.job.attempt.into(),
+            ..sites::of_effect(Code::Effect, &self.job.effect)
+        };
         let limit = self.job.config.timeout;
         let ended = self.run_guarded(site, limit, self.timed_attempt(function)).await;
-        let ended =
-            ended.or_else(|stopped| self.known_success().map(|message| Some(Ok(Ok(message)))).ok_or(stopped));
+        let ended = ended.or_else(|stopped| {
+            self.known_success().map(|message| Some(Ok(Ok(message)))).ok_or(stopped)
+        });
 
         let counters = &self.shared.counters;
         let failed = |error| Err(Problem::Failed(error, None));
@@ -237,16 +262,24 @@ impl Worker {
             Ok(Some(Ok(message))) => (&counters.succeeded, Ok(message)),
             Ok(Some(Err(problem))) => (&counters.failed, Err(problem)),
             Ok(None) => (&counters.timed_out, failed(format!("no result within {limit:?}"))),
-            Err(Stopped::At(Code::Outcome, fault)) => (&counters.succeeded, Ok(Err(outcome_failed(fault)))),
-            Err(Stopped::At(Code::Effect, Fault::Crashed)) => (&counters.failed, Err(Problem::Crashes)),
-            Err(Stopped::At(Code::Effect, _)) => {
-                (&counters.timed_out, failed(format!("no result within {limit:?}, and it blocks its thread")))
+            Err(Stopped::At(Code::Outcome, fault)) => {
+                (&counters.succeeded, Ok(Err(outcome_failed(fault))))
             }
+            Err(Stopped::At(Code::Effect, Fault::Crashed)) => {
+                (&counters.failed, Err(Problem::Crashes))
+            }
+            Err(Stopped::At(Code::Effect, _)) => (
+                &counters.timed_out,
+                failed(format!("no result within {limit:?}, and it blocks its thread")),
+            ),
             Err(Stopped::At(_, fault)) => {
                 let stuck = self.function()?.stuck(&self.shared, &self.job, &fault.to_string());
                 (
                     &counters.timed_out,
-                    stuck.map(Message::of_library).map(Ok).ok_or(Problem::Unable(fault.to_string())),
+                    stuck
+                        .map(Message::of_library)
+                        .map(Ok)
+                        .ok_or(Problem::Unable(fault.to_string())),
                 )
             }
             Err(panic @ Stopped::Panicked(_)) => (&counters.panicked, failed(panic.to_string())),
@@ -262,16 +295,26 @@ impl Worker {
         let effect = &self.job.effect;
         let trace = effect.progress.trace;
         // A step has a key of its own, and a turn needs none.
-        let key = if function.is_of_library() && trace.is_none() { String::new() } else { effect.id.text() };
+        let key = if function.is_of_library() && trace.is_none() {
+            String::new()
+        } else {
+            effect.id.text()
+        };
         let attempt = Attempt { key, actor: effect.actor.clone(), number: job.attempt, trace };
-        let span = trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
+        let span =
+            trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
 
         let version = self.binary_version();
         let shared = self.shared.clone();
         let run = async move {
             Some(
-                match timeout(job.config.timeout, function.run(&shared, &job, version, attempt)).await.ok()? {
-                    Ok(Ok(Some(bytes))) if function.is_of_library() => Ok(Ok(Message::of_library(bytes))),
+                match timeout(job.config.timeout, function.run(&shared, &job, version, attempt))
+                    .await
+                    .ok()?
+                {
+                    Ok(Ok(Some(bytes))) if function.is_of_library() => {
+                        Ok(Ok(Message::of_library(bytes)))
+                    }
                     Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
                     Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
                     Err(Unfinished::Failed(error)) => {
@@ -293,8 +336,8 @@ impl Worker {
         code: Boxed<'static, T>,
     ) -> Result<T, Stopped> {
         let runtime = runtime_for(self.job.effect.kind());
-        let runtime =
-            runtime.map_err(|error| Stopped::NoThread(format!("cannot start its threads: {error}")))?;
+        let runtime = runtime
+            .map_err(|error| Stopped::NoThread(format!("cannot start its threads: {error}")))?;
         let running = {
             let _context = runtime.enter();
             self.guard.spawn_at(site, limit, code)
@@ -311,7 +354,9 @@ impl Worker {
     async fn notify(&self) -> Result<(), Problem> {
         let outcome = self.give_up(self.job.why_discarded()).await;
         let told = self.finish(outcome).await;
-        told.map_err(|why| Problem::Unable(format!("its actor cannot be told that it is discarded: {why}")))
+        told.map_err(|why| {
+            Problem::Unable(format!("its actor cannot be told that it is discarded: {why}"))
+        })
     }
 
     async fn give_up(&self, reason: &str) -> Result<Message, String> {
@@ -322,8 +367,9 @@ impl Worker {
         let find = self.shared.find;
 
         let site = sites::of_effect(Code::Outcome, &effect);
-        let making =
-            async move { Message::checked(function.give_up(&effect, version, gave_up), &effect, find) };
+        let making = async move {
+            Message::checked(function.give_up(&effect, version, gave_up), &effect, find)
+        };
         let made = self.run_guarded(site, self.guard.culprits.timeout, Box::pin(making)).await;
         made.map_err(|stopped| stopped.to_string())?
     }
@@ -334,31 +380,38 @@ impl Worker {
 
     async fn finish(&self, message: Result<Message, String>) -> Result<(), String> {
         let effect = &self.job.effect;
-        let finish = Command::FinishEffect { id: effect.id, type_name: effect.actor.type_name.clone() };
+        let finish =
+            Command::FinishEffect { id: effect.id, type_name: effect.actor.type_name.clone() };
         self.commit(finish, message?).await
     }
 
     /// Leaves the effect to an operator.
     async fn fail(&self, reason: &str) -> Result<(), Problem> {
         let (effect, reason) = (&self.job.effect, shortened(reason));
-        if let Some(message) = self.function.as_ref().and_then(|function| function.parked(effect, reason))
+        if let Some(message) =
+            self.function.as_ref().and_then(|function| function.parked(effect, reason))
             && self.finish(Ok(Message::of_library(message))).await.is_ok()
         {
             return Ok(());
         }
 
         tracing::warn!(target: "vsr::actors", name = effect.name(), key = %effect.id, actor = %effect.actor, reason, "an effect waits for an operator");
-        self.commit(Command::FailEffect { id: effect.id, reason: reason.into() }, Message::default())
-            .await
-            .map_err(Problem::Unable)
+        self.commit(
+            Command::FailEffect { id: effect.id, reason: reason.into() },
+            Message::default(),
+        )
+        .await
+        .map_err(Problem::Unable)
     }
 
     async fn report(&self, attempts: u32, error: &str, delay: Duration) {
         if self.version.is_some() {
-            let (id, error, delay) = (self.job.effect.id, shortened(error).into(), nanoseconds(delay));
+            let (id, error, delay) =
+                (self.job.effect.id, shortened(error).into(), nanoseconds(delay));
             // The runner has its own count, so a lost report only delays what operators see.
-            let _ =
-                self.commit(Command::ReportAttempt { id, attempts, error, delay }, Message::default()).await;
+            let _ = self
+                .commit(Command::ReportAttempt { id, attempts, error, delay }, Message::default())
+                .await;
         }
     }
 
@@ -375,10 +428,15 @@ pub(super) async fn commit(
     message: Message,
 ) -> Result<u64, String> {
     loop {
-        let request = CheckedCommand::trusted(command.clone(), message.bytes.clone(), message.introduced_in);
+        let request =
+            CheckedCommand::trusted(command.clone(), message.bytes.clone(), message.introduced_in);
         match connection.submit(request).await {
             Err(error) if is_temporary(&error) => sleep(RETRY_DELAY).await,
-            result => return result.and_then(|count| Ok(decode(&count)?)).map_err(|error| error.to_string()),
+            result => {
+                return result
+                    .and_then(|count| Ok(decode(&count)?))
+                    .map_err(|error| error.to_string());
+            }
         }
     }
 }

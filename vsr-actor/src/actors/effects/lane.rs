@@ -103,8 +103,8 @@ impl Lane {
         self.change(actor, |share| share.running += 1);
         self.running += 1;
         let is_on_time = now <= self.next_start.saturating_add(LATENESS);
-        self.next_start =
-            if is_on_time { self.next_start } else { now }.saturating_add(self.config.start_interval);
+        self.next_start = if is_on_time { self.next_start } else { now }
+            .saturating_add(self.config.start_interval);
     }
 
     /// Keeps the rate limit across a failover, just before which the former primary may have started an attempt.
@@ -121,8 +121,15 @@ impl Lane {
     /// Returns when [`pop`](Self::pop) should be called again, unless an attempt ends earlier.
     pub(super) fn next_due(&self) -> Option<Duration> {
         let ready = self.next_actor().map(|_| self.next_start);
-        let delayed =
-            self.delayed.first_key_value().filter(|_| self.free_places() > 0).map(|((due, _), _)| *due);
-        [ready, delayed, self.resting.front().copied()].into_iter().flatten().min().filter(|_| !self.is_held)
+        let delayed = self
+            .delayed
+            .first_key_value()
+            .filter(|_| self.free_places() > 0)
+            .map(|((due, _), _)| *due);
+        [ready, delayed, self.resting.front().copied()]
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|_| !self.is_held)
     }
 }

@@ -26,7 +26,8 @@ use function::{Function, Typed};
 use runner::Runner;
 use shape::EffectFunction;
 use std::{
-    collections::BTreeMap, error::Error, fmt, future::pending, marker::PhantomData, sync::Arc, time::Duration,
+    collections::BTreeMap, error::Error, fmt, future::pending, marker::PhantomData, sync::Arc,
+    time::Duration,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -166,9 +167,11 @@ impl Effects {
         F: Future<Output = Result<E::Output, X>> + Send + 'static,
         X: Into<EffectError>,
     {
-        let (actor, name, function) = (<E::Actor>::NAME, E::NAME, Arc::new(Typed(run, PhantomData)));
-        let replaced =
-            self.functions.insert((actor.into(), name.into()), Registered { name, config, function });
+        let (actor, name, function) =
+            (<E::Actor>::NAME, E::NAME, Arc::new(Typed(run, PhantomData)));
+        let replaced = self
+            .functions
+            .insert((actor.into(), name.into()), Registered { name, config, function });
         assert!(
             replaced.is_none(),
             "the actor type {actor:?} has two effects named {name:?}: change one `NAME`"
@@ -210,7 +213,11 @@ impl Effects {
     /// Steps without settings need no registration, and share the function of their workflow's turns.
     fn function_for(&self, kind: Kind) -> Option<Arc<dyn Function>> {
         let (actor, name) = &kind;
-        match self.functions.get(&kind).or_else(|| self.functions.get(&(actor.clone(), TURN.into()))) {
+        match self
+            .functions
+            .get(&kind)
+            .or_else(|| self.functions.get(&(actor.clone(), TURN.into())))
+        {
             Some(registered) => Some(registered.function.clone()),
             None => (name == TURN).then(|| Arc::new(MissingCode) as _),
         }
@@ -292,7 +299,8 @@ async fn lead_while_primary<T: ActorTypes, const VERSION: u32>(
     // The log of a primary that was replaced in between may be far behind, so each view needs a claim.
     // The first operation of a new group ends its view.
     let view = |Status { health, protocol, .. }: Status| {
-        (health.is_running() && protocol.is_primary && protocol.commit.0 > 0).then_some(protocol.view)
+        (health.is_running() && protocol.is_primary && protocol.commit.0 > 0)
+            .then_some(protocol.view)
     };
     let mut statuses = replica.watch_status();
     let mut current = view(statuses.latest());

@@ -64,7 +64,8 @@ struct Reading {
 
 impl Reading {
     fn still_holds(&mut self) -> bool {
-        self.commands.try_recv() == Err(TryRecvError::Empty) && self.read_at.elapsed() < READING_AGE_MAX
+        self.commands.try_recv() == Err(TryRecvError::Empty)
+            && self.read_at.elapsed() < READING_AGE_MAX
     }
 }
 
@@ -112,14 +113,12 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             counters: AttemptCounters::new(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
-        let scheduler = Scheduler::new(
-            effects
-                .functions
-                .iter()
-                .map(|(kind, registered)| (kind.clone(), registered.config.consistent(registered.name))),
-        );
-        let is_step =
-            |(actor_type, name): &&Kind| name != TURN && effects.workflows.contains_key(actor_type.as_str());
+        let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, registered)| {
+            (kind.clone(), registered.config.consistent(registered.name))
+        }));
+        let is_step = |(actor_type, name): &&Kind| {
+            name != TURN && effects.workflows.contains_key(actor_type.as_str())
+        };
         let unused_settings = effects.functions.keys().filter(is_step).cloned().collect();
         let (tasks, aborts, logged) = Default::default();
         Self {
@@ -155,8 +154,12 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             let guard = actors.guard.clone().expect("a client reads the actors of a replica");
             let table = &actors.state.head.effects;
             let commands = actors.listeners.listen(Seen::Revision(table.revision));
-            let reading =
-                Reading { pending: Pending::of(&actors.state), guard, read_at: Instant::now(), commands };
+            let reading = Reading {
+                pending: Pending::of(&actors.state),
+                guard,
+                read_at: Instant::now(),
+                commands,
+            };
             (reading, actors.listeners.listen(Seen::News(table.news())))
         };
 
@@ -199,7 +202,8 @@ impl Jobs {
 
     fn start(&mut self, Reading { pending, guard, .. }: &Reading, version: u32) {
         let is_stopping = *self.is_stopping.borrow();
-        self.scheduler.stopping = is_stopping.then(|| self.effects.workflows.keys().copied().collect());
+        self.scheduler.stopping =
+            is_stopping.then(|| self.effects.workflows.keys().copied().collect());
 
         self.batch_version = pending.batch_version;
         self.shared.clock.observe(pending.time);
@@ -253,8 +257,12 @@ impl Jobs {
         let now = self.origin.elapsed();
         while let Some(report) = first.take().or_else(|| self.tasks.try_join_next()) {
             match report {
-                Ok(Report::Job(worker, Reached::Success(message))) => self.complete(worker, message, now),
-                Ok(Report::Job(worker, Reached::End(ending))) => self.note_ended([(worker, ending)]),
+                Ok(Report::Job(worker, Reached::Success(message))) => {
+                    self.complete(worker, message, now)
+                }
+                Ok(Report::Job(worker, Reached::End(ending))) => {
+                    self.note_ended([(worker, ending)])
+                }
                 Ok(Report::Batch(ended)) => {
                     self.completions.end_batch();
                     self.note_ended(ended);
@@ -297,7 +305,9 @@ impl Jobs {
 
         // Otherwise each commit would end fewer effects than callers request with it. A lowered concurrency may be meant
         // to limit what a crash repeats.
-        if worker.job.config.concurrency >= EffectConfig::new().concurrency && self.completions.has_room() {
+        if worker.job.config.concurrency >= EffectConfig::new().concurrency
+            && self.completions.has_room()
+        {
             self.scheduler.free_place(&worker.job, false, now);
             worker.has_place = false;
         }
@@ -318,8 +328,10 @@ impl Jobs {
         match self.logged.get_mut(&effect.kind()).filter(|(at, _)| now < *at + LOG_INTERVAL) {
             Some((_, unlogged)) => *unlogged += 1,
             None => {
-                let unlogged = self.logged.insert(effect.kind(), (now, 0)).map_or(0, |(_, count)| count);
-                let (name, key, actor, attempt) = (effect.name(), effect.id, &effect.actor, job.attempt);
+                let unlogged =
+                    self.logged.insert(effect.kind(), (now, 0)).map_or(0, |(_, count)| count);
+                let (name, key, actor, attempt) =
+                    (effect.name(), effect.id, &effect.actor, job.attempt);
                 tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, unlogged, "an effect failed");
             }
         }

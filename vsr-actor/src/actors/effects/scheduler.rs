@@ -187,7 +187,10 @@ struct Term {
 impl Scheduler {
     pub(in crate::actors) fn new(configs: impl Iterator<Item = (Kind, EffectConfig)>) -> Self {
         let lanes = configs.map(|(kind, config)| (Some(kind), config)).chain([(None, NOTICES)]);
-        Self { lanes: lanes.map(|(kind, config)| (kind, Lane::new(config))).collect(), ..Self::default() }
+        Self {
+            lanes: lanes.map(|(kind, config)| (kind, Lane::new(config))).collect(),
+            ..Self::default()
+        }
     }
 
     /// Forgets all but the jobs in flight, because another runner may have taken over meanwhile.
@@ -199,7 +202,8 @@ impl Scheduler {
     /// Takes a new reading, which must contain all that the ended jobs have committed.
     pub(in crate::actors) fn plan(&mut self, pending: &Pending, now: Duration) -> Plan {
         let (table, mut plan) = (&pending.table, Plan::default());
-        let first = Term { start: pending.head, times: (pending.time, now), revision: table.revision };
+        let first =
+            Term { start: pending.head, times: (pending.time, now), revision: table.revision };
         let term = self.term.unwrap_or(first);
         self.term = Some(Term { revision: table.revision, ..term });
         let mut ids = mem::take(&mut self.ended);
@@ -240,7 +244,13 @@ impl Scheduler {
     }
 
     /// Puts an effect into its lane, unless it is there or runs. Returns its id if its attempt must be aborted.
-    fn review(&mut self, id: Position, table: &EffectTable, term: Term, now: Duration) -> Option<Position> {
+    fn review(
+        &mut self,
+        id: Position,
+        table: &EffectTable,
+        term: Term,
+        now: Duration,
+    ) -> Option<Position> {
         let effect = table.pending.get(&id).filter(|it| !it.is_failed());
         let is_discarded = effect.is_some_and(|it| it.status == EffectStatus::Discarded);
         if self.known.get(&id).is_some_and(|known| known.is_running) {
@@ -339,17 +349,25 @@ impl Scheduler {
 
     /// Lets the next attempt of a job's kind begin.
     pub(in crate::actors) fn free_place(&mut self, job: &Job, has_failed: bool, now: Duration) {
-        let lane =
-            self.lanes.entry(Some(job.effect.kind()).filter(|_| job.work != Work::Notify)).or_default();
+        let lane = self
+            .lanes
+            .entry(Some(job.effect.kind()).filter(|_| job.work != Work::Notify))
+            .or_default();
         lane.end(&job.effect.actor, has_failed, now);
     }
 
     /// Ends a job that has freed its place. Without a setback, the next reading decides whether its effect is done.
-    pub(in crate::actors) fn end_job(&mut self, job: &Job, setback: Option<Setback>, now: Duration) {
+    pub(in crate::actors) fn end_job(
+        &mut self,
+        job: &Job,
+        setback: Option<Setback>,
+        now: Duration,
+    ) {
         let id = job.effect.id;
         self.suspect.take_if(|(suspect, _)| *suspect == id);
         self.ended.push(id);
-        if let (Some(known), Some(Setback { attempts, delay })) = (self.known.remove(&id), setback) {
+        if let (Some(known), Some(Setback { attempts, delay })) = (self.known.remove(&id), setback)
+        {
             let (due, setbacks) = (now.saturating_add(delay), known.setbacks.saturating_add(1));
             self.known.insert(id, Known { is_running: false, due, attempts, setbacks, ..known });
         }
@@ -363,7 +381,8 @@ impl Scheduler {
     /// Returns when the next plan is due, unless a job ends or the table changes earlier.
     pub(in crate::actors) fn next_due(&self) -> Option<Duration> {
         let backlog = self.cursor.1.then_some(Duration::ZERO);
-        let suspects = self.suspect.filter(|_| !self.waiting_suspects.is_empty()).map(|(_, until)| until);
+        let suspects =
+            self.suspect.filter(|_| !self.waiting_suspects.is_empty()).map(|(_, until)| until);
         self.lanes.values().filter_map(Lane::next_due).chain(backlog).chain(suspects).min()
     }
 }

@@ -24,11 +24,16 @@ pub(super) fn runtime_for(kind: Kind) -> io::Result<Handle> {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
             let mut builder = Builder::new_multi_thread();
-            builder.worker_threads(available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8)));
+            builder
+                .worker_threads(available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8)));
             // The guard of each replica bounds the threads that it takes.
             builder.max_blocking_threads(1 << 14);
             entry.insert(
-                builder.thread_name("vsr-effects").thread_stack_size(STACK_BYTES).enable_all().build()?,
+                builder
+                    .thread_name("vsr-effects")
+                    .thread_stack_size(STACK_BYTES)
+                    .enable_all()
+                    .build()?,
             )
         }
     };

@@ -79,7 +79,10 @@ pub(super) fn is_new_work(
     }
 
     let adds = |output: &Output| {
-        matches!(output, Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. })
+        matches!(
+            output,
+            Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. }
+        )
     };
     outputs.bytes.len() + usize::from(has_new_key) > ActorRecord::of(old).state.len()
         || outputs.list.iter().any(adds)
@@ -88,7 +91,9 @@ pub(super) fn is_new_work(
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.
 fn check_receiver(head: &ResidentState, to: &ActorId) -> Result<(), Failure> {
     let ResidentState { queue, queue_bytes, waiting, limits, .. } = head;
-    if is_full(queue.len(), *queue_bytes, limits.queue_max, 1) || is_overfull(head, to, 0, PARKED_FACTOR) {
+    if is_full(queue.len(), *queue_bytes, limits.queue_max, 1)
+        || is_overfull(head, to, 0, PARKED_FACTOR)
+    {
         return Err(Failure::overloaded("queue_max"));
     }
     let max = limits.queue_max.min(limits.effects_max);
@@ -132,19 +137,21 @@ fn only_replaces(head: &ResidentState, actor: &ActorId, kind: &Kind, outputs: &[
     let frees_place = |id| {
         let effect = head.effects.pending.get(id);
         effect.is_some_and(|effect| {
-            effect.actor == *actor && effect.name == kind.1 && effect.status != EffectStatus::Discarded
+            effect.actor == *actor
+                && effect.name == kind.1
+                && effect.status != EffectStatus::Discarded
         })
     };
-    let requested =
-        outputs.iter().filter(|output| matches!(output, Output::Effect(name, _) if *name == kind.1));
-    let cancelled =
-        outputs.iter().filter(|output| matches!(output, Output::CancelEffect(id) if frees_place(id)));
+    let requested = outputs
+        .iter()
+        .filter(|output| matches!(output, Output::Effect(name, _) if *name == kind.1));
+    let cancelled = outputs
+        .iter()
+        .filter(|output| matches!(output, Output::CancelEffect(id) if frees_place(id)));
 
-    let has_room = head
-        .effects
-        .loads
-        .get(kind)
-        .is_none_or(|load| !is_full(load.count, load.bytes, head.limits.effects_max, REPLACED_FACTOR));
+    let has_room = head.effects.loads.get(kind).is_none_or(|load| {
+        !is_full(load.count, load.bytes, head.limits.effects_max, REPLACED_FACTOR)
+    });
     has_room && requested.count() <= cancelled.count()
 }
 

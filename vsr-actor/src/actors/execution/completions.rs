@@ -28,8 +28,10 @@ impl Engine<'_> {
             let Completion { id, type_name, message } =
                 take(&mut batch).map_err(Failure::unencodable::<Command>)?;
             self.check_completion(type_name, message)?;
-            finished +=
-                self.emit(&Step::Command(Command::FinishEffect { id, type_name: type_name.into() }, message));
+            finished += self.emit(&Step::Command(
+                Command::FinishEffect { id, type_name: type_name.into() },
+                message,
+            ));
 
             // As behind a request of its own, so that a batch needs no more room in the queue.
             if !batch.is_empty() && self.fork.buffers.result.len() < RESULT_BYTES && !is_over() {
@@ -40,7 +42,11 @@ impl Engine<'_> {
         Ok(finished)
     }
 
-    pub(super) fn check_completion(&mut self, type_name: &str, message: &[u8]) -> Result<(), Failure> {
+    pub(super) fn check_completion(
+        &mut self,
+        type_name: &str,
+        message: &[u8],
+    ) -> Result<(), Failure> {
         if message.is_empty() {
             return Ok(());
         }

@@ -19,11 +19,16 @@ const DELETED_MAX: usize = 1024;
 
 impl Engine<'_> {
     /// Deletes one actor or some of a type, with their timers and dead letters. Returns how many items it has found.
-    pub(super) fn delete(&mut self, type_name: &SmolStr, key: Option<SmolStr>) -> Result<u64, ReadError> {
+    pub(super) fn delete(
+        &mut self,
+        type_name: &SmolStr,
+        key: Option<SmolStr>,
+    ) -> Result<u64, ReadError> {
         let is_chosen = |actor: &ActorId| {
             actor.type_name == *type_name && key.as_ref().is_none_or(|key| actor.key == *key)
         };
-        let letters = self.fork.head.dead_letters.iter().filter(|(_, letter)| is_chosen(&letter.to));
+        let letters =
+            self.fork.head.dead_letters.iter().filter(|(_, letter)| is_chosen(&letter.to));
         let letters: Vec<_> = letters.map(|(id, _)| *id).take(DELETED_MAX).collect();
         for id in &letters {
             self.emit(&Step::Command(Command::DiscardDeadLetters(Some(*id)), &[]));
@@ -39,9 +44,12 @@ impl Engine<'_> {
         let count = letters.len() + actors.len();
         for (actor, committed) in actors {
             // A workflow may have started since the client has checked for that.
-            let is_running =
-                |old: &[u8]| self.fork.head.workflows.contains_key(type_name) && workflows::awaits(old);
-            if let Some(old) = self.fork.overlay.over(&actor, committed).filter(|old| !is_running(old)) {
+            let is_running = |old: &[u8]| {
+                self.fork.head.workflows.contains_key(type_name) && workflows::awaits(old)
+            };
+            if let Some(old) =
+                self.fork.overlay.over(&actor, committed).filter(|old| !is_running(old))
+            {
                 self.delete_actor(&actor, &old);
                 if self.fork.head.waiting.get(&actor).is_some() {
                     // What it has waited for may have been the need of a timer.

@@ -20,8 +20,8 @@ use crate::{
         },
         results::Step,
         state::{
-            DeadLetter, Envelope, ResidentState, record::ActorRecord, resident::shortened, store::Due,
-            waiting::Cause,
+            DeadLetter, Envelope, ResidentState, record::ActorRecord, resident::shortened,
+            store::Due, waiting::Cause,
         },
         workflows,
     },
@@ -56,7 +56,8 @@ impl Engine<'_> {
         for done in 0..count {
             let next = self.fork.head.next_waiter().filter(|_| self.may_deliver(done, is_over));
             let Some(to) = next.cloned() else { break };
-            let first = self.fork.head.waiting.messages_of(&to).next().map(|(_, parked)| parked.clone());
+            let first =
+                self.fork.head.waiting.messages_of(&to).next().map(|(_, parked)| parked.clone());
             // The older one goes first, so that neither timers nor messages starve.
             let until = first.as_ref().map_or(self.commit.timestamp, |parked| parked.since);
             let (proceed, old) =
@@ -73,11 +74,17 @@ impl Engine<'_> {
     }
 
     pub(super) fn due(&self, now: u64, count: u64) -> Result<BTreeSet<Due>, ReadError> {
-        self.budget.reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
+        self.budget
+            .reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
     }
 
-    pub(super) fn fire_timers(&mut self, count: u64, is_over: &impl Fn() -> bool) -> Result<(), ReadError> {
-        let now = self.commit.timestamp + if Bug::FireEarly.is_planted() { 1_000_000_000 } else { 0 };
+    pub(super) fn fire_timers(
+        &mut self,
+        count: u64,
+        is_over: &impl Fn() -> bool,
+    ) -> Result<(), ReadError> {
+        let now =
+            self.commit.timestamp + if Bug::FireEarly.is_planted() { 1_000_000_000 } else { 0 };
         let mut due = self.due(now, count)?;
         for fired in 0..count {
             // Timers wait for a full queue, but not forever, because it may never drain.
@@ -137,16 +144,18 @@ impl Engine<'_> {
         for done in 0..count {
             let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
             let Some((_, envelope)) = next.cloned() else { break };
-            let is_committed = self.fork.head.enqueued - self.fork.head.queue.len() < self.committed.enqueued;
+            let is_committed =
+                self.fork.head.enqueued - self.fork.head.queue.len() < self.committed.enqueued;
             if self.budget.is_stepwise && !is_committed {
                 break;
             }
-            let is_behind_others =
-                self.fork.head.waiting.get(&envelope.to).is_some() && !Bug::OvertakeWaiting.is_planted();
+            let is_behind_others = self.fork.head.waiting.get(&envelope.to).is_some()
+                && !Bug::OvertakeWaiting.is_planted();
             if self.fork.head.queue.len() == 1 && Bug::DoubleDelivery.is_planted() {
                 self.deliver_message(&envelope, None)?;
             }
-            if is_behind_others || self.deliver_message(&envelope, Some(&Step::Dequeue))? == Delivered::Waits
+            if is_behind_others
+                || self.deliver_message(&envelope, Some(&Step::Dequeue))? == Delivered::Waits
             {
                 self.emit(&Step::Park);
             }
@@ -158,7 +167,8 @@ impl Engine<'_> {
     pub(super) fn rescue_dead_letters(&mut self, id: Option<u64>) -> Result<(), ReadError> {
         let head = self.fork.head.clone();
         for letter in chosen_letters(&head, id) {
-            if (self.fork.binary.find)(&letter.to.type_name).is_ok_and(|receiver| receiver.is_workflow)
+            if (self.fork.binary.find)(&letter.to.type_name)
+                .is_ok_and(|receiver| receiver.is_workflow)
                 && let Some(workflow) = workflows::waiting_workflow(letter)
                 && self.record(workflow)?.is_some_and(|record| workflows::awaits(&record))
             {
@@ -195,14 +205,16 @@ impl Engine<'_> {
         timer: Option<Fired>,
         removal: Option<&Step<'_>>,
     ) -> Delivered {
-        let _span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
+        let _span =
+            trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         #[cfg(feature = "inject")]
         inject::delivers(message, timer.is_some());
         let old = stored.0;
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
         } else {
-            let message = Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, removal };
+            let message =
+                Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, removal };
             self.handle(message, stored, Source::Stored(*writer))
         };
         match handled {
@@ -218,9 +230,13 @@ impl Engine<'_> {
                 {
                     failed.warn_of_fault(to);
                     let SpeculativeState { binary, head, .. } = &*self.fork;
-                    let answer =
-                        AskHeader::answer(Err(failed.failure), *writer, binary.version, head.has_format_6)
-                            .with(then);
+                    let answer = AskHeader::answer(
+                        Err(failed.failure),
+                        *writer,
+                        binary.version,
+                        head.has_format_6,
+                    )
+                    .with(then);
                     #[cfg(feature = "inject")]
                     inject::answers(&answer);
                     self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);

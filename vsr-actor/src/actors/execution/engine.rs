@@ -90,7 +90,8 @@ impl<'a> Engine<'a> {
         commit: &'a Commit,
         budget: &'a ExecutionBudget,
     ) -> Self {
-        let (distance, writer) = (commit.op.0.wrapping_sub(fork.head.history.head().op), fork.binary.version);
+        let (distance, writer) =
+            (commit.op.0.wrapping_sub(fork.head.history.head().op), fork.binary.version);
         let result = &mut fork.buffers.result;
         result.clear();
         result.push(0);
@@ -135,12 +136,17 @@ impl<'a> Engine<'a> {
         }
     }
 
-    pub(super) fn request(mut self, operation: &[u8], trace: Option<TraceContext>) -> Result<(), ReadError> {
+    pub(super) fn request(
+        mut self,
+        operation: &[u8],
+        trace: Option<TraceContext>,
+    ) -> Result<(), ReadError> {
         // A caller waits for its own messages, but hardly for those of others.
         let has_backlog = self.fork.head.has_deliveries();
         let mut reply = std::mem::take(&mut self.fork.buffers.reply);
         reply.clear();
-        let span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
+        let span =
+            trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         let executed = match self.execute(operation, trace, &mut reply) {
             Err(Unanswered::Unread(error)) => return Err(error),
             Err(Unanswered::Refused(failure)) => Err(failure),
@@ -148,8 +154,11 @@ impl<'a> Engine<'a> {
         };
         drop(span);
         if self.fork.head.has_deliveries() {
-            let is_over =
-                self.budget.timer(if has_backlog { ExecutionBudget::LENGTH } else { DELIVERY_TIME });
+            let is_over = self.budget.timer(if has_backlog {
+                ExecutionBudget::LENGTH
+            } else {
+                DELIVERY_TIME
+            });
             self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over)?;
             self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over)?;
         }
@@ -165,7 +174,8 @@ impl<'a> Engine<'a> {
     }
 
     pub(super) fn tick(mut self) -> Result<(), ReadError> {
-        let (count, is_over) = (self.fork.head.limits.deliveries_per_tick, self.budget.timer(DELIVERY_TIME));
+        let (count, is_over) =
+            (self.fork.head.limits.deliveries_per_tick, self.budget.timer(DELIVERY_TIME));
         self.emit(&Step::Tick);
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
@@ -179,7 +189,8 @@ impl<'a> Engine<'a> {
 
         let next = self.due(self.commit.timestamp, 1)?.pop_first();
         // The state must not keep the key of an actor that may be deleted before its timer is due.
-        let next = next.map(|next| if next.0 > self.commit.timestamp { first_at(next.0) } else { next });
+        let next =
+            next.map(|next| if next.0 > self.commit.timestamp { first_at(next.0) } else { next });
         self.emit(&Step::NextTimer(next.as_ref().map(|(due, actor)| (*due, actor.into()))));
         self.emit(&Step::Reply(&[]));
         Ok(())
@@ -191,14 +202,18 @@ impl<'a> Engine<'a> {
         trace: Option<TraceContext>,
         reply: &mut Vec<u8>,
     ) -> Result<(), Unanswered> {
-        let (command, message) =
-            split_request(operation).map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
+        let (command, message) = split_request(operation)
+            .map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
         match &command {
             Command::FinishEffects => return Ok(encode(&self.finish_effects(message)?, reply)?),
             Command::FinishEffect { type_name, .. } | Command::FinishUntried { type_name, .. } => {
                 self.check_completion(type_name, message)?;
             }
-            _ => at_most("message_bytes_max", message.len() as u64, self.fork.head.limits.message_bytes_max)?,
+            _ => at_most(
+                "message_bytes_max",
+                message.len() as u64,
+                self.fork.head.limits.message_bytes_max,
+            )?,
         }
 
         match command {
@@ -215,7 +230,9 @@ impl<'a> Engine<'a> {
             }
             Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
             Command::SetLimits(ref limits) => limits.check()?,
-            Command::DiscardDeadLetters(id) => self.rescue_dead_letters(id).map_err(Unanswered::Unread)?,
+            Command::DiscardDeadLetters(id) => {
+                self.rescue_dead_letters(id).map_err(Unanswered::Unread)?
+            }
             _ => {}
         }
         Ok(encode(&self.emit(&Step::Command(command, message)), reply)?)
@@ -231,14 +248,18 @@ impl<'a> Engine<'a> {
         check_key(to.key())?;
         let mut new_key = None;
         if let Some(idempotency) = idempotency {
-            let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else { return Ok(()) };
+            let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else {
+                return Ok(());
+            };
             new_key = Some(key);
             self.has_new_key = true;
         }
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
         let message = Message { to, from: None, bytes: message, trace, timer: None, removal: None };
-        if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(caller, reply)) {
+        if let Err(stopped) =
+            self.handle(message, (old.as_deref(), record), Source::Caller(caller, reply))
+        {
             let Stopped::Failed(failed) = stopped else { unreachable!("a call never waits") };
             return Err(self.refusal(failed, to).into());
         }
@@ -248,7 +269,8 @@ impl<'a> Engine<'a> {
         }
         if let Some((key, fingerprint)) = new_key {
             self.emit(&Step::Key(&key, fingerprint));
-            let stored = Stored::new(&key, fingerprint, reply, reply.len() as u64, self.commit.timestamp);
+            let stored =
+                Stored::new(&key, fingerprint, reply, reply.len() as u64, self.commit.timestamp);
             self.fork.overlay.put_key(self.commit.op.0, key, stored);
         }
         Ok(())
@@ -273,7 +295,8 @@ impl<'a> Engine<'a> {
         let (now, retention) =
             (self.commit.timestamp, nanoseconds(self.fork.head.limits.idempotency_retention));
         let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
-        let first = self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
+        let first =
+            self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
         let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
         // At the handler's site, a repeat would fail while an equal message is overdue.
         let site = sites::of_message(Code::Message, to, message);
@@ -340,8 +363,10 @@ impl<'a> Engine<'a> {
                 outputs: &mut outputs,
             };
             let declared = &catalog.types[actor_type.name];
-            let delivery = Delivery { message, versions: *versions, source, indexes: &declared.indexes };
-            self.budget.timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
+            let delivery =
+                Delivery { message, versions: *versions, source, indexes: &declared.indexes };
+            self.budget
+                .timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
         })();
         let handled = handled.map_err(Stopped::Failed).and_then(|()| {
             if is_request
@@ -365,7 +390,11 @@ impl<'a> Engine<'a> {
             #[cfg(feature = "inject")]
             inject::handled(to, from, &outputs, failed, head.history.head(), Some(record.state));
             removal.into_iter().for_each(|step| self.emit_move(step, to, old));
-            self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
+            self.emit(&if failed.is_none() {
+                Step::Handled(to.into())
+            } else {
+                Step::Failed(to.into())
+            });
         }
         if handled.is_ok() {
             self.fork.warn_of_dropped(to, outputs.dropped_field.as_deref());
@@ -404,7 +433,8 @@ impl<'a> Engine<'a> {
 
     pub(super) fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {
         for output in outputs {
-            if self.cursor.trace != trace && matches!(output, Output::Send(..) | Output::Effect(..)) {
+            if self.cursor.trace != trace && matches!(output, Output::Send(..) | Output::Effect(..))
+            {
                 self.emit(&Step::Trace(trace));
             }
             match output {
@@ -419,9 +449,18 @@ impl<'a> Engine<'a> {
     }
 
     /// Records that an actor's bytes change from `old` to `record`, unless they stay the same.
-    pub(super) fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&ActorRecord<'_>>) {
-        let SpeculativeState { overlay, head, buffers: Buffers { record: bytes, patch, result, .. }, .. } =
-            &mut *self.fork;
+    pub(super) fn write(
+        &mut self,
+        actor: &ActorId,
+        old: Option<&[u8]>,
+        record: Option<&ActorRecord<'_>>,
+    ) {
+        let SpeculativeState {
+            overlay,
+            head,
+            buffers: Buffers { record: bytes, patch, result, .. },
+            ..
+        } = &mut *self.fork;
         let new = record.map(|record| {
             record.write(bytes);
             &bytes[..]
@@ -444,8 +483,8 @@ impl<'a> Engine<'a> {
             (.., None) => Change::Delete,
         };
         emit(&Step::Write { before, change }, &mut self.cursor, head, result);
-        let [had, has] =
-            [stored.map(|it| it.entries), record.map(|it| it.entries)].map(Option::unwrap_or_default);
+        let [had, has] = [stored.map(|it| it.entries), record.map(|it| it.entries)]
+            .map(Option::unwrap_or_default);
         for entry in difference(had, has).filter(|_| !Bug::KeepIndexEntry.is_planted()) {
             emit(&Step::Index(entry, false), &mut self.cursor, head, result);
         }
@@ -460,7 +499,12 @@ impl<'a> Engine<'a> {
 }
 
 /// Adds a step to the result, and applies it to the head as every replica will.
-fn emit(step: &Step<'_>, cursor: &mut Cursor, head: &mut ResidentState, result: &mut Vec<u8>) -> u64 {
+fn emit(
+    step: &Step<'_>,
+    cursor: &mut Cursor,
+    head: &mut ResidentState,
+    result: &mut Vec<u8>,
+) -> u64 {
     append(step, result);
     cursor.step(head, step)
 }

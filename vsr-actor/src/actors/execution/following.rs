@@ -15,7 +15,8 @@ impl Engine<'_> {
     pub(super) fn begin_events(&mut self, type_name: &str) {
         let has_published = self.fork.head.followed.get(type_name).is_some_and(Option::is_some);
         if !has_published && self.can_follow(type_name) {
-            let has_actors = self.committed.has_actors(type_name) || self.fork.overlay.has_actors(type_name);
+            let has_actors =
+                self.committed.has_actors(type_name) || self.fork.overlay.has_actors(type_name);
             self.emit(&Step::Follow(type_name, Some(has_actors)));
         }
     }

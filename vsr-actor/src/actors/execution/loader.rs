@@ -27,7 +27,12 @@ pub(super) struct Loader {
 
 impl Loader {
     /// The reads only fill caches, so the handlers' own reads report any error.
-    pub(super) fn load_ahead(&mut self, work: &Work, committed: &Committed, budget: &ExecutionBudget) {
+    pub(super) fn load_ahead(
+        &mut self,
+        work: &Work,
+        committed: &Committed,
+        budget: &ExecutionBudget,
+    ) {
         if budget.mean_read() < SLOW_READ {
             return;
         }
@@ -38,13 +43,19 @@ impl Loader {
             if Arc::strong_count(&self.in_flight) > READS_MAX {
                 return;
             }
-            let request =
-                self.seen.insert(checksum(operation)).then(|| split_request(operation).ok()).flatten();
+            let request = self
+                .seen
+                .insert(checksum(operation))
+                .then(|| split_request(operation).ok())
+                .flatten();
             let Some((Command::Call { to, idempotency }, _)) = request else { continue };
-            let key = idempotency.map_or(Reading::Now(None), |it| committed.key(&scoped(&to, &it.key)));
+            let key =
+                idempotency.map_or(Reading::Now(None), |it| committed.key(&scoped(&to, &it.key)));
             if let Reading::Later(read) = key.zip(committed.record(&to)) {
                 let in_flight = self.in_flight.clone();
-                spawn_blocking(Box::new(move || drop((read(), in_flight))) as Box<dyn FnOnce() + Send>);
+                spawn_blocking(
+                    Box::new(move || drop((read(), in_flight))) as Box<dyn FnOnce() + Send>
+                );
             }
         }
     }

@@ -142,7 +142,12 @@ impl SpeculativeState {
 }
 
 impl Executor for SpeculativeState {
-    fn execute(&mut self, work: &mut Work, lent: Lent, budget: &ExecutionBudget) -> Result<(), ReadError> {
+    fn execute(
+        &mut self,
+        work: &mut Work,
+        lent: Lent,
+        budget: &ExecutionBudget,
+    ) -> Result<(), ReadError> {
         let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
         self.rebase(&committed);
         self.has_older_member = work.has_older_member();
@@ -155,7 +160,8 @@ impl Executor for SpeculativeState {
             let Some(item) = work.next_request() else { break };
 
             let commit = Commit::of_work(work, &item);
-            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), budget)?;
+            let result =
+                self.execute_one(&committed, &commit, (&item.operation, item.trace), budget)?;
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });

@@ -82,7 +82,13 @@ impl Committed {
         after: Option<&str>,
         count: usize,
     ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
-        scans::actors(&self.store, self.below.as_ref(), (type_name, after), count, scans::Need::Required)
+        scans::actors(
+            &self.store,
+            self.below.as_ref(),
+            (type_name, after),
+            count,
+            scans::Need::Required,
+        )
     }
 
     pub(super) fn key(&self, key: &str) -> Reading<Option<Stored>> {
@@ -139,7 +145,9 @@ impl Overlay {
     }
 
     pub(super) fn has_actors(&self, type_name: &str) -> bool {
-        self.records.iter().any(|(actor, (_, record))| actor.type_name == type_name && record.is_some())
+        self.records
+            .iter()
+            .any(|(actor, (_, record))| actor.type_name == type_name && record.is_some())
     }
 
     pub(super) fn put(&mut self, op: u64, actor: &ActorId, record: Option<&[u8]>) {
@@ -177,15 +185,21 @@ impl Overlay {
         let (stored, unread): (Box<dyn Iterator<Item = _>>, _) =
             match committed.below.as_ref().zip(first_below) {
                 Some((below, first)) if first.0 <= now => {
-                    let next_in_memory = store.by_due().take(LOOKED_AHEAD).find(|(due, _)| *due > now);
+                    let next_in_memory =
+                        store.by_due().take(LOOKED_AHEAD).find(|(due, _)| *due > now);
                     let horizon = now.saturating_add(TIMER_HORIZON);
-                    let end = first_at(next_in_memory.map_or(horizon, |(due, _)| horizon.min(*due)));
-                    (Box::new(below.by_due(store, first, &end)?), (store.totals.timers > 0).then_some(end))
+                    let end =
+                        first_at(next_in_memory.map_or(horizon, |(due, _)| horizon.min(*due)));
+                    (
+                        Box::new(below.by_due(store, first, &end)?),
+                        (store.totals.timers > 0).then_some(end),
+                    )
                 }
                 _ => (Box::new(store.by_due().cloned().map(Ok)), first_below.cloned()),
             };
         let mut entries = BTreeSet::from_iter(unread);
-        let is_current = |(_, actor): &Due| waiting.get(actor).is_none() && !self.records.contains_key(actor);
+        let is_current =
+            |(_, actor): &Due| waiting.get(actor).is_none() && !self.records.contains_key(actor);
         for entry in stored.filter(|it| it.as_ref().map_or(true, is_current)).take(count as usize) {
             let entry = entry?;
             let is_due = entry.0 <= now;
@@ -195,8 +209,9 @@ impl Overlay {
             }
         }
         let changed = self.records.iter().filter(|(actor, _)| waiting.get(actor).is_none());
-        let changed = changed
-            .filter_map(|(actor, (_, record))| Some((ActorRecord::of(record.as_ref()?).first_due()?, actor)));
+        let changed = changed.filter_map(|(actor, (_, record))| {
+            Some((ActorRecord::of(record.as_ref()?).first_due()?, actor))
+        });
         let mut next = None;
         for entry in changed {
             if entry.0 <= now {

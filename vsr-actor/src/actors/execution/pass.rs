@@ -32,10 +32,14 @@ impl Engine<'_> {
         // A pass begins only if the definitions change.
         if self.fork.catalog.repeats_pass.swap(false, Relaxed) {
             let mut others = self.fork.head.indexes.definitions.clone();
-            others.types.values_mut().for_each(|definition| definition.edition = !definition.edition);
+            others
+                .types
+                .values_mut()
+                .for_each(|definition| definition.edition = !definition.edition);
             self.emit(&Step::DefineIndexes(Box::new(others)));
         }
-        let without = self.fork.catalog.repeats_migration.swap(false, Relaxed).then(Migration::default);
+        let without =
+            self.fork.catalog.repeats_migration.swap(false, Relaxed).then(Migration::default);
         for migration in without.into_iter().chain([self.fork.versions.migration]) {
             let definitions = self.fork.catalog.definitions_with(migration, self.commit.version);
             self.emit(&Step::DefineIndexes(Box::new(definitions)));
@@ -59,12 +63,19 @@ impl Engine<'_> {
         let is_late = self.budget.timer(if is_busy { BUSY_PASS_TIME } else { PASS_TIME });
         let bytes_max = self.fork.buffers.result.len() + RESULT_BYTES;
         let is_over = |engine: &Self| {
-            engine.fork.has_met_culprit || engine.fork.buffers.result.len() >= bytes_max || is_late()
+            engine.fork.has_met_culprit
+                || engine.fork.buffers.result.len() >= bytes_max
+                || is_late()
         };
 
         while let Some((type_name, pass)) = self.fork.head.indexes.passes.first_key_value() {
             self.fork.pass_due = self.commit.timestamp + PASS_INTERVAL;
-            count -= self.visit_page(type_name.clone(), pass.after.clone(), count.min(PAGE_MAX), &is_over)?;
+            count -= self.visit_page(
+                type_name.clone(),
+                pass.after.clone(),
+                count.min(PAGE_MAX),
+                &is_over,
+            )?;
             if count == 0 || is_over(self) {
                 break;
             }
@@ -80,8 +91,9 @@ impl Engine<'_> {
         count: u64,
         is_over: &impl Fn(&Self) -> bool,
     ) -> Result<u64, ReadError> {
-        let page =
-            self.budget.reading(|| self.committed.actors(&type_name, after.as_deref(), count as usize))?;
+        let page = self
+            .budget
+            .reading(|| self.committed.actors(&type_name, after.as_deref(), count as usize))?;
         let mut last = None;
         let mut visited = 0;
         for (actor, committed) in page {
@@ -104,14 +116,15 @@ impl Engine<'_> {
         let actor_type = (self.fork.binary.find)(&actor.type_name).ok();
         let mut state = Vec::new();
         let mut record = ActorRecord::of(old);
-        let is_migrated =
-            actor_type.is_some_and(|actor_type| self.migrate(actor_type, actor, &mut record, &mut state));
+        let is_migrated = actor_type
+            .is_some_and(|actor_type| self.migrate(actor_type, actor, &mut record, &mut state));
         if is_migrated {
             record.state = &state;
         }
 
-        let entries =
-            actor_type.map(|actor_type| self.entries(actor_type, actor, &record)).unwrap_or_default();
+        let entries = actor_type
+            .map(|actor_type| self.entries(actor_type, actor, &record))
+            .unwrap_or_default();
         if is_migrated || entries != record.entries {
             record.set_writer(record.writer());
             self.emit(&Step::Visited(actor.into()));
@@ -163,7 +176,12 @@ impl Engine<'_> {
     }
 
     /// An index fails as a whole once its `keys` hangs or crashes, because each further culprit would hold up all calls.
-    fn entries(&self, actor_type: &ActorType, actor: &ActorId, record: &ActorRecord<'_>) -> Vec<u8> {
+    fn entries(
+        &self,
+        actor_type: &ActorType,
+        actor: &ActorId,
+        record: &ActorRecord<'_>,
+    ) -> Vec<u8> {
         let indexes = self.fork.catalog.indexes_of(actor_type.name);
         let mut entries = Vec::new();
         if indexes.is_empty() || !sites::may_load_in_background(actor) {

@@ -94,7 +94,11 @@ impl<'a> Engine<'a> {
         match command {
             Command::Call { to, idempotency } => {
                 at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
-                return self.call(&to, idempotency, message.expect("a call is decoded with its message"));
+                return self.call(
+                    &to,
+                    idempotency,
+                    message.expect("a call is decoded with its message"),
+                );
             }
             Command::FinishEffect { .. } => {
                 at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
@@ -152,7 +156,8 @@ impl<'a> Engine<'a> {
             failed.failure
         })?;
         if let Some((key, hash)) = new_key {
-            let stored = Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
+            let stored =
+                Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
             Arc::make_mut(&mut self.state.idempotency_keys).insert(key, stored);
         }
         Ok(CommandResult::replied(&reply.bytes, mix(reply.summary.hash) as u32))
@@ -160,13 +165,20 @@ impl<'a> Engine<'a> {
 
     fn expire_keys(&mut self, count: u64) {
         let retention = nanoseconds(self.state.head.limits.idempotency_retention);
-        Arc::make_mut(&mut self.state.idempotency_keys).expire(self.commit.timestamp, retention, count);
+        Arc::make_mut(&mut self.state.idempotency_keys).expire(
+            self.commit.timestamp,
+            retention,
+            count,
+        );
     }
 
     fn deliver_queued(&mut self, count: u64) {
         for _ in 0..count {
-            let next =
-                if self.state.head.has_too_many_dead_letters() { None } else { self.state.head.dequeue() };
+            let next = if self.state.head.has_too_many_dead_letters() {
+                None
+            } else {
+                self.state.head.dequeue()
+            };
             let Some(envelope) = next else { return };
             if self.state.head.queue.len() == 0 && Bug::DoubleDelivery.is_planted() {
                 #[cfg(feature = "inject")]
@@ -182,9 +194,11 @@ impl<'a> Engine<'a> {
     /// Handles a message for which no caller waits.
     fn deliver(&mut self, envelope: Envelope) {
         let Envelope { to, from, message, .. } = &envelope;
-        let decoded = (self.find)(&to.type_name).and_then(|receiver| (receiver.decode_message)(message));
+        let decoded =
+            (self.find)(&to.type_name).and_then(|receiver| (receiver.decode_message)(message));
         // It was checked when it was stored or restored. A dead letter on this replica alone would be worse.
-        let decoded = decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
+        let decoded =
+            decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
         if let Err(failed) = self.handle(to, from.as_ref(), decoded, None) {
             let (id, reason) = (self.state.head.failed, failed.reason());
             let reason = shortened(&reason);
@@ -290,7 +304,9 @@ impl<'a> Engine<'a> {
                     2
                 }
                 Output::CancelTimer(_) => 3,
-                Output::CancelEffect(_) | Output::WithdrawEffect(_) => unreachable!("format 1 refuses it"),
+                Output::CancelEffect(_) | Output::WithdrawEffect(_) => {
+                    unreachable!("format 1 refuses it")
+                }
                 Output::SetTimer { due, .. } => due,
             };
             state.digest = mix(state.digest) ^ digest;
@@ -300,7 +316,11 @@ impl<'a> Engine<'a> {
 
 /// Checks that the shared queues have room for a handler's outputs. Only counts decide, because byte lengths
 /// differ between binaries.
-fn check_capacity(head: &ResidentState, outputs: &[Output], is_request: bool) -> Result<(), Failure> {
+fn check_capacity(
+    head: &ResidentState,
+    outputs: &[Output],
+    is_request: bool,
+) -> Result<(), Failure> {
     let factor = if is_request { 1 } else { OVERFLOW_FACTOR };
     if head.queue.len() >= head.limits.queue_max * factor {
         // A delivered message has made room for one more.

@@ -44,9 +44,12 @@ impl Catalog {
 
         let declared = (actor_type.reads)();
         if !declared.indexes.is_empty() || actor_type.retention.is_some() {
-            let edition = version ^ actor_type.retention.map_or(0, |retention| retention.fingerprint());
+            let edition =
+                version ^ actor_type.retention.map_or(0, |retention| retention.fingerprint());
             let indexes = declared.indexes.iter().map(|it| it.definition.clone()).collect();
-            self.definitions.types.insert(actor_type.name.into(), TypeDefinition { edition, indexes });
+            self.definitions
+                .types
+                .insert(actor_type.name.into(), TypeDefinition { edition, indexes });
             let mut bytes = Vec::new();
             append(&self.definitions.types, &mut bytes);
             self.definitions.fingerprint = vsr_core::checksum(&bytes);
@@ -69,7 +72,11 @@ impl Catalog {
             || self.repeats_pass.load(Relaxed)
     }
 
-    pub(in crate::actors) fn definitions_with(&self, migration: Migration, active: u32) -> Definitions {
+    pub(in crate::actors) fn definitions_with(
+        &self,
+        migration: Migration,
+        active: u32,
+    ) -> Definitions {
         let mut types = self.definitions.types.clone();
         for name in self.migrated.iter().filter(|_| migration.to > 0) {
             types.entry((*name).into()).or_default().indexes.extend(migration.as_indexes());
@@ -82,13 +89,15 @@ impl Catalog {
     }
 
     pub(in crate::actors) fn updates(&self) -> BTreeMap<String, Vec<String>> {
-        let names = |declared: &Declared| declared.updates.keys().map(|name| name.to_string()).collect();
+        let names =
+            |declared: &Declared| declared.updates.keys().map(|name| name.to_string()).collect();
         let types = self.types.iter().filter(|(_, declared)| !declared.updates.is_empty());
         types.map(|(name, declared)| (name.to_string(), names(declared))).collect()
     }
 
     pub(in crate::actors) fn queries(&self) -> BTreeMap<String, Vec<String>> {
-        let names = |declared: &Declared| declared.queries.keys().map(|name| name.to_string()).collect();
+        let names =
+            |declared: &Declared| declared.queries.keys().map(|name| name.to_string()).collect();
         let types = self
             .types
             .iter()

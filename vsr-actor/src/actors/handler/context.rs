@@ -161,8 +161,10 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.emit(|call| {
             call.writer.ok_or_else(|| Failure::needs_format_2("asking another actor"))?;
             check_key(key.as_ref())?;
-            let (ask, message) =
-                (AskHeader::Ask(call.encode_message::<A>(&then)?), call.encode_message::<B>(&message)?);
+            let (ask, message) = (
+                AskHeader::Ask(call.encode_message::<A>(&then)?),
+                call.encode_message::<B>(&message)?,
+            );
             Ok(Output::Send(ActorId::of::<B>(key.as_ref()), ask.with(&message)))
         });
     }
@@ -174,8 +176,10 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// message fails instead, and becomes a dead letter.
     #[must_use]
     pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
-        let answer =
-            self.answer.clone().filter(|_| self.sender().is_some_and(|it| it.type_name == B::NAME))?;
+        let answer = self
+            .answer
+            .clone()
+            .filter(|_| self.sender().is_some_and(|it| it.type_name == B::NAME))?;
         let binary = self.call.writer.unwrap_or_default();
         Some(answer.and_then(|reply| match decode_written(&reply, self.answered_by, binary) {
             Ok((reply, _)) => Ok(reply),
@@ -232,7 +236,12 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// # Panics
     /// If `period` is zero.
     pub fn set_interval(&mut self, name: impl AsRef<str>, period: Duration, message: A::Message) {
-        self.set_interval_at(name, self.now() + Duration::from_nanos(nanoseconds(period)), period, message);
+        self.set_interval_at(
+            name,
+            self.now() + Duration::from_nanos(nanoseconds(period)),
+            period,
+            message,
+        );
     }
 
     /// Like [`set_interval`](Self::set_interval), with the first round at the time `first`.
@@ -340,7 +349,10 @@ impl Call<'_> {
         crate::util::random::mix(self.seed.get())
     }
 
-    pub(in crate::actors) fn emit(&mut self, output: impl FnOnce(&mut Self) -> Result<Output, Failure>) {
+    pub(in crate::actors) fn emit(
+        &mut self,
+        output: impl FnOnce(&mut Self) -> Result<Output, Failure>,
+    ) {
         if self.outputs.failure.is_none() {
             let has_room =
                 at_most("outputs_max", self.outputs.list.len() as u64 + 1, self.limits.outputs_max);
@@ -362,12 +374,22 @@ impl Call<'_> {
     }
 
     /// Checks that the receiver's type can decode a message under the active version.
-    pub(in crate::actors) fn check_message(&self, to: &ActorId, message: &[u8]) -> Result<(), Failure> {
+    pub(in crate::actors) fn check_message(
+        &self,
+        to: &ActorId,
+        message: &[u8],
+    ) -> Result<(), Failure> {
         let Some(find) = self.find else { return Ok(()) };
-        check_active((find(&to.type_name)?.decode_message)(message)?.introduced_in, self.commit.version)
+        check_active(
+            (find(&to.type_name)?.decode_message)(message)?.introduced_in,
+            self.commit.version,
+        )
     }
 
-    fn encode_value<T: Serialize + DeserializeOwned>(&mut self, value: &T) -> Result<Encoded, Failure> {
+    fn encode_value<T: Serialize + DeserializeOwned>(
+        &mut self,
+        value: &T,
+    ) -> Result<Encoded, Failure> {
         self.encode(value, |bytes| {
             decode::<T>(bytes).map(drop).map_err(|it| Failure::unencodable::<T>(it.why))
         })

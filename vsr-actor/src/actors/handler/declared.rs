@@ -87,7 +87,8 @@ impl<A: Actor> Reads<A> {
         let Err(at) = indexes.binary_search_by_key(&id, |it| it.definition.id) else {
             panic!("two indexes of {:?} are named {:?}: change one `NAME`", A::NAME, I::NAME)
         };
-        let definition = Definition { id, name: I::NAME.into(), revision: I::REVISION, key: I::Key::parts() };
+        let definition =
+            Definition { id, name: I::NAME.into(), revision: I::REVISION, key: I::Key::parts() };
         indexes.insert(at, DeclaredIndex { definition, keys: keys::<I> });
         self
     }
@@ -101,7 +102,12 @@ impl<A: Actor> Reads<A> {
         A: ActorQuery<Q>,
     {
         let is_new = self.0.queries.insert(A::QUERY, run_query::<A, Q>).is_none();
-        assert!(is_new, "two queries of {:?} are named {:?}: change one `QUERY`", A::NAME, A::QUERY);
+        assert!(
+            is_new,
+            "two queries of {:?} are named {:?}: change one `QUERY`",
+            A::NAME,
+            A::QUERY
+        );
         self
     }
 
@@ -162,7 +168,9 @@ impl DeclaredIndex {
         into: &mut Vec<u8>,
     ) {
         match state.map_err(Failed::reason).and_then(|state| self.sorted_keys(actor, state)) {
-            Ok(keys) => keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into)),
+            Ok(keys) => {
+                keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into))
+            }
             Err(reason) => {
                 let index = &self.definition.name;
                 tracing::error!(target: "vsr::actors", %actor, %index, reason, "an actor cannot be indexed");
@@ -187,14 +195,19 @@ impl DeclaredIndex {
         put_entry(self.definition.id, FAILED, &[], into);
     }
 
-    fn sorted_keys(&self, actor: &ActorId, (state, bytes): Loaded<'_>) -> Result<Vec<Vec<u8>>, String> {
+    fn sorted_keys(
+        &self,
+        actor: &ActorId,
+        (state, bytes): Loaded<'_>,
+    ) -> Result<Vec<Vec<u8>>, String> {
         if self.definition.name == NEEDS_OPERATOR {
             return Ok((self.keys)(actor.key(), state));
         }
 
-        let site = Site { input: vsr_core::checksum(bytes), ..sites::of_key(self.class(), actor.key()) };
-        let mut keys =
-            guard::run(site, || (self.keys)(actor.key(), state)).map_err(|fault| fault.to_string())?;
+        let site =
+            Site { input: vsr_core::checksum(bytes), ..sites::of_key(self.class(), actor.key()) };
+        let mut keys = guard::run(site, || (self.keys)(actor.key(), state))
+            .map_err(|fault| fault.to_string())?;
         if keys.len() > KEYS_MAX || keys.iter().map(Vec::len).sum::<usize>() > KEYS_BYTES_MAX {
             return Err(format!(
                 "it has more than {KEYS_MAX} keys, or more than {KEYS_BYTES_MAX} bytes of keys"
@@ -212,7 +225,8 @@ pub(in crate::actors) type RunQuery =
     fn(&ActorId, &ActorRecord<'_>, Versions, &[u8]) -> Result<Encoded, Failed>;
 
 fn keys<I: Index>(key: &str, actor: &dyn Any) -> Vec<Vec<u8>> {
-    let keys = I::keys(key, actor.downcast_ref().expect("the actor's own type has declared the index"));
+    let keys =
+        I::keys(key, actor.downcast_ref().expect("the actor's own type has declared the index"));
     let encoded = |key: I::Key| {
         let mut bytes = Vec::with_capacity(32);
         key.encode(&mut bytes);

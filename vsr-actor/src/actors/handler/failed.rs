@@ -30,7 +30,9 @@ impl Failed {
             Some(Fault::TimedOut(_)) => {
                 tracing::error!(target: "vsr::actors", %actor, "a handler has timed out")
             }
-            Some(reason) => tracing::error!(target: "vsr::actors", %actor, %reason, "a request was refused"),
+            Some(reason) => {
+                tracing::error!(target: "vsr::actors", %actor, %reason, "a request was refused")
+            }
             None => {}
         }
     }
@@ -44,8 +46,11 @@ impl Failed {
 impl From<Fault> for Failed {
     fn from(fault: Fault) -> Self {
         // Replicas and clients of earlier releases could not decode a new variant for a crash.
-        let failure =
-            if let Fault::TimedOut(after) = fault { Failure::TimedOut { after } } else { Failure::Panicked };
+        let failure = if let Fault::TimedOut(after) = fault {
+            Failure::TimedOut { after }
+        } else {
+            Failure::Panicked
+        };
         Self { failure, fault: Some(fault) }
     }
 }

@@ -7,11 +7,15 @@ use crate::{
     actors::{
         model::{
             Actor, Failure,
-            value::{decode_stored, decode_whole, encode, encode_stored, known_part, lost_part, rewrite},
+            value::{
+                decode_stored, decode_whole, encode, encode_stored, known_part, lost_part, rewrite,
+            },
         },
         state::{record::ActorRecord, versions::Versions},
     },
-    codec::{Ignored, Rewrite, are_permutations, changed_field, unknown_field, with_unknown_fields},
+    codec::{
+        Ignored, Rewrite, are_permutations, changed_field, unknown_field, with_unknown_fields,
+    },
 };
 
 /// How a stored actor differs from what its type makes of it.
@@ -27,7 +31,10 @@ pub(in crate::actors) struct Difference {
 }
 
 /// Returns an actor as of the active version, for a read.
-pub(in crate::actors) fn read<A: Actor>(record: &ActorRecord<'_>, versions: Versions) -> Result<A, Failure> {
+pub(in crate::actors) fn read<A: Actor>(
+    record: &ActorRecord<'_>,
+    versions: Versions,
+) -> Result<A, Failure> {
     let (actor, ignored) = decode_stored(record.state)?;
     bring_up_to_date(actor, ignored, record, versions)
 }
@@ -43,10 +50,14 @@ pub(in crate::actors) fn load<A: Actor>(
     let (actor, ignored) = decode_stored::<A>(record.state)?;
     // A type can also lose a value that it reads, as by narrowing a number.
     let other_may_return = versions.binary != versions.active || record.writer() > versions.binary;
-    let is_foreign = record.carried_from.is_some() || other_may_return && record.writer() != versions.binary;
+    let is_foreign =
+        record.carried_from.is_some() || other_may_return && record.writer() != versions.binary;
 
-    let known =
-        if ignored != Ignored::Nothing || is_foreign { known_part(&actor, record.state)? } else { None };
+    let known = if ignored != Ignored::Nothing || is_foreign {
+        known_part(&actor, record.state)?
+    } else {
+        None
+    };
     let difference = match known {
         Some(known) => compare::<A>(known, ignored, record, versions, unknown)?,
         None => Difference::default(),
@@ -64,7 +75,8 @@ fn compare<A: Actor>(
     let writer = record.writer();
     // What an older binary has carried for this one is known here, so the unknown fields are that binary's own.
     let is_known = |from: &u32| writer < *from && *from <= binary;
-    let source = record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer);
+    let source =
+        record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer);
     let changed = || (writer > binary).then(|| changed_field(record.state, &known)).flatten();
     let lost = lost_part(record.state, &known, ignored, rewrite::<A>).or_else(changed);
     if lost.is_some() && writer <= binary {
@@ -73,7 +85,9 @@ fn compare<A: Actor>(
 
     match lost {
         Some(field) if source >= binary => Err(Failure::unknown_field::<A>(&field, source)),
-        lost if source < binary && binary == active => Ok(Difference { known: None, lost, source, ignored }),
+        lost if source < binary && binary == active => {
+            Ok(Difference { known: None, lost, source, ignored })
+        }
         lost => Ok(Difference { known: Some(known), lost, source, ignored }),
     }
 }
@@ -95,11 +109,16 @@ fn bring_up_to_date<A: Actor>(
     if ignored != Ignored::Nothing
         && let Some(field) = lost_part(record.state, &known, ignored, rewrite::<A>)
     {
-        return Err(not_migrated::<A>(record, versions, &format!("would lose its field `{field}`")));
+        return Err(not_migrated::<A>(
+            record,
+            versions,
+            &format!("would lose its field `{field}`"),
+        ));
     }
 
     let actor = upgraded(actor, record.version, versions.active);
-    let is_interrupted = record.version < versions.migration.to && versions.migration.to < versions.binary;
+    let is_interrupted =
+        record.version < versions.migration.to && versions.migration.to < versions.binary;
     if is_interrupted && known_part(&actor, &known)?.is_none() {
         return Err(not_migrated::<A>(record, versions, "has no `upgrade` that changes it"));
     }
@@ -139,10 +158,13 @@ impl Difference {
                 // The old name of a field with an alias has a place, and is rightly dropped.
                 let has_no_place = || {
                     self.ignored == Ignored::Something
-                        && with_unknown_fields(bytes, record.state, known, false, &|_| true).is_none()
+                        && with_unknown_fields(bytes, record.state, known, false, &|_| true)
+                            .is_none()
                 };
-                let empty =
-                    || unknown_field(record.state, known).filter(|_| self.source > binary || has_no_place());
+                let empty = || {
+                    unknown_field(record.state, known)
+                        .filter(|_| self.source > binary || has_no_place())
+                };
                 let field = self.lost.clone().or_else(empty);
                 field.map_or(Ok(()), |field| Err(Failure::unknown_field::<A>(&field, self.source)))
             }
@@ -153,7 +175,9 @@ impl Difference {
 /// The carried fields must not change what this binary reads, as the old name of a field with an alias would.
 fn read_alike(carried: &[u8], changed: &[u8], rewrite: Rewrite) -> bool {
     carried == changed
-        || rewrite(carried).zip(rewrite(changed)).is_some_and(|(one, other)| are_permutations(&one, &other))
+        || rewrite(carried)
+            .zip(rewrite(changed))
+            .is_some_and(|(one, other)| are_permutations(&one, &other))
 }
 
 /// Leaves an actor's state under the active version in `bytes`. Returns a field that it has dropped.

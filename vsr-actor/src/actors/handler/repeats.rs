@@ -27,8 +27,9 @@ struct Fingerprint {
 
 impl Fingerprint {
     fn of(message: &impl Serialize, ignored: &[u64]) -> Result<Self, Failure> {
-        let summary =
-            |any_order| Summary::with(message, Rules { is_exact: true, any_order, ignored, seen: None });
+        let summary = |any_order| {
+            Summary::with(message, Rules { is_exact: true, any_order, ignored, seen: None })
+        };
         let (ordered, unordered) = (summary(false)?, summary(true)?);
         let mix = crate::util::random::mix;
         Ok(Self {
@@ -43,7 +44,11 @@ impl Fingerprint {
     }
 
     fn unpack(packed: u64) -> Self {
-        Self { content: (packed >> 32) as u32, any_order: (packed >> 16) as u16, names: packed as u16 }
+        Self {
+            content: (packed >> 32) as u32,
+            any_order: (packed >> 16) as u16,
+            names: packed as u16,
+        }
     }
 }
 
@@ -57,8 +62,9 @@ pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     let decoded = |bytes: &[u8]| Fingerprint::of(&decode::<M>(bytes).ok()?, &[]).ok();
     // serde hides a set inside a tagged or flattened enum, but its order changes with each decoding.
     let shuffles = || (0..SHUFFLE_ATTEMPTS).any(|_| decoded(bytes) != Some(own));
-    let matches =
-        |it: Fingerprint| it.content == first.content || it.any_order == first.any_order && shuffles();
+    let matches = |it: Fingerprint| {
+        it.content == first.content || it.any_order == first.any_order && shuffles()
+    };
     if matches(own) || own.names == first.names {
         return Ok((own.pack(), matches(own)));
     }
@@ -70,10 +76,12 @@ pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     let has_default = |field: &u64| {
         decoded(&without_field(&encoded, *field)).is_some_and(|it| it.any_order == own.any_order)
     };
-    let defaults: Vec<_> = seen.into_inner().into_iter().filter(has_default).take(ADDED_FIELDS_MAX).collect();
+    let defaults: Vec<_> =
+        seen.into_inner().into_iter().filter(has_default).take(ADDED_FIELDS_MAX).collect();
     let is_repeat = (1..1_usize << defaults.len()).any(|subset| {
         let chosen = defaults.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
-        Fingerprint::of(&message, &chosen.map(|(_, field)| *field).collect::<Vec<_>>()).is_ok_and(matches)
+        Fingerprint::of(&message, &chosen.map(|(_, field)| *field).collect::<Vec<_>>())
+            .is_ok_and(matches)
     });
     Ok((own.pack(), is_repeat))
 }

@@ -56,8 +56,9 @@ fn run<A: Actor>(
         Source::Caller(..) => cx.is_request = true,
         Source::Stored(writer) => cx.answered_by = writer,
     }
-    let content_before =
-        matches!(header, Some(AskHeader::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
+    let content_before = matches!(header, Some(AskHeader::AskIfChanged { .. }))
+        .then(|| content_hash(&actor))
+        .flatten();
     let replied = actor.handle_commit(&mut cx, message);
     #[cfg(feature = "inject")]
     crate::actors::inject::may_panic();
@@ -112,12 +113,17 @@ fn decode_message<A: Actor>(
 
 /// Only a caller with an older binary may set a field that this one does not know.
 #[inline]
-fn decode_call<A: Actor>(bytes: &[u8], caller: Caller, versions: Versions) -> Result<A::Message, Failure> {
+fn decode_call<A: Actor>(
+    bytes: &[u8],
+    caller: Caller,
+    versions: Versions,
+) -> Result<A::Message, Failure> {
     let (message, ignored) =
         decode_unmarked(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
     check_active(A::introduced_in(&message).max(A::SINCE), versions.active)?;
 
-    let is_older = caller == Caller::Older || caller == Caller::Current && versions.binary > versions.active;
+    let is_older =
+        caller == Caller::Older || caller == Caller::Current && versions.binary > versions.active;
     if !is_older && let Some(field) = lost_in(&message, bytes, ignored)? {
         let implemented = if A::IS_WORKFLOW { "Workflow" } else { "Actor" };
         return Err(Failure::unencodable::<A::Message>(format!(
@@ -144,8 +150,12 @@ fn answer<A: Actor>(
         mark_zeros(bytes, rewrite::<A::Reply>);
     }
 
-    let answer =
-        AskHeader::answer(Ok(Encoded(bytes[..].into())), asked_by, versions.binary, call.has_format_6);
+    let answer = AskHeader::answer(
+        Ok(Encoded(bytes[..].into())),
+        asked_by,
+        versions.binary,
+        call.has_format_6,
+    );
     call.outputs.list.push(Output::Send(asker.clone(), answer.with(then)));
     Ok(())
 }

@@ -37,7 +37,10 @@ pub(in crate::actors) fn of_actor(code: Code, actor: &ActorId) -> Site {
 /// An actor that was deleted and created again is another input.
 #[inline]
 pub(in crate::actors) fn of_load(actor: &ActorId, record: &ActorRecord<'_>) -> Site {
-    Site { input: u64::from(record.version) << 32 | record.state.len() as u64, ..of_actor(Code::Load, actor) }
+    Site {
+        input: u64::from(record.version) << 32 | record.state.len() as u64,
+        ..of_actor(Code::Load, actor)
+    }
 }
 
 /// Equal messages to one actor are the same site, because a caller may repeat its call through another process.

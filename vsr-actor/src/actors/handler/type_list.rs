@@ -111,7 +111,10 @@ pub(in crate::actors) fn for_each<T: ActorTypes>(mut visit: impl FnMut(&ActorTyp
     });
 }
 
-fn current_state<A: Actor>(record: &ActorRecord<'_>, versions: Versions) -> Result<Encoded, Failure> {
+fn current_state<A: Actor>(
+    record: &ActorRecord<'_>,
+    versions: Versions,
+) -> Result<Encoded, Failure> {
     let mut bytes = Vec::new();
     encode(&read::<A>(record, versions)?, &mut bytes)?;
     Ok(Encoded(bytes.into()))

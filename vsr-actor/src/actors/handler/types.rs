@@ -58,13 +58,18 @@ pub struct ActorType {
 
 impl ActorType {
     /// Whether a stored actor needs `upgrade`. The library itself evolves the state of a workflow.
-    pub(in crate::actors) fn is_outdated(&self, record: &ActorRecord<'_>, versions: Versions) -> bool {
+    pub(in crate::actors) fn is_outdated(
+        &self,
+        record: &ActorRecord<'_>,
+        versions: Versions,
+    ) -> bool {
         record.version < versions.active && !self.is_workflow
     }
 }
 
 /// Returns a stored actor as of the given version, which is the active one or that of this binary.
-pub(in crate::actors) type Load = fn(&ActorRecord<'_>, Versions, u32) -> Result<Box<dyn Any>, Failure>;
+pub(in crate::actors) type Load =
+    fn(&ActorRecord<'_>, Versions, u32) -> Result<Box<dyn Any>, Failure>;
 
 /// See [`migrate`](crate::actors::handler::loading::migrate).
 pub(in crate::actors) type Migrate =
@@ -94,7 +99,8 @@ pub(in crate::actors) struct Call<'a> {
 
 /// Runs the handler, and updates the timers and the writer of the record. The new state is left in the call's
 /// outputs.
-pub(in crate::actors) type Handle = fn(Call<'_>, &mut ActorRecord<'_>, Delivery<'_>) -> Result<(), Failed>;
+pub(in crate::actors) type Handle =
+    fn(Call<'_>, &mut ActorRecord<'_>, Delivery<'_>) -> Result<(), Failed>;
 
 /// A message for a handler.
 pub(in crate::actors) struct Delivery<'a> {
@@ -144,7 +150,8 @@ pub(in crate::actors) fn check_active(needed: u32, active: u32) -> Result<(), Fa
 /// # Panics
 /// If it cannot be decoded anyway, because a higher version has written it.
 pub(in crate::actors) fn stored<A: Actor>(record: &ActorRecord<'_>) -> A {
-    decode(record.state).unwrap_or_else(|error| panic!("a stored actor {:?} is unreadable: {error}", A::NAME))
+    decode(record.state)
+        .unwrap_or_else(|error| panic!("a stored actor {:?} is unreadable: {error}", A::NAME))
 }
 
 /// Returns a stored actor as of `version`.
@@ -154,5 +161,8 @@ pub(in crate::actors) fn load<A: Actor>(record: &ActorRecord<'_>, version: u32) 
 
 pub(in crate::actors) fn decode_message<A: Actor>(bytes: &[u8]) -> Result<AnyMessage, Failure> {
     let message = decode(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
-    Ok(AnyMessage { introduced_in: A::introduced_in(&message).max(A::SINCE), message: Box::new(message) })
+    Ok(AnyMessage {
+        introduced_in: A::introduced_in(&message).max(A::SINCE),
+        message: Box::new(message),
+    })
 }

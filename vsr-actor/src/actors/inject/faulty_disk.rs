@@ -30,10 +30,14 @@ impl Faults {
 
     fn read(&self) -> Result<(), EngineError> {
         let run = self.run.load(Relaxed);
-        let fails = run < self.run_max.load(Relaxed) && self.below(if run == 0 { 12 } else { 2 }) == 0;
+        let fails =
+            run < self.run_max.load(Relaxed) && self.below(if run == 0 { 12 } else { 2 }) == 0;
         self.run.store(if fails { run + 1 } else { 0 }, Relaxed);
         if fails {
-            Err(EngineError::Io { directory: "memory".into(), source: io::Error::other("simulated") })
+            Err(EngineError::Io {
+                directory: "memory".into(),
+                source: io::Error::other("simulated"),
+            })
         } else {
             Ok(())
         }

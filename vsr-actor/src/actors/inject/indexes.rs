@@ -34,9 +34,12 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
     let is_own = indexes.definitions.fingerprint == catalog.fingerprint(state.head.version);
     let versions = state.head.versions(VERSION, state.head.version);
     for (type_name, actors) in &state.store.types {
-        let (declared, load) =
-            (catalog.indexes_of(type_name), find::<T>(type_name).map_err(|it| it.to_string())?.load);
-        let ready = declared.iter().map(|it| &it.definition).filter(|it| indexes.is_ready(type_name, it));
+        let (declared, load) = (
+            catalog.indexes_of(type_name),
+            find::<T>(type_name).map_err(|it| it.to_string())?.load,
+        );
+        let ready =
+            declared.iter().map(|it| &it.definition).filter(|it| indexes.is_ready(type_name, it));
         for (key, slot) in actors {
             let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
             let (record, mut expected) = (ActorRecord::of(&slot.record), Vec::new());
@@ -45,8 +48,9 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
                 continue;
             }
             if !declared.is_empty() {
-                let loaded =
-                    guarded(sites::of_actor(Code::Load, &actor), || load(&record, versions, VERSION));
+                let loaded = guarded(sites::of_actor(Code::Load, &actor), || {
+                    load(&record, versions, VERSION)
+                });
                 list_entries(
                     declared,
                     &actor,
@@ -64,7 +68,9 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
                     ));
                 }
                 if !allows_failures && own(&expected).eq([[FAILED]]) {
-                    return Err(format!("the index {name:?} panics for {actor}, or has too many keys"));
+                    return Err(format!(
+                        "the index {name:?} panics for {actor}, or has too many keys"
+                    ));
                 }
             }
             if !indexes.passes.contains_key(type_name) && record.entries != expected {
@@ -73,7 +79,13 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
         }
     }
     table.sort_unstable();
-    if state.store.entries.iter().map(|(key, is_added)| is_added.then_some(key)).ne(table.iter().map(Some)) {
+    if state
+        .store
+        .entries
+        .iter()
+        .map(|(key, is_added)| is_added.then_some(key))
+        .ne(table.iter().map(Some))
+    {
         return Err("the table of the indexes differs from the entries of the actors".into());
     }
     Ok(Some(match (is_own, indexes.passes.is_empty()) {

@@ -74,14 +74,16 @@ impl Input {
     fn encode(&self) -> Vec<u8> {
         let ((command, message), mut encoded) = (self.clone().into_command(), Vec::new());
         let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
-        ActorOperation::<Account>::from(CheckedCommand::trusted(command, bytes, 0)).encode(&mut encoded);
+        ActorOperation::<Account>::from(CheckedCommand::trusted(command, bytes, 0))
+            .encode(&mut encoded);
         encoded
     }
 
     fn into_command(self) -> (Command, Option<Encoded>) {
         let command = match self {
             Self::Call { to, message, idempotency } => {
-                let idempotency = idempotency.map(|(key, hash)| Idempotency { key: key.into(), hash });
+                let idempotency =
+                    idempotency.map(|(key, hash)| Idempotency { key: key.into(), hash });
                 return (Command::Call { to, idempotency }, Some(message));
             }
             Self::FinishEffect { id, actor, message } => {
@@ -112,7 +114,11 @@ pub struct Fork(execution::SpeculativeState);
 
 impl Fork {
     pub fn of<T: ActorTypes, const VERSION: u32>(actors: &Actors<T, VERSION>) -> Self {
-        Self(execution::SpeculativeState::new(&actors.state, Actors::<T, VERSION>::BINARY, &actors.catalog))
+        Self(execution::SpeculativeState::new(
+            &actors.state,
+            Actors::<T, VERSION>::BINARY,
+            &actors.catalog,
+        ))
     }
 
     /// Returns the fork of a primary that is cut off, and makes this one that of its successor.
@@ -133,8 +139,12 @@ impl Fork {
         let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
         self.0.rebase(committed);
         let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
-        let result =
-            self.0.execute_one(committed, commit, (&operation, None), &ExecutionBudget::default())?;
+        let result = self.0.execute_one(
+            committed,
+            commit,
+            (&operation, None),
+            &ExecutionBudget::default(),
+        )?;
         crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
             parts.push(part.to_vec())
         });
@@ -153,8 +163,8 @@ pub fn encoded<T: Serialize>(value: &T) -> Result<Encoded, Failure> {
 
 /// Shows an encoded value in a form like JSON.
 pub fn describe(mut value: &[u8]) -> String {
-    let text =
-        rmpv::decode::read_value(&mut value).map_or_else(|error| error.to_string(), |it| it.to_string());
+    let text = rmpv::decode::read_value(&mut value)
+        .map_or_else(|error| error.to_string(), |it| it.to_string());
     text.chars().take(200).collect()
 }
 
@@ -199,7 +209,10 @@ impl<'a> View<'a> {
 
     /// Returns the checksum of an actor's state, if it exists.
     pub fn checksum_of(self, actor: &ActorId) -> Option<u64> {
-        self.0.record(actor).expect().map(|record| vsr_core::checksum(ActorRecord::of(&record).state))
+        self.0
+            .record(actor)
+            .expect()
+            .map(|record| vsr_core::checksum(ActorRecord::of(&record).state))
     }
 
     /// Returns the encoded length of the largest actor.
@@ -208,8 +221,14 @@ impl<'a> View<'a> {
             let keys = self.0.actor_keys(name.clone(), None, usize::MAX).expect();
             keys.into_iter().map(|key| ActorId { key, type_name: name.clone() }).collect::<Vec<_>>()
         };
-        let records =
-            self.0.store.totals.actors.keys().flat_map(of_type).filter_map(|it| self.0.record(&it).expect());
+        let records = self
+            .0
+            .store
+            .totals
+            .actors
+            .keys()
+            .flat_map(of_type)
+            .filter_map(|it| self.0.record(&it).expect());
         records.map(|record| ActorRecord::of(&record).state.len() as u64).max().unwrap_or(0)
     }
 }

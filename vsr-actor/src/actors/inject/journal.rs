@@ -72,7 +72,11 @@ thread_local! {
 }
 
 /// Runs one operation or tick, and returns its handlings. `seed` decides which handlers panic.
-pub fn observed<R>(seed: u64, panics_per_mille: u64, code: impl FnOnce() -> R) -> (R, Vec<Handling>) {
+pub fn observed<R>(
+    seed: u64,
+    panics_per_mille: u64,
+    code: impl FnOnce() -> R,
+) -> (R, Vec<Handling>) {
     JOURNAL.set(Some(Journal { seed, panics_per_mille, ..Journal::default() }));
     (code(), JOURNAL.take().unwrap_or_default().handlings)
 }
@@ -90,7 +94,9 @@ pub(in crate::actors) fn delivers(message: &Encoded, is_timer: bool) {
 
 /// Notes the answer to the last handling, which has failed.
 pub(in crate::actors) fn answers(answer: &Encoded) {
-    with_journal(|journal| journal.handlings.last_mut().map(|last| last.refusal = Some(answer.clone())));
+    with_journal(|journal| {
+        journal.handlings.last_mut().map(|last| last.refusal = Some(answer.clone()))
+    });
 }
 
 /// Notes an actor's states before and after its migration, or how that has failed.
@@ -122,7 +128,8 @@ fn panic_of(failed: &Failed) -> Option<String> {
 
 /// Unwinds without calling the panic hook, which would flood the output of a test.
 pub(in crate::actors) fn may_panic() {
-    let draw = |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
+    let draw =
+        |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
     if with_journal(draw) == Some(true) {
         resume_unwind(Box::new(SIMULATED));
     }
@@ -147,9 +154,12 @@ pub(in crate::actors) fn handled(
             // The effect stays pending, and ends like any other.
             Output::WithdrawEffect(_) => return None,
             Output::Send(to, message) => Emitted::Send(to.clone(), message.clone()),
-            Output::SetTimer { name, due, period, message, .. } => {
-                Emitted::SetTimer { name: name.clone(), due: *due, period: *period, message: message.clone() }
-            }
+            Output::SetTimer { name, due, period, message, .. } => Emitted::SetTimer {
+                name: name.clone(),
+                due: *due,
+                period: *period,
+                message: message.clone(),
+            },
             Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
             Output::Effect(name, _) => Emitted::Effect(next_position(), name.clone()),
             Output::CancelEffect(id) => Emitted::CancelEffect(*id),
@@ -159,7 +169,8 @@ pub(in crate::actors) fn handled(
     with_journal(|journal| {
         let deleted = outputs.deletes.then_some(Emitted::Delete);
         let sum = |state: &[u8], exists: bool| exists.then(|| vsr_core::checksum(state));
-        let states = |read: &[u8]| [sum(read, !read.is_empty()), sum(&outputs.bytes, !outputs.deletes)];
+        let states =
+            |read: &[u8]| [sum(read, !read.is_empty()), sum(&outputs.bytes, !outputs.deletes)];
         journal.handlings.push(Handling {
             to: to.clone(),
             from: from.cloned(),

@@ -93,7 +93,9 @@ pub struct Answer(Option<Batch>);
 impl Query {
     pub fn run(&self, View(state): View<'_>) -> Answer {
         Answer(
-            state.read_events(self.after.unwrap_or(state.head.history.head()), self.filter.clone()).expect(),
+            state
+                .read_events(self.after.unwrap_or(state.head.history.head()), self.filter.clone())
+                .expect(),
         )
     }
 }
@@ -117,9 +119,13 @@ impl Feed {
         if self.fanout.is_empty() {
             self.fanout = Fanout::default();
         }
-        self.subscriptions.drain(..).for_each(|(filter, notices)| self.fanout.subscribe(filter, notices));
+        self.subscriptions
+            .drain(..)
+            .for_each(|(filter, notices)| self.fanout.subscribe(filter, notices));
         match self.fanout.next_read() {
-            Read::Events { after, filter } if !self.fanout.is_empty() => Some(Query { after, filter }),
+            Read::Events { after, filter } if !self.fanout.is_empty() => {
+                Some(Query { after, filter })
+            }
             _ => None,
         }
     }
@@ -169,7 +175,10 @@ impl Watcher {
                 }
             }
             (Phase::CatchUp | Phase::Join(_), _) => {
-                return Some(Query { after: Some(self.follower.cursor), filter: self.filter.clone() });
+                return Some(Query {
+                    after: Some(self.follower.cursor),
+                    filter: self.filter.clone(),
+                });
             }
             _ => {
                 let (sender, notices) = mpsc::channel(NOTICES_MAX);

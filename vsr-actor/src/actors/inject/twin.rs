@@ -44,8 +44,10 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
     pub fn of(original: &Actors<T, VERSION>, seed: u64) -> Result<Self, Failed> {
         let faults = Arc::new(Faults::new(seed));
         let engine_set = Arc::new(FaultyEngineSet(MemoryEngineSet::default(), faults.clone()));
-        let records_config =
-            RecordsConfig { engine_set, cache_bytes: [0, 0, 3000, 1 << 20][faults.below(4) as usize] };
+        let records_config = RecordsConfig {
+            engine_set,
+            cache_bytes: [0, 0, 3000, 1 << 20][faults.below(4) as usize],
+        };
         let mut twin = Self {
             actors: Actors::default(),
             records_config,
@@ -73,14 +75,19 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         let (own, other) = (&self.actors.state, &original.state);
         let [first, other_first] = [own, other].map(|it| it.store.first_due());
         if other_first.is_some_and(|due| first.is_none_or(|own| own > due)) {
-            return Err(format!("it wants a tick at {first:?}, but a timer is due at {other_first:?}").into());
+            return Err(format!(
+                "it wants a tick at {first:?}, but a timer is due at {other_first:?}"
+            )
+            .into());
         }
         if own.head.last_tick == commit.timestamp
             && first != other_first
             && first <= Some(commit.timestamp)
             && first.is_some()
         {
-            return Err(format!("a tick has left it waiting for {first:?}, when no timer is due").into());
+            return Err(
+                format!("a tick has left it waiting for {first:?}, when no timer is due").into()
+            );
         }
         Ok(Some(match self.faults.below(24) {
             0..=9 => return self.advance(),
@@ -121,7 +128,10 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
     /// Takes the next step towards a durable checkpoint.
     fn advance(&mut self) -> Result<Option<&'static str>, Failed> {
         match self.next.take() {
-            None => self.next = self.actors.checkpoint().map(|plan| (Next::Frozen(plan), self.log.len())),
+            None => {
+                self.next =
+                    self.actors.checkpoint().map(|plan| (Next::Frozen(plan), self.log.len()))
+            }
             Some((Next::Frozen(plan), covered)) => {
                 self.durable.iter().for_each(Checkpoint::publish);
                 let (planned, mut bytes) = (plan(), Vec::new());
@@ -154,7 +164,9 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
 
     /// Starts over from the stream of the durable checkpoint, as another replica would.
     fn transfer(&mut self) -> Result<Option<&'static str>, Failed> {
-        let Some(whole) = self.durable.as_ref().map(Checkpoint::full_snapshot) else { return Ok(None) };
+        let Some(whole) = self.durable.as_ref().map(Checkpoint::full_snapshot) else {
+            return Ok(None);
+        };
         self.faults.run_max.store(0, Relaxed);
         let (mut bytes, mut digest, chunk) =
             (Vec::new(), StateDigest::new(), 1 + self.faults.below(2000) as usize);
@@ -180,7 +192,9 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
 
     /// A read that fails for good must say so. The replica then stalls, and may be restarted.
     fn compare_with_faults(&mut self, original: &State) -> Result<Option<&'static str>, Failed> {
-        self.faults.run_max.store([SURVIVED_FAILURES, u64::MAX][self.faults.below(2) as usize], Relaxed);
+        self.faults
+            .run_max
+            .store([SURVIVED_FAILURES, u64::MAX][self.faults.below(2) as usize], Relaxed);
         let compared = compare(&self.actors.state, original);
         self.faults.run_max.store(SURVIVED_FAILURES, Relaxed);
         match compared {
@@ -199,7 +213,8 @@ fn compare(own: &State, original: &State) -> Result<(), Failed> {
     };
     let (totals, expected) = (&own.store.totals, &original.store.totals);
     same(
-        (own.digest, &totals.actors, totals.timers) == (original.digest, &expected.actors, expected.timers),
+        (own.digest, &totals.actors, totals.timers)
+            == (original.digest, &expected.actors, expected.timers),
         &"a count",
     )?;
     for (type_name, actors) in &original.store.types {
@@ -212,12 +227,17 @@ fn compare(own: &State, original: &State) -> Result<(), Failed> {
     }
     let due: Vec<_> = match own.below.as_ref().zip(totals.first_below.as_ref()) {
         Some((below, first)) => below
-            .by_due(&own.store, first, &(u64::MAX, ActorId { key: "".into(), type_name: "".into() }))?
+            .by_due(
+                &own.store,
+                first,
+                &(u64::MAX, ActorId { key: "".into(), type_name: "".into() }),
+            )?
             .collect::<Result<_, _>>()?,
         None => own.store.by_due().cloned().collect(),
     };
     same(due.iter().eq(original.store.by_due()), &"the index of the timers")?;
-    let entries = |state: &State| state.index_entries(vec![INDEXES]..vec![INDEXES + 1], usize::MAX).wait();
+    let entries =
+        |state: &State| state.index_entries(vec![INDEXES]..vec![INDEXES + 1], usize::MAX).wait();
     same(entries(own)? == entries(original)?, &"an index")?;
     // A key may have expired under a shorter retention, at different times in the two copies.
     let retention = nanoseconds(original.head.limits.idempotency_retention);

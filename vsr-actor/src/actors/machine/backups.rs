@@ -34,7 +34,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         visit: VisitWorkflow<'_>,
     ) -> Result<(Backup, u128), ReplicaError> {
         let mut actors = Self::default();
-        let backup = Backup::stream::<Self>(file, progress, &mut |from| actors.visit_state(from, visit))?;
+        let backup =
+            Backup::stream::<Self>(file, progress, &mut |from| actors.visit_state(from, visit))?;
         Ok((backup, actors.state.digest.into()))
     }
 

@@ -48,7 +48,11 @@ pub(in crate::actors) fn answer(
     }))
 }
 
-async fn run_guarded(rest: Rest, guard: Arc<Guard>, subject: Subject) -> Result<ReadResult, ReadError> {
+async fn run_guarded(
+    rest: Rest,
+    guard: Arc<Guard>,
+    subject: Subject,
+) -> Result<ReadResult, ReadError> {
     let Subject { type_name, key, query } = subject;
     let class = sites::named_class(Code::Query, &type_name, &query);
     let turns = guard.turns_at(sites::of_key(class, key.as_deref().unwrap_or_default()));

@@ -17,7 +17,10 @@ use super::{
         types::{Binary, load},
     },
     model::{Actor, ActorId, Effect, command::Command},
-    state::{State, effects::EffectStatus, indexes::NEEDS_OPERATOR, record::ActorRecord, versions::Versions},
+    state::{
+        State, effects::EffectStatus, indexes::NEEDS_OPERATOR, record::ActorRecord,
+        versions::Versions,
+    },
     wire::{
         operation::{ActorOperation, ActorReply},
         read::Read,
@@ -134,7 +137,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             .and_then(|lists| lists.get(A::NAME))
             .into_iter()
             .flat_map(move |list| list.get_or_init(read));
-        let in_memory = self.state.store.types.get(A::NAME).filter(|_| lists.is_none()).into_iter().flatten();
+        let in_memory =
+            self.state.store.types.get(A::NAME).filter(|_| lists.is_none()).into_iter().flatten();
         let copy = |record: &[u8]| load(&ActorRecord::of(record), self.state.head.version);
         let in_memory = in_memory.map(move |(key, slot)| (key.as_str(), copy(&slot.record)));
         in_memory.chain(stored.filter_map(|key| Some((key.as_str(), self.get(key)?))))
@@ -143,15 +147,17 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Iterates over the queued messages and dead letters for one type, each with its receiver's key.
     pub fn undelivered<A: Actor>(&self) -> impl Iterator<Item = (&str, A::Message)> {
         let messages = self.state.undelivered().filter(|(to, ..)| to.type_name == A::NAME);
-        messages.map(|(to, _, message, _)| (to.key(), message.decode().expect("the group has this type")))
+        messages.map(|(to, _, message, _)| {
+            (to.key(), message.decode().expect("the group has this type"))
+        })
     }
 
     /// Iterates over the pending effects of one type, each with its actor's key and its status.
     pub fn effects<E: Effect>(&self) -> impl Iterator<Item = (&str, E, &EffectStatus)> {
         let effects = self.state.head.effects.iter();
-        effects
-            .filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME)
-            .map(|it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status))
+        effects.filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME).map(
+            |it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status),
+        )
     }
 
     /// Returns the numbers of actors, messages, timers and effects.
@@ -200,7 +206,9 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const PORT_NAME: Option<&'static str> = Some("Actors");
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        fork: |actors| Box::new(SpeculativeState::new(&actors.state, Self::BINARY, &actors.catalog)),
+        fork: |actors| {
+            Box::new(SpeculativeState::new(&actors.state, Self::BINARY, &actors.catalog))
+        },
         lend: |actors| Box::new(Committed::of(&actors.state, actors.disk_status.is_nearly_full())),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result| {
@@ -228,9 +236,11 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn prefetch(&self, operations: &[ActorOperation<T>]) {
-        self.state.store.prefetch(operations.iter().filter_map(|operation| match &operation.0.command {
-            Command::Call { to, .. } => Some((to.type_name.as_bytes(), to.key())),
-            _ => None,
+        self.state.store.prefetch(operations.iter().filter_map(|operation| {
+            match &operation.0.command {
+                Command::Call { to, .. } => Some((to.type_name.as_bytes(), to.key())),
+                _ => None,
+            }
         }));
     }
 

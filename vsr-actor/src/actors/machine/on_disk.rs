@@ -31,7 +31,8 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             Some(disk) if start == Checkpoint::MAGIC => {
                 let opened = disk.opened.take().map(Ok);
                 State::of_checkpoint(
-                    &*opened.unwrap_or_else(|| Checkpoint::open(&disk.records_config, from, false))?,
+                    &*opened
+                        .unwrap_or_else(|| Checkpoint::open(&disk.records_config, from, false))?,
                 )?
             }
             None if start == Checkpoint::MAGIC => return Err(NO_RECORDS.into()),

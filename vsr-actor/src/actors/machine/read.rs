@@ -32,20 +32,20 @@ impl Read {
     /// Returns `None` if the read runs no code of the application.
     pub(in crate::actors) fn subject(&self) -> Option<Subject> {
         match self {
-            Self::Actor(ActorId { key, type_name }) | Self::Overview(ActorId { key, type_name }) => {
-                Some(Subject {
-                    type_name: type_name.clone(),
-                    key: Some(key.clone()),
-                    query: SmolStr::default(),
-                })
-            }
+            Self::Actor(ActorId { key, type_name })
+            | Self::Overview(ActorId { key, type_name }) => Some(Subject {
+                type_name: type_name.clone(),
+                key: Some(key.clone()),
+                query: SmolStr::default(),
+            }),
             Self::Search(search) => {
                 let query = match &search.select {
                     Select::Key => return None,
                     Select::State => SmolStr::default(),
                     Select::Query(name, _) => name.clone(),
                 };
-                let key = if let Source::One(key) = &search.source { Some(key.clone()) } else { None };
+                let key =
+                    if let Source::One(key) = &search.source { Some(key.clone()) } else { None };
                 Some(Subject { type_name: search.type_name.clone(), key, query })
             }
             _ => None,
@@ -73,9 +73,12 @@ impl Read {
         match type_name.map(|name| find(name)) {
             Some(Err(unknown)) => return Reading::Now(Err(unknown)),
             Some(Ok(found))
-                if !found.is_workflow && matches!(self, Self::Workflow(_) | Self::Workflows { .. }) =>
+                if !found.is_workflow
+                    && matches!(self, Self::Workflow(_) | Self::Workflows { .. }) =>
             {
-                return Reading::Now(Err(Failure::UnknownType { name: format!("Run<{}>", found.name) }));
+                return Reading::Now(Err(Failure::UnknownType {
+                    name: format!("Run<{}>", found.name),
+                }));
             }
             _ => {}
         }
@@ -83,7 +86,8 @@ impl Read {
         Reading::Now(Ok(match self {
             Self::Nothing => ReadAnswer::Nothing,
             Self::Actor(actor) => {
-                return stored(state, binary, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
+                return stored(state, binary, &actor)
+                    .map(move |it| Ok(ReadAnswer::Actor(it?, head)));
             }
             Self::Overview(actor) => {
                 let overview = ActorOverview::of(state, &actor).zip(stored(state, binary, &actor));
@@ -96,18 +100,21 @@ impl Read {
                     .map(move |it| Ok(ReadAnswer::Workflow(it?.map(Box::new), head)));
             }
             Self::Workflows { type_name, after } => {
-                return read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows));
+                return read_page(state, type_name, after)
+                    .map(|page| page.map(ReadAnswer::Workflows));
             }
             Self::Search(search) => {
-                let started =
-                    find(&search.type_name).and_then(|it| search.start(state, catalog, it, binary.version));
+                let started = find(&search.type_name)
+                    .and_then(|it| search.start(state, catalog, it, binary.version));
                 return started
                     .unwrap_or_else(|it| Reading::Now(Err(it)))
                     .map(|rows| rows.map(ReadAnswer::Rows));
             }
             Self::Keys { type_name, after } => {
                 let keys = state.actor_keys(type_name, after, PAGE_MAX);
-                return keys.map(|keys| Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect())));
+                return keys.map(|keys| {
+                    Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect()))
+                });
             }
             Self::Events { after, filter } => {
                 return state
@@ -121,16 +128,21 @@ impl Read {
             }
             Self::Effects { after } | Self::FailingEffects { after } => {
                 let takes_all = matches!(self, Self::Effects { .. });
-                let effects = state.head.effects.pending.iter_after(after).map(|(_, effect)| &**effect);
                 let effects =
-                    effects.filter(|it| takes_all || it.is_failed() || it.progress.last_error.is_some());
+                    state.head.effects.pending.iter_after(after).map(|(_, effect)| &**effect);
+                let effects = effects
+                    .filter(|it| takes_all || it.is_failed() || it.progress.last_error.is_some());
                 ReadAnswer::Effects(page(effects, |it| it.effect.len()))
             }
         }))
     }
 }
 
-fn stored(state: &State, binary: Binary, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
+fn stored(
+    state: &State,
+    binary: Binary,
+    actor: &ActorId,
+) -> Reading<Result<Option<StoredActor>, Failure>> {
     let actor_type = (binary.find)(&actor.type_name);
     let versions = state.head.versions(binary.version, state.head.version);
     let reading = match (state.record(actor), &actor_type) {
@@ -145,7 +157,9 @@ fn stored(state: &State, binary: Binary, actor: &ActorId) -> Reading<Result<Opti
 
     let actor = actor.clone();
     reading.map(move |record| {
-        record.map(|record| decoded(actor_type?, &actor, &ActorRecord::of(&record), versions)).transpose()
+        record
+            .map(|record| decoded(actor_type?, &actor, &ActorRecord::of(&record), versions))
+            .transpose()
     })
 }
 
@@ -155,8 +169,8 @@ fn decoded(
     record: &ActorRecord<'_>,
     versions: Versions,
 ) -> Result<StoredActor, Failure> {
-    let state =
-        current_state(actor_type, actor, record, versions).map_err(|failed| logged(failed, actor, ""))?;
+    let state = current_state(actor_type, actor, record, versions)
+        .map_err(|failed| logged(failed, actor, ""))?;
     let timers = record.timers.iter().map(|timer| StoredTimer {
         name: timer.name.to_string(),
         due: timer.due,

@@ -47,7 +47,9 @@ impl Search {
         binary: u32,
     ) -> Result<Reading<Result<Rows, Failure>>, Failure> {
         if !(1..=PAGE_MAX).contains(&self.limit) {
-            return Err(Failure::InvalidRead { reason: format!("the limit must be from 1 to {PAGE_MAX}") });
+            return Err(Failure::InvalidRead {
+                reason: format!("the limit must be from 1 to {PAGE_MAX}"),
+            });
         }
         let versions = state.head.versions(binary, state.head.version);
         let position = state.head.history.head();
@@ -55,7 +57,8 @@ impl Search {
         let query = match &self.select {
             Select::Query(name, query) => {
                 at_most("message_bytes_max", query.len() as u64, limits.message_bytes_max)?;
-                let run = catalog.types.get(actor_type.name).and_then(|it| it.queries.get(name.as_str()));
+                let run =
+                    catalog.types.get(actor_type.name).and_then(|it| it.queries.get(name.as_str()));
                 Some((
                     *run.ok_or_else(|| Failure::UnknownQuery { name: name.to_string() })?,
                     name.clone(),
@@ -69,9 +72,12 @@ impl Search {
                 return current_state(actor_type, actor, record, versions)
                     .map_err(|failed| logged(failed, actor, ""));
             };
-            let site = sites::of_key(sites::named_class(Code::Query, actor_type.name, name), actor.key());
-            let site = Site { input: checksum(query) ^ checksum(record.state).rotate_left(1), ..site };
-            let answered = guard::run(site, || run(actor, record, versions, query)).map_err(Failed::from);
+            let site =
+                sites::of_key(sites::named_class(Code::Query, actor_type.name, name), actor.key());
+            let site =
+                Site { input: checksum(query) ^ checksum(record.state).rotate_left(1), ..site };
+            let answered =
+                guard::run(site, || run(actor, record, versions, query)).map_err(Failed::from);
             let answer = answered.flatten().map_err(|failed| logged(failed, actor, name))?;
             at_most("state_bytes_max", answer.len() as u64, limits.state_bytes_max).map(|()| answer)
         };
@@ -93,7 +99,8 @@ impl Search {
                 let mut value = Encoded(Bytes::default());
                 if !matches!(self.select, Select::Key) {
                     let stored = layers::record(&store, below.as_ref(), &actor).wait()?;
-                    let record = stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+                    let record =
+                        stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
                     value = match value_of(&actor, &record) {
                         Ok(value) => value,
                         Err(_) if self.is_partial => {
@@ -101,9 +108,11 @@ impl Search {
                             last = Some(Encoded(cursor));
                             continue;
                         }
-                        Err(Failure::Panicked | Failure::TimedOut { .. } | Failure::Unencodable { .. })
-                            if !matches!(self.source, Source::One(_)) =>
-                        {
+                        Err(
+                            Failure::Panicked
+                            | Failure::TimedOut { .. }
+                            | Failure::Unencodable { .. },
+                        ) if !matches!(self.source, Source::One(_)) => {
                             return Ok(Err(Failure::RowFailed { key: actor.key.into() }));
                         }
                         Err(failure) => return Ok(Err(failure)),
@@ -129,14 +138,22 @@ impl Search {
 
     fn candidates(&self, state: &State, catalog: &Catalog) -> Result<Candidates, Failure> {
         match &self.source {
-            Source::One(key) => Ok(Reading::Now(Ok((vec![(key.clone(), Bytes::default())], false)))),
+            Source::One(key) => {
+                Ok(Reading::Now(Ok((vec![(key.clone(), Bytes::default())], false))))
+            }
             Source::All => {
-                let after =
-                    self.after.as_ref().map(|it| keys::text(it).ok_or_else(foreign_cursor)).transpose()?;
+                let after = self
+                    .after
+                    .as_ref()
+                    .map(|it| keys::text(it).ok_or_else(foreign_cursor))
+                    .transpose()?;
                 let (from, limits) = ((self.type_name.clone(), after), (self.limit, PAGE_BYTES));
                 Ok(scans::actor_keys(&state.store, state.below.as_ref(), from, limits).map(
                     |(found, has_more)| {
-                        Ok((found.iter().map(|key| (key.clone(), key.as_bytes().into())).collect(), has_more))
+                        Ok((
+                            found.iter().map(|key| (key.clone(), key.as_bytes().into())).collect(),
+                            has_more,
+                        ))
                     },
                 ))
             }
@@ -152,7 +169,8 @@ impl Search {
         range: &Range,
     ) -> Result<Candidates, Failure> {
         let (name, declared) = (name.to_owned(), catalog.indexes_of(&self.type_name));
-        let Some(index) = declared.iter().map(|it| &it.definition).find(|it| it.name == name) else {
+        let Some(index) = declared.iter().map(|it| &it.definition).find(|it| it.name == name)
+        else {
             return Err(Failure::UnknownIndex { name });
         };
         let (start, end) = range.bounds(&index.key)?;
@@ -173,7 +191,8 @@ impl Search {
         } else if !indexes.is_ready(&self.type_name, index) {
             Err(Failure::IndexNotReady { name })
         } else if indexes.counts(index.id)[usize::from(FAILED)] > 0 && !self.is_partial {
-            let key_of = |found: Vec<(SmolStr, _)>| found.iter().map(|(key, _)| key.as_str()).collect();
+            let key_of =
+                |found: Vec<(SmolStr, _)>| found.iter().map(|(key, _)| key.as_str()).collect();
             Ok(state
                 .index_entries(failed..listed, 1)
                 .map(move |it| Err(Failure::IndexFailed { name, key: key_of(it) })))

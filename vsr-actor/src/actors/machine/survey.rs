@@ -159,7 +159,8 @@ impl Survey {
         let names = self.type_names();
         for name in &names {
             // A migration has not reached the actors behind its pass yet.
-            let after = self.state.head.indexes.passes.get(name).and_then(|pass| pass.after.clone());
+            let after =
+                self.state.head.indexes.passes.get(name).and_then(|pass| pass.after.clone());
             self.check_actors(name, after, &mut (SAMPLE_MAX / names.len()))?;
         }
         self.check_messages();
@@ -170,7 +171,8 @@ impl Survey {
     fn advance(mut self, mut count: usize) -> Result<Findings, ReadError> {
         let (first, after) = self.findings.place.take().unwrap_or_default();
         for name in self.type_names().into_iter().filter(|name| *name >= first) {
-            let last = self.check_actors(&name, after.clone().filter(|_| name == first), &mut count)?;
+            let last =
+                self.check_actors(&name, after.clone().filter(|_| name == first), &mut count)?;
             if count == 0 {
                 return Ok(Findings { place: Some((name, last)), ..self.findings });
             }
@@ -191,7 +193,8 @@ impl Survey {
         }
         while *left > 0 && !self.is_retired_workflow(type_name) {
             let from = (type_name, after.as_deref());
-            let page = actors(&self.state.store, self.state.below.as_ref(), from, *left, Need::Optional)?;
+            let page =
+                actors(&self.state.store, self.state.below.as_ref(), from, *left, Need::Optional)?;
             if page.is_empty() {
                 break;
             }
@@ -217,11 +220,13 @@ impl Survey {
     fn check_actor(&mut self, actor: &ActorId, record: &ActorRecord<'_>) {
         // Its handler has decoded it, and its `Drop` may be what has crashed.
         if record.writer() <= self.versions.binary && !sites::has_crashed_in_handler(actor) {
-            let checked = guarded(sites::of_load(actor, record), || self.check_state(actor, record));
+            let checked =
+                guarded(sites::of_load(actor, record), || self.check_state(actor, record));
             if checked.is_err() {
                 return self.note(actor, checked);
             }
-            self.findings.has_stale_keys = self.findings.has_stale_keys || self.has_stale_keys(actor, record);
+            self.findings.has_stale_keys =
+                self.findings.has_stale_keys || self.has_stale_keys(actor, record);
         }
         for timer in &record.timers {
             let checked = self.check_message(actor, &timer.message, record.writer_of(timer));
@@ -232,7 +237,8 @@ impl Survey {
     /// An index that fails, hangs or is being filled is left to the primary.
     fn has_stale_keys(&self, actor: &ActorId, record: &ActorRecord<'_>) -> bool {
         let stored = &self.state.head.indexes;
-        let indexes = self.catalog.as_ref().map_or(&[][..], |catalog| catalog.indexes_of(&actor.type_name));
+        let indexes =
+            self.catalog.as_ref().map_or(&[][..], |catalog| catalog.indexes_of(&actor.type_name));
         let is_failing = indexes.iter().any(|index| {
             stored.counts(index.definition.id)[usize::from(FAILED)] > 0
                 || guard::culprits_of(index.class()) > 0
@@ -242,7 +248,8 @@ impl Survey {
         }
 
         let differs = guarded(sites::of_load(actor, record), || {
-            let state = ((self.find)(&actor.type_name)?.load)(record, self.versions, self.versions.binary)?;
+            let state =
+                ((self.find)(&actor.type_name)?.load)(record, self.versions, self.versions.binary)?;
             let mut entries = Vec::new();
             let listed = indexes
                 .iter()
@@ -305,7 +312,8 @@ impl Survey {
     fn check_message(&self, to: &ActorId, message: &[u8], writer: u32) -> Result<(), Failed> {
         // Decoding may be what has made its handler hang or crash.
         let is_set_aside = guard::is_culprit(sites::of_message(Code::Handler, to, message));
-        if writer > self.versions.binary || self.is_retired_workflow(&to.type_name) || is_set_aside {
+        if writer > self.versions.binary || self.is_retired_workflow(&to.type_name) || is_set_aside
+        {
             return Ok(());
         }
         let decode = (self.find)(&to.type_name)?.decode_message;
@@ -325,8 +333,8 @@ impl Survey {
             _ => failed.reason(),
         };
         let reason = shortened(&reason);
-        self.findings
-            .reasons
-            .push(format!("this binary cannot decode the stored actors: {value}: {reason}. {ADVICE}"));
+        self.findings.reasons.push(format!(
+            "this binary cannot decode the stored actors: {value}: {reason}. {ADVICE}"
+        ));
     }
 }

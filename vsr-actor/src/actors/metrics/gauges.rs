@@ -24,8 +24,10 @@ impl ActorGauges {
                 meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
             }
         }
-        let unvisited =
-            stats.migrations.iter().map(|migration| migration.total.saturating_sub(migration.visited));
+        let unvisited = stats
+            .migrations
+            .iter()
+            .map(|migration| migration.total.saturating_sub(migration.visited));
         for (gauge, value) in [
             (&meters.actor_migration_remaining, unvisited.sum()),
             (&meters.actor_unreadable_values, stats.unreadable_values),
@@ -42,7 +44,10 @@ impl ActorGauges {
             (&meters.actor_queued_messages, stats.queued_messages),
             (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),
-            (&meters.actor_indexes_filling, stats.indexes.iter().filter(|it| !it.is_ready).count() as u64),
+            (
+                &meters.actor_indexes_filling,
+                stats.indexes.iter().filter(|it| !it.is_ready).count() as u64,
+            ),
             (
                 &meters.actor_indexes_failed,
                 stats.indexes.iter().filter(|it| it.failed_actors > 0).count() as u64,
@@ -77,7 +82,11 @@ impl ActorGauges {
     }
 
     /// Takes the number of effects of each name, and the age of the oldest.
-    pub(super) fn set_effects(&mut self, figures: BTreeMap<&'static str, (u64, Duration)>, stats: &Stats) {
+    pub(super) fn set_effects(
+        &mut self,
+        figures: BTreeMap<&'static str, (u64, Duration)>,
+        stats: &Stats,
+    ) {
         for (name, (count, age)) in figures {
             let is_held = stats.held_effect_types.iter().any(|held| held == name);
             self.0.actor_effect_type_held.take(name, f64::from(u8::from(is_held)));

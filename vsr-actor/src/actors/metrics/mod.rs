@@ -12,7 +12,9 @@ use super::{
 };
 use crate::Handle;
 use gauges::ActorGauges;
-use std::{collections::BTreeMap, convert::Infallible, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    collections::BTreeMap, convert::Infallible, sync::atomic::Ordering::Relaxed, time::Duration,
+};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,7 +34,8 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     let (mut gauges, client) = (ActorGauges::new(replica.group(), replica.id()), replica.client());
     let read = |actors: &Actors<T, VERSION>| {
         let head = &actors.state.head;
-        let is_damaged = actors.state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
+        let is_damaged =
+            actors.state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
         (
             actors.stats(),
             head.effects.clone(),
@@ -151,9 +154,13 @@ fn by_name(
         figures.entry(label(actor_type, name)).or_default().0 += load.count;
     }
     for effect in table.iter().filter(|it| !it.is_failed()) {
-        let is_its_kind = |kind: &&(_, _)| (&kind.0, &kind.1) == (&effect.actor.type_name, &effect.name);
-        if let (Some(index), Some(at)) = (unseen.iter().position(is_its_kind), effect.progress.requested_at) {
-            let age = &mut figures.entry(label(&effect.actor.type_name, &effect.name)).or_default().1;
+        let is_its_kind =
+            |kind: &&(_, _)| (&kind.0, &kind.1) == (&effect.actor.type_name, &effect.name);
+        if let (Some(index), Some(at)) =
+            (unseen.iter().position(is_its_kind), effect.progress.requested_at)
+        {
+            let age =
+                &mut figures.entry(label(&effect.actor.type_name, &effect.name)).or_default().1;
             *age = Duration::from_nanos(now.saturating_sub(at)).max(*age);
             unseen.swap_remove(index);
         }

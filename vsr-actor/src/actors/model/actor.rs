@@ -100,7 +100,8 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The actor's changes and everything emitted through `cx` are committed together, whatever the reply is.
     /// If the handler panics or exceeds a limit, all of it is dropped. A caller then receives a
     /// [`Failure`](crate::actors::Failure), and any other message becomes a [`DeadLetter`](crate::actors::DeadLetter).
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Self::Message) -> Self::Reply;
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Self::Message)
+    -> Self::Reply;
 
     /// Returns the version that introduced `message`. It is refused until that version is active.
     fn introduced_in(message: &Self::Message) -> u32 {
@@ -148,7 +149,10 @@ pub trait Effect: Serialize + DeserializeOwned + Send + 'static {
     ///
     /// The default returns `None`. An effect that was given up and has no message for that stays in the
     /// state as [failed](crate::actors::EffectStatus::Failed), until an operator retries or discards it.
-    fn into_message(self, result: Result<Self::Output, GaveUp>) -> Option<<Self::Actor as Actor>::Message> {
+    fn into_message(
+        self,
+        result: Result<Self::Output, GaveUp>,
+    ) -> Option<<Self::Actor as Actor>::Message> {
         let _ = result;
         None
     }
@@ -198,7 +202,8 @@ impl ActorId {
 
     /// Returns a hash that is the same in every process and release.
     pub(in crate::actors) fn stable_hash(&self) -> u64 {
-        vsr_core::checksum(self.key.as_bytes()) ^ vsr_core::checksum(self.type_name.as_bytes()).rotate_left(7)
+        vsr_core::checksum(self.key.as_bytes())
+            ^ vsr_core::checksum(self.type_name.as_bytes()).rotate_left(7)
     }
 }
 

@@ -33,7 +33,9 @@ impl AskHeader {
     pub(in crate::actors) fn then(&self, has_changed: bool) -> Option<&Encoded> {
         match self {
             Self::Ask(then) => Some(then),
-            Self::AskIfChanged { changed, unchanged } => Some(if has_changed { changed } else { unchanged }),
+            Self::AskIfChanged { changed, unchanged } => {
+                Some(if has_changed { changed } else { unchanged })
+            }
             Self::Answer(_) | Self::LateAnswer { .. } => None,
         }
     }

@@ -94,7 +94,9 @@ pub enum Failure {
         reason: String,
     },
     /// The idempotency key is empty.
-    #[error("the idempotency key is empty: pass a value that identifies the request, or use no key")]
+    #[error(
+        "the idempotency key is empty: pass a value that identifies the request, or use no key"
+    )]
     EmptyKey,
     /// The handler did not return within [`handler_timeout`](crate::Config::handler_timeout).
     #[error(
@@ -135,13 +137,17 @@ pub enum Failure {
     #[error("callers may only start, signal, cancel, retry and delete a workflow")]
     InternalMessage,
     /// The binary of the answering replica does not declare the index.
-    #[error("the actor type has no index {name:?}: check the name, or add it to `reads` and deploy that")]
+    #[error(
+        "the actor type has no index {name:?}: check the name, or add it to `reads` and deploy that"
+    )]
     UnknownIndex {
         /// The name of the index.
         name: String,
     },
     /// The same for a query.
-    #[error("the actor type has no query {name:?}: check the name, or add it to `reads` and deploy that")]
+    #[error(
+        "the actor type has no query {name:?}: check the name, or add it to `reads` and deploy that"
+    )]
     UnknownQuery {
         /// The name of the query.
         name: String,
@@ -194,7 +200,9 @@ pub enum Failure {
         key: String,
     },
     /// Deleting workflows as plain actors would leave their work half done.
-    #[error("{count} workflows of this type have not ended: cancel them, or delete them as workflows")]
+    #[error(
+        "{count} workflows of this type have not ended: cancel them, or delete them as workflows"
+    )]
     #[non_exhaustive]
     UnfinishedWorkflows {
         /// Their number.
@@ -225,7 +233,9 @@ pub enum Failure {
         needs_turn: bool,
     },
     /// The primary's binary does not declare this update.
-    #[error("the workflow has no update {name:?}: add it to its `reads`, or wait for the end of the deploy")]
+    #[error(
+        "the workflow has no update {name:?}: add it to its `reads`, or wait for the end of the deploy"
+    )]
     #[non_exhaustive]
     UnknownUpdate {
         /// Its [name](crate::actors::workflows::WorkflowUpdate::UPDATE).

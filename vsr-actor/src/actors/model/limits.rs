@@ -96,7 +96,11 @@ impl ActorLimits {
         ];
         match ranges.into_iter().find(|(_, value, range)| !range.contains(value)) {
             Some((name, value, range)) => Err(Failure::InvalidLimits {
-                reason: format!("{name} is {value}, but must be from {} to {}", range.start(), range.end()),
+                reason: format!(
+                    "{name} is {value}, but must be from {} to {}",
+                    range.start(),
+                    range.end()
+                ),
             }),
             None => Ok(()),
         }

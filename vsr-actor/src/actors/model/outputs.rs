@@ -1,6 +1,8 @@
 //! What a handler has emitted.
 
-use super::{actor::ActorId, error::Failure, position::Position, value::Encoded, workflow::WorkflowStatus};
+use super::{
+    actor::ActorId, error::Failure, position::Position, value::Encoded, workflow::WorkflowStatus,
+};
 use crate::TraceContext;
 use smol_str::SmolStr;
 

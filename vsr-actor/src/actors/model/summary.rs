@@ -44,7 +44,10 @@ impl Summary {
         Self::with(value, Rules::default())
     }
 
-    pub(in crate::actors) fn with<T: Serialize>(value: &T, rules: Rules<'_>) -> Result<Self, Failure> {
+    pub(in crate::actors) fn with<T: Serialize>(
+        value: &T,
+        rules: Rules<'_>,
+    ) -> Result<Self, Failure> {
         value.serialize(rules).map_err(|error| Failure::unencodable::<T>(error.to_string()))
     }
 
@@ -60,7 +63,9 @@ impl Summary {
 
 /// Returns a hash that equal values have in every binary. Journals store it, so it must never change.
 pub(in crate::actors) fn content_hash(value: &impl Serialize) -> Option<u64> {
-    Summary::with(value, Rules { is_exact: true, ..Rules::default() }).ok().map(|summary| summary.hash)
+    Summary::with(value, Rules { is_exact: true, ..Rules::default() })
+        .ok()
+        .map(|summary| summary.hash)
 }
 
 impl<'a> Rules<'a> {
@@ -210,7 +215,9 @@ impl<'a> Serializer for Rules<'a> {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<Summary, Error> {
         let is_set = type_name::<I>().split('<').next().is_some_and(|name| name.ends_with("Set"));
         let mut parts = Parts { is_set: is_set || self.any_order, ..self.parts(None) };
-        items.into_iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
+        items
+            .into_iter()
+            .try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
         parts.finish()
     }
 
@@ -313,7 +320,14 @@ mod tests {
     #[test]
     fn the_size_counts_strings_and_elements() {
         let map = HashMap::from([("ab", "cde")]);
-        let sizes = [of(7), of("four"), of(vec![0_u8; 5]), of(vec![0_u32; 5]), of(map), of((1, Some("xy")))];
+        let sizes = [
+            of(7),
+            of("four"),
+            of(vec![0_u8; 5]),
+            of(vec![0_u32; 5]),
+            of(map),
+            of((1, Some("xy"))),
+        ];
         assert_eq!(sizes.map(|summary| summary.size), [0, 4, 5, 40, 13, 2]);
     }
 
@@ -345,16 +359,21 @@ mod tests {
 
     #[test]
     fn the_order_of_a_hash_map_or_set_changes_nothing() {
-        let both = || ((0..50).collect::<HashSet<_>>(), (0..50).zip(1..).collect::<HashMap<_, u8>>());
+        let both =
+            || ((0..50).collect::<HashSet<_>>(), (0..50).zip(1..).collect::<HashMap<_, u8>>());
         assert_eq!(of(both()), of(both()));
     }
 
     #[test]
     fn different_values_have_different_hashes() {
-        let lists = [vec![], vec![0], vec![0, 0], vec![1, 2], vec![2, 1], vec![-1], vec![i64::MAX]].map(of);
-        let others = [of(Some(0)), of(Ok::<u8, u8>(1)), of(Err::<u8, u8>(1)), of("a"), of(-1), of(u64::MAX)];
-        let maps = [[(1, 2), (3, 4)], [(1, 4), (3, 2)], [(2, 1), (4, 3)]].map(HashMap::from).map(of);
-        let hashes: HashSet<_> = lists.iter().chain(&others).chain(&maps).map(|it| it.hash).collect();
+        let lists =
+            [vec![], vec![0], vec![0, 0], vec![1, 2], vec![2, 1], vec![-1], vec![i64::MAX]].map(of);
+        let others =
+            [of(Some(0)), of(Ok::<u8, u8>(1)), of(Err::<u8, u8>(1)), of("a"), of(-1), of(u64::MAX)];
+        let maps =
+            [[(1, 2), (3, 4)], [(1, 4), (3, 2)], [(2, 1), (4, 3)]].map(HashMap::from).map(of);
+        let hashes: HashSet<_> =
+            lists.iter().chain(&others).chain(&maps).map(|it| it.hash).collect();
         assert_eq!(hashes.len(), 16);
     }
 }

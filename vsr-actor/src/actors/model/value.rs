@@ -16,7 +16,10 @@ use std::{fmt, ops::Deref, sync::Arc};
 #[derive(Clone, PartialEq, Eq)]
 pub struct Encoded(pub(in crate::actors) Arc<[u8]>);
 
-pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+pub(in crate::actors) fn as_bytes<S: Serializer>(
+    bytes: &[u8],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
@@ -25,7 +28,9 @@ pub(in crate::actors) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, 
 }
 
 /// Decodes a stored value, and says whether its type may have ignored a part of it.
-pub(in crate::actors) fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Ignored), Failure> {
+pub(in crate::actors) fn decode_stored<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Ignored), Failure> {
     codec::decode_unmarked(bytes).map_err(|error| {
         Failure::unencodable::<T>(format!(
             "this binary cannot decode what another has stored: {}. Run that binary again, or give a field \
@@ -99,7 +104,10 @@ pub(in crate::actors) fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) 
 }
 
 /// Replaces the contents of `into` with the encoding of `value`.
-pub(in crate::actors) fn encode<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), Failure> {
+pub(in crate::actors) fn encode<T: Serialize>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), Failure> {
     into.clear();
     codec::encode_unmarked(value, into).map_err(Failure::unencodable::<T>)
 }

@@ -4,7 +4,8 @@ use crate::actors::{
     client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer},
     handler::declared::{ActorQuery, Index},
     model::{
-        Actor, ActorError, Encoded, Failure, Position, command::Command, limits::check_key, value::encode,
+        Actor, ActorError, Encoded, Failure, Position, command::Command, limits::check_key,
+        value::encode,
     },
     state::index_key::IndexKey,
     wire::{
@@ -61,15 +62,24 @@ impl ActorSystem {
     }
 
     /// Lists the actors that have one key in an index. For a tuple, `value` is its first part.
-    pub fn find_equal<I: Index>(&self, value: impl Into<<I::Key as IndexKey>::First>) -> Find<I::Actor> {
+    pub fn find_equal<I: Index>(
+        &self,
+        value: impl Into<<I::Key as IndexKey>::First>,
+    ) -> Find<I::Actor> {
         let value = value.into();
         let range = (Included(&value), Included(&value));
         self.in_index::<I>(Range::of::<I::Key, <I::Key as IndexKey>::First>(&range))
     }
 
     /// Lists the actors whose keys in an index start with a text.
-    pub fn find_prefix<I: Index<Key: IndexKey<First = String>>>(&self, prefix: &str) -> Find<I::Actor> {
-        self.in_index::<I>(Range::Text(TextRange { prefix: Some(prefix.into()), ..TextRange::default() }))
+    pub fn find_prefix<I: Index<Key: IndexKey<First = String>>>(
+        &self,
+        prefix: &str,
+    ) -> Find<I::Actor> {
+        self.in_index::<I>(Range::Text(TextRange {
+            prefix: Some(prefix.into()),
+            ..TextRange::default()
+        }))
     }
 
     /// Lists all actors of a type without an index, in the order of [`list`](Self::list).
@@ -91,7 +101,8 @@ impl ActorSystem {
         query: impl Serialize,
     ) -> Result<Encoded, ActorError> {
         check_key(key)?;
-        let mut page = self.listing(type_name, Source::One(key.into())).query_by_name(name, query).await?;
+        let mut page =
+            self.listing(type_name, Source::One(key.into())).query_by_name(name, query).await?;
         Ok(page.rows.pop().ok_or_else(wrong_answer)?.1)
     }
 
@@ -101,8 +112,14 @@ impl ActorSystem {
 
     fn listing<A>(&self, type_name: &str, source: Source) -> Find<A> {
         let (type_name, select) = (type_name.into(), Select::Key);
-        let search =
-            Search { type_name, source, select, after: None, limit: DEFAULT_LIMIT, is_partial: false };
+        let search = Search {
+            type_name,
+            source,
+            select,
+            after: None,
+            limit: DEFAULT_LIMIT,
+            is_partial: false,
+        };
         Find { system: self.clone(), search, actor: PhantomData }
     }
 }
@@ -179,7 +196,10 @@ impl<A: Actor> Find<A> {
     }
 
     /// Returns the key of each actor, and its answer to a query.
-    pub async fn query<Q: Serialize>(self, query: Q) -> Result<Page<(String, A::Answer)>, ActorError>
+    pub async fn query<Q: Serialize>(
+        self,
+        query: Q,
+    ) -> Result<Page<(String, A::Answer)>, ActorError>
     where
         A: ActorQuery<Q>,
     {
@@ -212,7 +232,9 @@ fn selecting(name: &str, query: impl Serialize) -> Result<Select, ActorError> {
     Ok(Select::Query(name.into(), Encoded(bytes.into())))
 }
 
-fn decoded<T: DeserializeOwned>((key, value): (String, Encoded)) -> Result<(String, T), ActorError> {
+fn decoded<T: DeserializeOwned>(
+    (key, value): (String, Encoded),
+) -> Result<(String, T), ActorError> {
     Ok((key, value.decode()?))
 }
 

@@ -6,8 +6,8 @@ use crate::{
     actors::{
         model::{ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode},
         state::{
-            Envelope, Parts, ResidentState, State, events::Event, fields::Fields, idempotency::Stored, keys,
-            record::ActorRecord, store::Timers,
+            Envelope, Parts, ResidentState, State, events::Event, fields::Fields,
+            idempotency::Stored, keys, record::ActorRecord, store::Timers,
         },
         wire::operation::CommandResult,
     },
@@ -46,7 +46,11 @@ impl Cursor {
     #[inline]
     pub(in crate::actors) fn step(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
         // These are two of the three steps of a call.
-        if matches!(step, Step::Write { .. } | Step::Reply(_)) { 0 } else { self.change_head(head, step) }
+        if matches!(step, Step::Write { .. } | Step::Reply(_)) {
+            0
+        } else {
+            self.change_head(head, step)
+        }
     }
 
     fn change_head(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
@@ -62,16 +66,24 @@ impl Cursor {
                 head.enqueue(Envelope { to: to.into(), from, message, writer, trace });
             }
             Step::Effect(name, effect) => {
-                head.add_effect(self.actor.clone(), (name.into(), Encoded(effect.into())), writer, trace);
+                head.add_effect(
+                    self.actor.clone(),
+                    (name.into(), Encoded(effect.into())),
+                    writer,
+                    trace,
+                );
             }
             Step::Event(_) => _ = head.history.next_position(),
             Step::DeadLetter { from, message, writer, reason } => {
-                let (to, from, message) = (self.actor.clone(), from.map(Into::into), Encoded(message.into()));
+                let (to, from, message) =
+                    (self.actor.clone(), from.map(Into::into), Encoded(message.into()));
                 head.add_dead_letter(Envelope { to, from, message, writer, trace: None }, reason);
             }
             Step::Dequeue => _ = head.dequeue(),
             Step::Tick => head.last_tick = head.time,
-            Step::Command(ref command, message) => return head.command(command, message, Some(writer)),
+            Step::Command(ref command, message) => {
+                return head.command(command, message, Some(writer));
+            }
             Step::BeginEra(era) => head.history.begin_era(self.previous, era),
             Step::Trace(trace) => self.trace = trace,
             Step::CancelEffect(id) => head.effects.cancel(id, &self.actor),
@@ -79,20 +91,30 @@ impl Cursor {
                 head.has_format_6 = true;
                 head.erasures.schedule(head.time);
             }
-            Step::Follow(type_name, has_actors) => _ = head.followed.insert(type_name.into(), has_actors),
+            Step::Follow(type_name, has_actors) => {
+                _ = head.followed.insert(type_name.into(), has_actors)
+            }
             Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
-            Step::Park => {
-                head.dequeue().into_iter().for_each(|envelope| head.waiting.park(envelope, head.time))
+            Step::Park => head
+                .dequeue()
+                .into_iter()
+                .for_each(|envelope| head.waiting.park(envelope, head.time)),
+            Step::Proceed(actor, takes_message) => {
+                head.waiting.proceed(actor.into(), takes_message)
             }
-            Step::Proceed(actor, takes_message) => head.waiting.proceed(actor.into(), takes_message),
             Step::Workflow(before, after) => {
-                head.workflows.entry(self.actor.type_name.clone()).or_default().change(before, after);
+                head.workflows
+                    .entry(self.actor.type_name.clone())
+                    .or_default()
+                    .change(before, after);
             }
             Step::DefineIndexes(ref definitions) => head.indexes.define(definitions),
             Step::Index(entry, is_added) => head.indexes.count(entry, is_added),
             Step::Visited(actor) => self.turn_to(actor),
-            Step::IndexPass(type_name, last, visited) => head.indexes.advance(type_name, last, visited),
+            Step::IndexPass(type_name, last, visited) => {
+                head.indexes.advance(type_name, last, visited)
+            }
             Step::Write { .. }
             | Step::Key(..)
             | Step::NextTimer(_)
@@ -134,7 +156,11 @@ impl State {
                 Parts { first: (commit.op.0, commit.timestamp, commit.seed), bytes: Vec::new() }
             }
             Some(parts) if is(Frame::NextPart) || is(Frame::LastPart) => parts,
-            _ => return Err(format!("an operation that starts with {frame} is no result of format 2")),
+            _ => {
+                return Err(format!(
+                    "an operation that starts with {frame} is no result of format 2"
+                ));
+            }
         };
         parts.bytes.push(Encoded(bytes.into()));
         if !is(Frame::LastPart) {
@@ -146,7 +172,11 @@ impl State {
         self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole)
     }
 
-    fn apply_whole(&mut self, commit: &Commit, bytes: &[u8]) -> Result<Applied<CommandResult>, String> {
+    fn apply_whole(
+        &mut self,
+        commit: &Commit,
+        bytes: &[u8],
+    ) -> Result<Applied<CommandResult>, String> {
         let checksum = vsr_core::checksum(bytes);
         let mut fields = Fields(bytes);
         let Header { distance, writer } =
@@ -185,7 +215,8 @@ impl State {
                         .map(|(new, old)| old.max(new));
                 }
                 Step::Event(event) => {
-                    let event = Event::new(cursor.actor.clone(), Encoded(event.into()), commit.timestamp);
+                    let event =
+                        Event::new(cursor.actor.clone(), Encoded(event.into()), commit.timestamp);
                     self.events.push(self.head.history.head(), event, self.budgets()[1]);
                 }
                 Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
@@ -194,8 +225,13 @@ impl State {
                     if let Some((scoped, fingerprint)) = key {
                         // More keys expire than are added, so that a full table accepts new ones without a tick.
                         self.expire_keys(2);
-                        let stored =
-                            Stored::new(scoped, fingerprint, reply, reply.len() as u64, commit.timestamp);
+                        let stored = Stored::new(
+                            scoped,
+                            fingerprint,
+                            reply,
+                            reply.len() as u64,
+                            commit.timestamp,
+                        );
                         Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
                     }
                     break CommandResult::replied(reply, 0);
@@ -209,25 +245,34 @@ impl State {
         self.usual_type = cursor.actor.type_name;
 
         // The counts reveal a difference between replicas that format 1 has left behind.
-        let counts =
-            self.head.queue.len() ^ self.head.effects.pending.len() << 20 ^ self.store.totals.timers << 40;
+        let counts = self.head.queue.len()
+            ^ self.head.effects.pending.len() << 20
+            ^ self.store.totals.timers << 40;
         self.digest = mix(self.digest ^ checksum) ^ counts;
         Ok(Applied::Result(answer))
     }
 
     /// Each replica decides by itself, because its newest layer began at a checkpoint of its own.
     fn expire_keys(&mut self, count: u64) {
-        let (now, retention) = (self.head.time, nanoseconds(self.head.limits.idempotency_retention));
+        let (now, retention) =
+            (self.head.time, nanoseconds(self.head.limits.idempotency_retention));
         if self.idempotency_keys.has_expired(now, retention) {
             Arc::make_mut(&mut self.idempotency_keys).expire(now, retention, count);
         }
     }
 
-    fn write_record(&mut self, actor: &ActorId, before: Before, change: &Change<'_>) -> Result<(), String> {
+    fn write_record(
+        &mut self,
+        actor: &ActorId,
+        before: Before,
+        change: &Change<'_>,
+    ) -> Result<(), String> {
         let before = match (before, &self.below) {
             (Before::Result(timers), _) | (Before::Format1(timers), Some(_)) => Some(timers),
             (Before::Absent, Some(_)) => None,
-            (_, None) => self.store.bytes_of(actor).map(|record| Timers::of(&ActorRecord::of(record))),
+            (_, None) => {
+                self.store.bytes_of(actor).map(|record| Timers::of(&ActorRecord::of(record)))
+            }
         };
         let timers = |record: &[u8]| {
             let parsed = ActorRecord::parse(record).map(|record| Timers::of(&record));
@@ -239,7 +284,9 @@ impl State {
                 Some(timers(record)?)
             }
             Change::Patch(patch) => self.patch(actor, patch).map(|()| before)?,
-            Change::PatchWithTimers(patch, after) => self.patch(actor, patch).map(|()| Some(after))?,
+            Change::PatchWithTimers(patch, after) => {
+                self.patch(actor, patch).map(|()| Some(after))?
+            }
             Change::Delete => {
                 Arc::make_mut(&mut self.store).erase(actor);
                 None

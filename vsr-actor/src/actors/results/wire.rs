@@ -12,7 +12,8 @@ use serde::Deserialize;
 #[inline(never)]
 pub(in crate::actors) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, String> {
     let decoded = bincode::serde::borrow_decode_from_slice(bytes, bincode::config::standard());
-    let (value, length) = decoded.map_err(|error| format!("a result cannot be decoded: {error}"))?;
+    let (value, length) =
+        decoded.map_err(|error| format!("a result cannot be decoded: {error}"))?;
     *bytes = &bytes[length..];
     Ok(value)
 }
@@ -54,7 +55,11 @@ fn frequent_step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Option<Ste
         4 => Step::Effect(fields.text()?, fields.bytes()?),
         7 => Step::Dequeue,
         11 if fields.byte()? == 2 => {
-            let id = Position { op: fields.number()?, index: fields.small_number()?, era: fields.number()? };
+            let id = Position {
+                op: fields.number()?,
+                index: fields.small_number()?,
+                era: fields.number()?,
+            };
             let type_name = fields.text_like(usual_type)?.into();
             Step::Command(Command::FinishEffect { id, type_name }, fields.bytes()?)
         }

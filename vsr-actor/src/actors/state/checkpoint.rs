@@ -16,12 +16,15 @@ use crate::{
     encoding::on_disk::{Failed, Plan},
 };
 use std::{io, iter, sync::Arc};
-use vsr_disk::{Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum, merge};
+use vsr_disk::{
+    Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum, merge,
+};
 
 impl State {
     /// Returns a copy without the tables.
     fn head_only(&self) -> Self {
-        let (store, events) = (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
+        let (store, events) =
+            (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
         let (head, parts) = (self.head.clone(), self.parts.clone());
         Self {
             head,
@@ -77,7 +80,8 @@ impl State {
     pub(in crate::actors) fn key_usage(&self) -> (u64, u64) {
         let own = (self.idempotency_keys.by_time.len(), self.idempotency_keys.bytes);
         let retention = nanoseconds(self.head.limits.idempotency_retention);
-        let below = self.below.as_ref().map_or((0, 0), |below| below.key_usage(self.now(), retention));
+        let below =
+            self.below.as_ref().map_or((0, 0), |below| below.key_usage(self.now(), retention));
         (own.0 + below.0, own.1 + below.1)
     }
 
@@ -86,14 +90,19 @@ impl State {
         let (below, dropped) = (self.below.as_deref(), Some(self.events.last_dropped));
         // Reads follow a checkpoint that has dropped events before its layers are released.
         let (number, totals) = below.map(LowerLayers::published).unwrap_or_default();
-        let stored =
-            Some(&totals.classes[EVENT_CLASS]).filter(|it| it.last().and_then(keys::position_in) > dropped);
-        let Sum { count, bytes, .. } = stored.map(|class| class.newer_than(None)).unwrap_or_default();
-        let frozen = below.into_iter().flat_map(|below| &below.frozen).filter(|layer| layer.number > number);
+        let stored = Some(&totals.classes[EVENT_CLASS])
+            .filter(|it| it.last().and_then(keys::position_in) > dropped);
+        let Sum { count, bytes, .. } =
+            stored.map(|class| class.newer_than(None)).unwrap_or_default();
+        let frozen =
+            below.into_iter().flat_map(|below| &below.frozen).filter(|layer| layer.number > number);
         let layers = frozen.map(|layer| &layer.events).chain([&self.events]);
-        let layers = layers.filter(|events| events.ring.last().map(|(position, _)| *position) > dropped);
+        let layers =
+            layers.filter(|events| events.ring.last().map(|(position, _)| *position) > dropped);
         // Each stored event has a second record in the index.
-        layers.fold((count / 2, bytes), |(count, bytes), it| (count + it.ring.len(), bytes + it.bytes))
+        layers.fold((count / 2, bytes), |(count, bytes), it| {
+            (count + it.ring.len(), bytes + it.bytes)
+        })
     }
 
     /// Returns the size of the stored records.
@@ -115,7 +124,8 @@ impl State {
             let (published, mut changes) = (below.records.published(), Vec::new());
             let layers = || below.frozen.iter().filter(|layer| layer.number > published);
             for layer in layers() {
-                let (newer, older) = (below.changes(layer, expiry.0)?, std::mem::take(&mut changes));
+                let (newer, older) =
+                    (below.changes(layer, expiry.0)?, std::mem::take(&mut changes));
                 changes = if older.is_empty() {
                     newer
                 } else {
@@ -128,7 +138,8 @@ impl State {
             changes.retain(|(key, _)| !keys::is_event_through(key, dropped));
             let is_new = |key: &[u8]| match key[0] {
                 keys::ACTORS => {
-                    keys::actor_in(key).and_then(|it| layers().find_map(|layer| layer.store.has_created(&it)))
+                    keys::actor_in(key)
+                        .and_then(|it| layers().find_map(|layer| layer.store.has_created(&it)))
                         == Some(true)
                 }
                 keys::INDEXES => {
@@ -138,8 +149,10 @@ impl State {
             };
             // A ring that has dropped an event has made all older ones useless.
             let (now, mut keep) = expiry;
-            let stored =
-                below.records.totals().and_then(|(_, it)| keys::position_in(it.classes[EVENT_CLASS].last()?));
+            let stored = below
+                .records
+                .totals()
+                .and_then(|(_, it)| keys::position_in(it.classes[EVENT_CLASS].last()?));
             keep[EVENT_CLASS].starts_over = stored.is_some_and(|last| last <= dropped);
             below.records.prepare(below.number, head.encode()?.into(), changes, &is_new, now, keep)
         })
@@ -151,20 +164,28 @@ impl State {
             let state = self.clone();
             return Frozen::new(move |to| state.write(to));
         };
-        let (scan, head, now) = (below.records.scan_all(below.number), self.head_only(), self.now());
-        let (store, keys, events) = (self.store.clone(), self.idempotency_keys.clone(), self.events.clone());
+        let (scan, head, now) =
+            (below.records.scan_all(below.number), self.head_only(), self.now());
+        let (store, keys, events) =
+            (self.store.clone(), self.idempotency_keys.clone(), self.events.clone());
         let newest = Layer { number: u64::MAX, store, keys, events };
         Frozen::new(move |to| {
             let (number, totals, stored) = scan.map_err(io::Error::other)?;
-            let mut records: Changes<'_, _> = Box::new(stored.map(|record| record.map_err(io::Error::other)));
-            for layer in
-                below.frozen.iter().map(|it| &**it).chain(iter::once(&newest)).filter(|it| it.number > number)
+            let mut records: Changes<'_, _> =
+                Box::new(stored.map(|record| record.map_err(io::Error::other)));
+            for layer in below
+                .frozen
+                .iter()
+                .map(|it| &**it)
+                .chain(iter::once(&newest))
+                .filter(|it| it.number > number)
             {
                 records = below.overlaid(layer, now, records);
             }
             let dropped = head.events.last_dropped;
-            let kept =
-                records.filter(|it| !it.as_ref().is_ok_and(|(key, _)| keys::is_event_through(key, dropped)));
+            let kept = records.filter(|it| {
+                !it.as_ref().is_ok_and(|(key, _)| keys::is_event_through(key, dropped))
+            });
             Stream::write(&totals, &head.encode()?, Box::new(kept), to)
         })
     }
@@ -188,8 +209,8 @@ impl State {
     ) -> Result<Self, Failed> {
         let head = std::mem::take(&mut stream.head);
         let records = stream.load(records_config, name, |key, value| {
-            let is_valid =
-                key[0] != keys::ACTORS || keys::actor_in(key).is_some() && ActorRecord::parse(value).is_ok();
+            let is_valid = key[0] != keys::ACTORS
+                || keys::actor_in(key).is_some() && ActorRecord::parse(value).is_ok();
             if is_valid {
                 Ok(())
             } else {
@@ -214,8 +235,9 @@ impl State {
         };
         let decoded = stream.map(move |record| {
             let (key, value) = record?;
-            decode(&key, value)
-                .ok_or_else(|| format!("the record {} cannot be decoded", key.escape_ascii()).into())
+            decode(&key, value).ok_or_else(|| {
+                format!("the record {} cannot be decoded", key.escape_ascii()).into()
+            })
         });
         decoded.filter_map(Result::transpose)
     }
@@ -223,14 +245,18 @@ impl State {
     /// Reads a stream into the tables. The index of the timers is still missing.
     pub(in crate::actors) fn read_stream(stream: Stream<'_>) -> Result<Self, Failed> {
         let mut state = Self::read(&mut &stream.head[..])?;
-        let expired = stream.outline.classes[EVENT_CLASS].last_expired().and_then(keys::position_in);
+        let expired =
+            stream.outline.classes[EVENT_CLASS].last_expired().and_then(keys::position_in);
         state.events.last_dropped = state.events.last_dropped.max(expired.unwrap_or_default());
-        let (store, all_keys) = (Arc::make_mut(&mut state.store), Arc::make_mut(&mut state.idempotency_keys));
+        let (store, all_keys) =
+            (Arc::make_mut(&mut state.store), Arc::make_mut(&mut state.idempotency_keys));
         for record in stream {
             let (key, value) = record?;
             let mut add = || {
                 match key[0] {
-                    keys::ACTORS => store.insert(&keys::actor_in(&key)?, Encoded(value.clone()), true),
+                    keys::ACTORS => {
+                        store.insert(&keys::actor_in(&key)?, Encoded(value.clone()), true)
+                    }
                     keys::IDEMPOTENCY_KEYS => {
                         all_keys.insert(keys::text(&key[1..])?, Stored::from_record(&key, &value)?)
                     }
@@ -252,10 +278,11 @@ impl State {
 
 impl LowerLayers {
     pub(in crate::actors) fn key_usage(&self, now: u64, retention: u64) -> (u64, u64) {
-        let Sum { count, bytes, .. } = self.totals.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
-        self.frozen
-            .iter()
-            .fold((count, bytes), |(count, bytes), it| (count + it.keys.by_time.len(), bytes + it.keys.bytes))
+        let Sum { count, bytes, .. } =
+            self.totals.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
+        self.frozen.iter().fold((count, bytes), |(count, bytes), it| {
+            (count + it.keys.by_time.len(), bytes + it.keys.bytes)
+        })
     }
 
     /// Lays a layer over the records of a scan. Its patches apply to those, because the stored ones may be newer.
@@ -270,7 +297,8 @@ impl LowerLayers {
             let actor = (key[0] == keys::ACTORS && !layer.store.patched.is_empty())
                 .then(|| keys::actor_in(&key))
                 .flatten();
-            let Some(patched) = actor.and_then(|it| layer.store.patched.get(&it.type_name)?.get(it.key()))
+            let Some(patched) =
+                actor.and_then(|it| layer.store.patched.get(&it.type_name)?.get(it.key()))
             else {
                 return Ok((key, value));
             };

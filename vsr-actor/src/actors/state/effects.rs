@@ -139,8 +139,10 @@ impl Load {
     }
 
     pub(in crate::actors) fn usage(&self, effects_max: u64) -> f64 {
-        let failed = usage(self.failed_count, self.failed_bytes, effects_max) / OVERFLOW_FACTOR as f64;
-        usage(self.count - self.failed_count, self.bytes - self.failed_bytes, effects_max).max(failed)
+        let failed =
+            usage(self.failed_count, self.failed_bytes, effects_max) / OVERFLOW_FACTOR as f64;
+        usage(self.count - self.failed_count, self.bytes - self.failed_bytes, effects_max)
+            .max(failed)
     }
 }
 
@@ -166,7 +168,11 @@ pub(in crate::actors) struct EffectTable {
 }
 
 impl EffectTable {
-    pub(super) fn of(effects: impl Iterator<Item = PendingEffect>, is_restored: bool, revision: u64) -> Self {
+    pub(super) fn of(
+        effects: impl Iterator<Item = PendingEffect>,
+        is_restored: bool,
+        revision: u64,
+    ) -> Self {
         let mut table = Self { is_restored, revision, ..Self::default() };
         effects.for_each(|effect| table.insert(effect));
         table
@@ -194,7 +200,10 @@ impl EffectTable {
     }
 
     /// Returns the effects that have changed after `revision`, or `None` if that is not known any more.
-    pub(in crate::actors) fn changed_after(&self, revision: u64) -> Option<impl Iterator<Item = Position>> {
+    pub(in crate::actors) fn changed_after(
+        &self,
+        revision: u64,
+    ) -> Option<impl Iterator<Item = Position>> {
         let count = usize::try_from(self.revision.checked_sub(revision)?).ok()?;
         Some(self.changes.range(self.changes.len().checked_sub(count)?..).flatten().copied())
     }
@@ -277,8 +286,9 @@ impl EffectTable {
     /// Makes one failed effect active again, or all, and returns their number. With `ends_backoff`, an active
     /// effect that has an error counts too.
     pub(super) fn retry(&mut self, id: Option<Position>, ends_backoff: bool) -> u64 {
-        let is_failing =
-            |it: &PendingEffect| it.status == EffectStatus::Active && it.progress.last_error.is_some();
+        let is_failing = |it: &PendingEffect| {
+            it.status == EffectStatus::Active && it.progress.last_error.is_some()
+        };
         let retry = |effect: &mut PendingEffect| {
             if effect.is_failed() {
                 (effect.progress.attempts, effect.progress.unreported) = (0, 0);
@@ -292,8 +302,9 @@ impl EffectTable {
     /// Discards one effect, or all that are failed or held after a restore. Returns their number.
     pub(super) fn discard(&mut self, id: Option<Position>) -> u64 {
         let includes_active = id.is_some() || self.is_restored;
-        let is_wanted =
-            |it: &PendingEffect| it.is_failed() || includes_active && it.status == EffectStatus::Active;
+        let is_wanted = |it: &PendingEffect| {
+            it.is_failed() || includes_active && it.status == EffectStatus::Active
+        };
         self.command(id, is_wanted, |effect| {
             effect.status = EffectStatus::Discarded;
             effect.progress.retry_at = None;
@@ -316,7 +327,11 @@ impl EffectTable {
             (it.status, it.progress.retry_at, it.progress.is_cancelled) =
                 (EffectStatus::Discarded, None, true);
         };
-        self.command(Some(id), |it| it.actor == *actor && it.status != EffectStatus::Discarded, cancel);
+        self.command(
+            Some(id),
+            |it| it.actor == *actor && it.status != EffectStatus::Discarded,
+            cancel,
+        );
     }
 
     /// Changes one effect or all that are `wanted`, so that the runner notices. Returns their number.

@@ -50,7 +50,8 @@ impl Event {
 
     pub(super) fn from_record(record: &[u8]) -> Option<Self> {
         let ((actor, bytes), _) =
-            bincode::serde::decode_from_slice(record.get(8..)?, bincode::config::standard()).ok()?;
+            bincode::serde::decode_from_slice(record.get(8..)?, bincode::config::standard())
+                .ok()?;
         Some(Self::new(actor, bytes, time_of(record)))
     }
 
@@ -130,8 +131,15 @@ impl Batch {
         head: Position,
     ) -> Self {
         let deletions = events.extract_if(.., |(_, event)| event.is_deletion());
-        let deletions = deletions.map(|(position, event)| (position, event.actor, event.time)).collect();
-        Self { times: events.iter().map(|(_, event)| event.time).collect(), events, through, head, deletions }
+        let deletions =
+            deletions.map(|(position, event)| (position, event.actor, event.time)).collect();
+        Self {
+            times: events.iter().map(|(_, event)| event.time).collect(),
+            events,
+            through,
+            head,
+            deletions,
+        }
     }
 
     /// Puts the deletions back among the events.
@@ -188,7 +196,8 @@ impl Events {
         after: Position,
     ) -> impl DoubleEndedIterator<Item = (&Position, &Event)> {
         let bucket = self.buckets.get(&(bucket_of(actor) as u16)).into_iter();
-        let positions = bucket.flat_map(move |all| all.range(all.partition_point(|it| *it <= after)..));
+        let positions =
+            bucket.flat_map(move |all| all.range(all.partition_point(|it| *it <= after)..));
         positions.filter_map(|position| Some((position, self.ring.get(position)?)))
     }
 
@@ -203,7 +212,11 @@ impl Events {
             Filter::Actor(actor) => {
                 batch(self.near(actor, after).map(|(at, event)| Ok((*at, event))), filter, ends)
             }
-            _ => batch(self.ring.iter_after(Some(after)).map(|(at, event)| Ok((*at, event))), filter, ends),
+            _ => batch(
+                self.ring.iter_after(Some(after)).map(|(at, event)| Ok((*at, event))),
+                filter,
+                ends,
+            ),
         }
     }
 }
@@ -235,7 +248,8 @@ mod tests {
 
     #[test]
     fn a_watcher_of_one_actor_catches_up_with_a_long_ring_in_one_read() {
-        let (mut events, [quiet, busy]) = (Events::default(), ["quiet", "busy"].map(ActorId::of::<Account>));
+        let (mut events, [quiet, busy]) =
+            (Events::default(), ["quiet", "busy"].map(ActorId::of::<Account>));
         for op in 1..=3 * SCANNED_MAX as u64 {
             let actor = if op % 5000 == 0 { &quiet } else { &busy };
             events.push(

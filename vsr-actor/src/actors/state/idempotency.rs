@@ -25,7 +25,13 @@ pub(in crate::actors) struct Stored {
 
 impl Stored {
     /// `reply_size` is what the reply counts towards the limit.
-    pub(in crate::actors) fn new(key: &str, hash: u64, reply: &[u8], reply_size: u64, time: u64) -> Self {
+    pub(in crate::actors) fn new(
+        key: &str,
+        hash: u64,
+        reply: &[u8],
+        reply_size: u64,
+        time: u64,
+    ) -> Self {
         Self {
             hash,
             reply: Encoded(reply.into()),
@@ -59,7 +65,10 @@ pub(in crate::actors) struct IdempotencyKeys {
 }
 
 /// Combines an actor and its idempotency key. The lengths keep different combinations apart.
-pub(in crate::actors) fn scoped(ActorId { type_name, key }: &ActorId, idempotency_key: &str) -> SmolStr {
+pub(in crate::actors) fn scoped(
+    ActorId { type_name, key }: &ActorId,
+    idempotency_key: &str,
+) -> SmolStr {
     format_smolstr!("{},{},{type_name}{key}{idempotency_key}", type_name.len(), key.len())
 }
 

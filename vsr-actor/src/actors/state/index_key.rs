@@ -63,7 +63,9 @@ impl KeyPart {
         let start = into.len();
         let parsed = match self.kind {
             Kind::Text => Ok(text.to_owned()).map(|it| it.encode(into)),
-            Kind::Unsigned => text.parse().map(|it: u64| it.encode(into)).or(Err("a whole number from 0")),
+            Kind::Unsigned => {
+                text.parse().map(|it: u64| it.encode(into)).or(Err("a whole number from 0"))
+            }
             Kind::Signed => text.parse().map(|it: i64| it.encode(into)).or(Err("a whole number")),
             Kind::Bool => text.parse().map(|it: bool| it.encode(into)).or(Err("true or false")),
             Kind::Time => humantime::parse_rfc3339(text)
@@ -144,7 +146,10 @@ impl<K: Encode> Encode for Reverse<K> {
     }
 
     fn parts() -> Vec<KeyPart> {
-        K::parts().into_iter().map(|part| KeyPart { is_reversed: !part.is_reversed, ..part }).collect()
+        K::parts()
+            .into_iter()
+            .map(|part| KeyPart { is_reversed: !part.is_reversed, ..part })
+            .collect()
     }
 }
 
@@ -176,14 +181,22 @@ mod tests {
     use std::time::Duration;
 
     fn assert_order<K: IndexKey<First = K> + Ord + Clone + fmt::Debug>(values: &[K]) {
-        let pairs = values.iter().flat_map(|one| values.iter().map(|it| (one.clone(), Reverse(it.clone()))));
+        let pairs = values
+            .iter()
+            .flat_map(|one| values.iter().map(|it| (one.clone(), Reverse(it.clone()))));
         let encoded = |pair: &(K, Reverse<K>)| {
             let mut bytes = Vec::new();
             pair.encode(&mut bytes);
             bytes
         };
-        for (one, other) in pairs.clone().flat_map(|one| pairs.clone().map(move |it| (one.clone(), it))) {
-            assert_eq!(encoded(&one).cmp(&encoded(&other)), one.cmp(&other), "{one:?} and {other:?}");
+        for (one, other) in
+            pairs.clone().flat_map(|one| pairs.clone().map(move |it| (one.clone(), it)))
+        {
+            assert_eq!(
+                encoded(&one).cmp(&encoded(&other)),
+                one.cmp(&other),
+                "{one:?} and {other:?}"
+            );
             assert_eq!(encoded(&one).starts_with(&encoded(&other)), one == other);
         }
     }
@@ -191,7 +204,9 @@ mod tests {
     #[test]
     fn encodings_sort_as_their_values_and_none_starts_with_another() {
         let long = |length| "a".repeat(length);
-        assert_order(&["", "\0", "a", "a\0", "ab", "\u{10ffff}", &long(512), &long(513)].map(String::from));
+        assert_order(
+            &["", "\0", "a", "a\0", "ab", "\u{10ffff}", &long(512), &long(513)].map(String::from),
+        );
         assert_order(&[0, 1, 255, 256, u64::MAX]);
         assert_order(&[i64::MIN, -256, -1, 0, 1, i64::MAX]);
         assert_order(&[false, true]);

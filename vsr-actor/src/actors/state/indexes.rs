@@ -49,8 +49,9 @@ impl Migration {
     const TO: u64 = 1;
 
     pub(in crate::actors) fn as_indexes(self) -> [Definition; 2] {
-        [(Self::FROM, "(migration from)", self.from), (Self::TO, "(migration to)", self.to)]
-            .map(|(id, name, revision)| Definition { id, name: name.into(), revision, key: Vec::new() })
+        [(Self::FROM, "(migration from)", self.from), (Self::TO, "(migration to)", self.to)].map(
+            |(id, name, revision)| Definition { id, name: name.into(), revision, key: Vec::new() },
+        )
     }
 }
 
@@ -91,7 +92,9 @@ impl Indexes {
                 let mut unfilled = self.passes.remove(name).unwrap_or_default().unfilled;
                 let indexes = new.into_iter().flat_map(|it| &it.indexes);
                 unfilled.extend(
-                    indexes.filter(|it| old.is_none_or(|old| !old.indexes.contains(it))).map(|it| it.id),
+                    indexes
+                        .filter(|it| old.is_none_or(|old| !old.indexes.contains(it)))
+                        .map(|it| it.id),
                 );
                 self.passes.insert(name.clone(), Pass { unfilled, ..Pass::default() });
             }
@@ -101,7 +104,9 @@ impl Indexes {
     /// Moves a pass behind an actor, or ends it.
     pub(in crate::actors) fn advance(&mut self, type_name: &str, last: Option<&str>, visited: u64) {
         match self.passes.get_mut(type_name).zip(last) {
-            Some((pass, last)) => (pass.after, pass.visited) = (Some(last.into()), pass.visited + visited),
+            Some((pass, last)) => {
+                (pass.after, pass.visited) = (Some(last.into()), pass.visited + visited)
+            }
             None => _ = self.passes.remove(type_name),
         }
     }
@@ -143,9 +148,13 @@ impl Indexes {
     }
 
     pub(in crate::actors) fn stats(&self) -> Vec<IndexStats> {
-        let all = self.definitions.types.iter().flat_map(|(name, it)| iter::repeat(name).zip(&it.indexes));
-        let mut stats =
-            Vec::from_iter(all.filter(|(_, index)| index.id > Migration::TO).map(|(type_name, index)| {
+        let all = self
+            .definitions
+            .types
+            .iter()
+            .flat_map(|(name, it)| iter::repeat(name).zip(&it.indexes));
+        let mut stats = Vec::from_iter(all.filter(|(_, index)| index.id > Migration::TO).map(
+            |(type_name, index)| {
                 let [failed_actors, entries] = self.counts(index.id);
                 IndexStats {
                     actor_type: type_name.to_string(),
@@ -156,8 +165,11 @@ impl Indexes {
                     entries,
                     failed_actors,
                 }
-            }));
-        stats.sort_by(|one, other| (&one.actor_type, &one.name).cmp(&(&other.actor_type, &other.name)));
+            },
+        ));
+        stats.sort_by(|one, other| {
+            (&one.actor_type, &one.name).cmp(&(&other.actor_type, &other.name))
+        });
         stats
     }
 }
@@ -185,7 +197,10 @@ pub(in crate::actors) fn entries_in(mut list: &[u8]) -> impl Iterator<Item = &[u
 }
 
 /// Iterates over the entries that only the first of two lists has.
-pub(in crate::actors) fn difference<'a>(list: &'a [u8], other: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+pub(in crate::actors) fn difference<'a>(
+    list: &'a [u8],
+    other: &'a [u8],
+) -> impl Iterator<Item = &'a [u8]> {
     let mut others = entries_in(other).peekable();
     entries_in(list).filter(move |entry| {
         while others.next_if(|other| other < entry).is_some() {}

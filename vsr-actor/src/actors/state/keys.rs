@@ -47,7 +47,8 @@ pub(super) fn of_type(type_name: &str) -> Vec<u8> {
 
 /// The actors of a type sort as in a [`CowMap`]: by bucket, and then by key.
 pub(in crate::actors) fn of_actor(type_name: &str, actor: &str) -> Vec<u8> {
-    let (mut key, bucket) = (of_type(type_name), CowMap::<SmolStr, ()>::new().shard_of(actor) as u16);
+    let (mut key, bucket) =
+        (of_type(type_name), CowMap::<SmolStr, ()>::new().shard_of(actor) as u16);
     key.extend_from_slice(&bucket.to_be_bytes());
     key.extend_from_slice(actor.as_bytes());
     key
@@ -77,7 +78,9 @@ pub(in crate::actors) type EntryKey = SmallVec<[u8; 36]>;
 /// Returns the key of an actor's entry in an [index](super::indexes).
 pub(in crate::actors) fn of_entry(entry: &[u8], actor: &str) -> EntryKey {
     let mut key = EntryKey::with_capacity(entry.len() + actor.len() + 2);
-    [&[INDEXES], entry, &[u8::MAX], actor.as_bytes()].iter().for_each(|part| key.extend_from_slice(part));
+    [&[INDEXES], entry, &[u8::MAX], actor.as_bytes()]
+        .iter()
+        .for_each(|part| key.extend_from_slice(part));
     key
 }
 
@@ -139,9 +142,9 @@ mod tests {
 
     #[test]
     fn timers_sort_as_they_fire_and_are_read_back() {
-        let actors = TEXTS
-            .iter()
-            .flat_map(|key| TEXTS.map(|name| ActorId { key: (*key).into(), type_name: name.into() }));
+        let actors = TEXTS.iter().flat_map(|key| {
+            TEXTS.map(|name| ActorId { key: (*key).into(), type_name: name.into() })
+        });
         let timers: Vec<_> = [0, 1, 256, u64::MAX]
             .into_iter()
             .flat_map(|due| actors.clone().map(move |it| (due, it)))
@@ -152,8 +155,9 @@ mod tests {
 
     #[test]
     fn actors_sort_as_they_are_listed_and_are_read_back() {
-        let keys =
-            (0..40_000).map(|number| SmolStr::from(number.to_string())).chain(TEXTS.map(SmolStr::from));
+        let keys = (0..40_000)
+            .map(|number| SmolStr::from(number.to_string()))
+            .chain(TEXTS.map(SmolStr::from));
         let listed: CowMap<_, _> = keys.map(|key| (key, ())).collect();
         assert!(listed.keys().map(|key| of_actor("a", key)).is_sorted());
         assert!(TEXTS.map(|name| of_actor(name, "z")).is_sorted());

@@ -55,11 +55,16 @@ impl LowerLayers {
     }
 
     /// Reads an actor that no layer has in full.
-    fn load(&self, actor: &ActorId, patched: Option<&Patched>) -> Result<Option<Encoded>, ReadError> {
-        let stored = match self.records.get(&keys::of_actor(&actor.type_name, &actor.key), self.number) {
-            Err(_) if Bug::ReadErrorIsNewActor.is_planted() => None,
-            stored => stored?.map(Encoded),
-        };
+    fn load(
+        &self,
+        actor: &ActorId,
+        patched: Option<&Patched>,
+    ) -> Result<Option<Encoded>, ReadError> {
+        let stored =
+            match self.records.get(&keys::of_actor(&actor.type_name, &actor.key), self.number) {
+                Err(_) if Bug::ReadErrorIsNewActor.is_planted() => None,
+                stored => stored?.map(Encoded),
+            };
         let Some(patched) = patched else { return Ok(stored) };
         patched.resolve(stored).map(Some).ok_or_else(|| self.records.report_damage(differs(actor)))
     }
@@ -82,9 +87,12 @@ impl LowerLayers {
         let mut patched_records = Vec::new();
         for (type_name, actors) in &layer.store.patched {
             for (key, patched) in actors {
-                let record =
-                    self.load(&ActorId { key: key.clone(), type_name: type_name.clone() }, Some(patched))?;
-                patched_records.push((keys::of_actor(type_name, key).into(), record.map(|record| record.0)));
+                let record = self.load(
+                    &ActorId { key: key.clone(), type_name: type_name.clone() },
+                    Some(patched),
+                )?;
+                patched_records
+                    .push((keys::of_actor(type_name, key).into(), record.map(|record| record.0)));
             }
         }
         Ok(layer.changes(patched_records, now))
@@ -94,7 +102,11 @@ impl LowerLayers {
         self.records.report_damage(format!("the record {} cannot be decoded", key.escape_ascii()))
     }
 
-    pub(super) fn event(&self, key: &[u8], record: Option<Bytes>) -> Result<(Position, Event), ReadError> {
+    pub(super) fn event(
+        &self,
+        key: &[u8],
+        record: Option<Bytes>,
+    ) -> Result<(Position, Event), ReadError> {
         keys::position_in(key)
             .zip(record.and_then(|it| Event::from_record(&it)))
             .ok_or_else(|| self.undecodable(key))
@@ -111,18 +123,25 @@ pub(super) fn actor_changes<'a>(
     type_name: &'a str,
     after: Option<&str>,
 ) -> impl Iterator<Item = Change> + use<'a> {
-    let actors =
-        store.types.get(type_name).map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key)));
+    let actors = store
+        .types
+        .get(type_name)
+        .map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key)));
     actors.into_iter().flatten().map(move |(key, Slot { record, .. })| {
         (keys::of_actor(type_name, key).into(), (!record.is_empty()).then(|| record.0.clone()))
     })
 }
 
 /// Returns the changes of the index. Those before `from` may be left out.
-pub(super) fn timer_changes<'a>(store: &'a Store, from: Option<&Due>) -> vsr_disk::Changes<'a, ReadError> {
-    let before = from
-        .and_then(|(due, _)| Some((due.checked_sub(1)?, ActorId { key: "".into(), type_name: "".into() })));
-    let removed = store.undue.iter_after(before).map(|(entry, ())| Ok((keys::of_timer(entry), None)));
+pub(super) fn timer_changes<'a>(
+    store: &'a Store,
+    from: Option<&Due>,
+) -> vsr_disk::Changes<'a, ReadError> {
+    let before = from.and_then(|(due, _)| {
+        Some((due.checked_sub(1)?, ActorId { key: "".into(), type_name: "".into() }))
+    });
+    let removed =
+        store.undue.iter_after(before).map(|(entry, ())| Ok((keys::of_timer(entry), None)));
     let present = Bytes::default();
     vsr_disk::merge(
         store.by_due().map(move |entry| (keys::of_timer(entry), Some(present.clone()))),
@@ -131,7 +150,10 @@ pub(super) fn timer_changes<'a>(store: &'a Store, from: Option<&Due>) -> vsr_dis
 }
 
 /// Returns the changes of the application's indexes from a key on.
-pub(super) fn entry_changes<'a>(store: &'a Store, from: &[u8]) -> impl Iterator<Item = Change> + use<'a> {
+pub(super) fn entry_changes<'a>(
+    store: &'a Store,
+    from: &[u8],
+) -> impl Iterator<Item = Change> + use<'a> {
     let present = Bytes::default();
     store
         .entries
@@ -147,12 +169,17 @@ pub(in crate::actors) fn record(
 ) -> Reading<Option<Encoded>> {
     let Some(below) = below else { return Reading::Now(store.bytes_of(actor).cloned()) };
     let patched = match store.find(actor).or_else(|| below.find(actor)) {
-        Some(Found::Record(record)) => return Reading::Now((!record.is_empty()).then(|| record.clone())),
+        Some(Found::Record(record)) => {
+            return Reading::Now((!record.is_empty()).then(|| record.clone()));
+        }
         Some(Found::Patched(patched)) if patched.outcome().is_some() => {
             return Reading::Now(patched.outcome().cloned());
         }
         Some(Found::Patched(patched)) => Some(patched.clone()),
-        None => match below.records.cached_for(&keys::of_actor(&actor.type_name, &actor.key), below.number) {
+        None => match below
+            .records
+            .cached_for(&keys::of_actor(&actor.type_name, &actor.key), below.number)
+        {
             Some(record) => return Reading::Now(Some(Encoded(record))),
             None => None,
         },
@@ -167,13 +194,15 @@ pub(in crate::actors) fn idempotency_key(
     below: Option<&Arc<LowerLayers>>,
     key: &str,
 ) -> Reading<Option<Stored>> {
-    let frozen = below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
+    let frozen =
+        below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
     match (iter::once(newest).chain(frozen).find_map(|keys| keys.get(key)), below.cloned()) {
         (None, Some(below)) => {
             let key = keys::of_idempotency_key(key);
             Reading::later(move || {
-                let decode =
-                    |record: Bytes| Stored::from_record(&key, &record).ok_or_else(|| below.undecodable(&key));
+                let decode = |record: Bytes| {
+                    Stored::from_record(&key, &record).ok_or_else(|| below.undecodable(&key))
+                };
                 below.records.get(&key, below.number)?.map(decode).transpose()
             })
         }
@@ -190,17 +219,23 @@ impl State {
     pub(in crate::actors) fn patch(&mut self, actor: &ActorId, patch: &[u8]) -> Result<(), String> {
         if self.below.is_some() && self.store.bytes_of(actor).is_none() {
             match self.record(actor) {
-                Reading::Now(record) => {
-                    Arc::make_mut(&mut self.store).insert(actor, record.ok_or_else(|| differs(actor))?, false)
-                }
+                Reading::Now(record) => Arc::make_mut(&mut self.store).insert(
+                    actor,
+                    record.ok_or_else(|| differs(actor))?,
+                    false,
+                ),
                 Reading::Later(_) => {
                     let found = self.store.find(actor).or_else(|| self.below.as_ref()?.find(actor));
-                    let earlier =
-                        if let Some(Found::Patched(earlier)) = found { Some(earlier.clone()) } else { None };
+                    let earlier = if let Some(Found::Patched(earlier)) = found {
+                        Some(earlier.clone())
+                    } else {
+                        None
+                    };
                     // Once a checkpoint has resolved an earlier patch, the chain ends. A busy actor's would grow forever.
                     let frozen = earlier.as_ref().filter(|_| self.store.find(actor).is_none());
                     let Some(record) = frozen.and_then(|earlier| earlier.resolve(None)) else {
-                        Arc::make_mut(&mut self.store).insert_patched(actor, Patched::new(patch, earlier));
+                        Arc::make_mut(&mut self.store)
+                            .insert_patched(actor, Patched::new(patch, earlier));
                         return Ok(());
                     };
                     Arc::make_mut(&mut self.store).insert(actor, record, false);
@@ -213,15 +248,21 @@ impl State {
             patch::apply(&mut record.0, patch).map(|()| record.len().saturating_sub(length))
         };
         let growth = store.bytes_mut(actor).and_then(grow);
-        store.note_growth(growth.ok_or_else(|| format!("{}: replace its storage", differs(actor)))?);
+        store
+            .note_growth(growth.ok_or_else(|| format!("{}: replace its storage", differs(actor)))?);
         Ok(())
     }
 
     /// Turns the tables into a layer. `create` returns empty records, for the first checkpoint.
-    pub(in crate::actors) fn freeze(&mut self, create: impl FnOnce() -> Arc<Records>) -> Arc<LowerLayers> {
-        let mut below = self.below.take().map_or_else(|| LowerLayers::of(create()), Arc::unwrap_or_clone);
+    pub(in crate::actors) fn freeze(
+        &mut self,
+        create: impl FnOnce() -> Arc<Records>,
+    ) -> Arc<LowerLayers> {
+        let mut below =
+            self.below.take().map_or_else(|| LowerLayers::of(create()), Arc::unwrap_or_clone);
         below.number += 1;
-        let (store, events) = (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
+        let (store, events) =
+            (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
         let layer = Layer {
             number: below.number,
             store: std::mem::replace(&mut self.store, store),
@@ -239,8 +280,13 @@ impl State {
         let below = self.below.as_mut().filter(|it| it.records.published() > it.released)?;
         let (number, totals) = below.records.totals()?;
         let frozen = below.frozen.iter().filter(|layer| layer.number > number).cloned().collect();
-        let rest =
-            LowerLayers { frozen, records: below.records.clone(), totals, released: number, ..**below };
+        let rest = LowerLayers {
+            frozen,
+            records: below.records.clone(),
+            totals,
+            released: number,
+            ..**below
+        };
         Some(std::mem::replace(below, Arc::new(rest)))
     }
 
@@ -258,18 +304,30 @@ impl State {
 impl Layer {
     /// Adds all changes but the patches to `changes`, and sorts them.
     pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
-        changes.extend(self.store.types.keys().flat_map(|name| actor_changes(&self.store, name, None)));
+        changes.extend(
+            self.store.types.keys().flat_map(|name| actor_changes(&self.store, name, None)),
+        );
         changes.extend(timer_changes(&self.store, None).flatten());
         changes.extend(entry_changes(&self.store, &[]));
         changes.extend(
-            self.keys.iter().map(|(key, it)| (keys::of_idempotency_key(key).into(), Some(it.to_record()))),
+            self.keys
+                .iter()
+                .map(|(key, it)| (keys::of_idempotency_key(key).into(), Some(it.to_record()))),
         );
         // An event from a snapshot has no time, and counts as young as the first that has one.
-        let first_time =
-            self.events.ring.iter().map(|(_, event)| event.time).find(|time| *time > 0).unwrap_or(now);
+        let first_time = self
+            .events
+            .ring
+            .iter()
+            .map(|(_, event)| event.time)
+            .find(|time| *time > 0)
+            .unwrap_or(now);
         for (position, event) in self.events.ring.iter() {
             let record = event.to_record(event.time.max(first_time));
-            changes.push((keys::of_event(Some(&event.actor), *position).into(), Some(record[..8].into())));
+            changes.push((
+                keys::of_event(Some(&event.actor), *position).into(),
+                Some(record[..8].into()),
+            ));
             changes.push((keys::of_event(None, *position).into(), Some(record)));
         }
         // This sort is fast for the parts that are in order already.
@@ -292,7 +350,10 @@ mod tests {
     fn the_patches_of_a_busy_actor_are_freed_once_they_are_stored() {
         let create = || {
             Records::new(
-                RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 1 << 20 },
+                RecordsConfig {
+                    engine_set: Arc::new(MemoryEngineSet::default()),
+                    cache_bytes: 1 << 20,
+                },
                 1,
             )
         };
@@ -321,7 +382,11 @@ mod tests {
     #[test]
     fn long_keys_count_towards_the_memory_budget() {
         let mut store = Store::default();
-        store.write(&ActorId { key: "x".repeat(1000).into(), type_name: "probe".into() }, &[0; 20], true);
+        store.write(
+            &ActorId { key: "x".repeat(1000).into(), type_name: "probe".into() },
+            &[0; 20],
+            true,
+        );
         assert!(store.memory() > 1000, "{}", store.memory());
     }
 }

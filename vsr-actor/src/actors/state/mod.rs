@@ -105,21 +105,36 @@ impl State {
         let is_queued = head.has_deliveries() && !Bug::ForgetQueue.is_planted();
         let delivery = if is_queued { Some(0) } else { self.store.first_due() };
         let retention = nanoseconds(head.limits.idempotency_retention);
-        let oldest = self.idempotency_keys.oldest().into_iter().chain(self.next_stored_keys(retention)).min();
+        let oldest = self
+            .idempotency_keys
+            .oldest()
+            .into_iter()
+            .chain(self.next_stored_keys(retention))
+            .min();
         let expiry = oldest.map(|time| time.saturating_add(retention).saturating_add(EXPIRY_DELAY));
         let is_paused = !self.has_results && head.has_too_many_dead_letters();
         let is_indexed = head.indexes.passes.is_empty() && !redefines;
         let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
-        let erasure = (self.is_on_disk && head.has_format_6).then(|| head.erasures.next_tick(head.last_tick));
-        let due =
-            delivery.filter(|_| !is_paused).into_iter().chain(expiry).chain(pass).chain(erasure).min()?;
+        let erasure =
+            (self.is_on_disk && head.has_format_6).then(|| head.erasures.next_tick(head.last_tick));
+        let due = delivery
+            .filter(|_| !is_paused)
+            .into_iter()
+            .chain(expiry)
+            .chain(pass)
+            .chain(erasure)
+            .min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }
 
     /// Returns the number that `dead_letters_max` limits. Format 1 does not count by type.
     pub(super) fn limited_dead_letters(&self) -> u64 {
-        if self.has_results { self.head.most_letters_of_a_type() } else { self.head.dead_letters.len() }
+        if self.has_results {
+            self.head.most_letters_of_a_type()
+        } else {
+            self.head.dead_letters.len()
+        }
     }
 
     /// Builds the indexes of a state that was restored into memory.
@@ -149,13 +164,17 @@ impl State {
     }
 
     /// Iterates over the receivers, senders, messages and writers of all undelivered messages and dead letters.
-    pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, Option<&ActorId>, &Encoded, u32)> {
+    pub(super) fn undelivered(
+        &self,
+    ) -> impl Iterator<Item = (&ActorId, Option<&ActorId>, &Encoded, u32)> {
         let parked = self.head.waiting.messages.iter().map(|(_, parked)| &parked.envelope);
         let queued = parked.chain(self.head.queue.iter().map(|(_, envelope)| envelope));
         let letters = self.head.dead_letters.iter().map(|(_, letter)| letter);
-        queued.map(|Envelope { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer)).chain(
-            letters.map(|DeadLetter { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer)),
-        )
+        queued
+            .map(|Envelope { to, from, message, writer, .. }| (to, from.as_ref(), message, *writer))
+            .chain(letters.map(|DeadLetter { to, from, message, writer, .. }| {
+                (to, from.as_ref(), message, *writer)
+            }))
     }
 }
 

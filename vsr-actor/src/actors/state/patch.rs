@@ -44,9 +44,11 @@ pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bo
         }
         // Usually bytes were replaced or inserted, or the rest is unchanged.
         let near = [old_end + at - done, old_end, (old.len() + at).wrapping_sub(new.len())];
-        let has_block = |start: &usize| old.get(*start..).is_some_and(|rest| rest.starts_with(block));
+        let has_block =
+            |start: &usize| old.get(*start..).is_some_and(|rest| rest.starts_with(block));
         let found = near.into_iter().find(has_block).or_else(|| {
-            let index = || old.chunks_exact(BLOCK).zip((0..old.len()).step_by(BLOCK)).rev().collect();
+            let index =
+                || old.chunks_exact(BLOCK).zip((0..old.len()).step_by(BLOCK)).rev().collect();
             let is_worthwhile =
                 at - done >= NEAR_BYTES && (blocks.is_some() || new.len() - at >= REST_BYTES_MIN);
             is_worthwhile.then(|| blocks.get_or_insert_with(index).get(block).copied())?
@@ -66,8 +68,11 @@ pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bo
 
 fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
     const STRIDE: usize = 128;
-    let strides =
-        one.chunks_exact(STRIDE).zip(other.chunks_exact(STRIDE)).take_while(|(a, b)| a == b).count();
+    let strides = one
+        .chunks_exact(STRIDE)
+        .zip(other.chunks_exact(STRIDE))
+        .take_while(|(a, b)| a == b)
+        .count();
     let start = strides * STRIDE;
     start + one[start..].iter().zip(&other[start..]).take_while(|(a, b)| a == b).count()
 }
@@ -99,7 +104,9 @@ pub(in crate::actors) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<(
 
 /// Returns the length of the record that a patch leads to.
 pub(in crate::actors) fn length(patch: &[u8]) -> u64 {
-    pieces(patch.get(8..).unwrap_or_default()).map(|piece| (piece.new.len() + piece.length) as u64).sum()
+    pieces(patch.get(8..).unwrap_or_default())
+        .map(|piece| (piece.new.len() + piece.length) as u64)
+        .sum()
 }
 
 /// Ends at a damaged piece, which the checksum then reveals.
@@ -134,11 +141,17 @@ mod tests {
         assert!(write(&old, &new, &mut patch));
         let mut record: Arc<[u8]> = old[..].into();
         let address = record.as_ptr();
-        assert_eq!((apply(&mut record, &patch), &record[..], record.as_ptr()), (Some(()), &new[..], address));
+        assert_eq!(
+            (apply(&mut record, &patch), &record[..], record.as_ptr()),
+            (Some(()), &new[..], address)
+        );
 
         let shared: Arc<[u8]> = old[..].into();
         let mut record = shared.clone();
-        assert_eq!((apply(&mut record, &patch), &record[..], &shared[..]), (Some(()), &new[..], &old[..]));
+        assert_eq!(
+            (apply(&mut record, &patch), &record[..], &shared[..]),
+            (Some(()), &new[..], &old[..])
+        );
         assert_eq!(applied(&noise(2, 1000), &patch), None);
     }
 
@@ -153,7 +166,10 @@ mod tests {
                 let at = at as usize % (new.len() - 300);
                 new.splice(at..at + removed as usize % 300, noise(!seed - edit, added % 40));
             }
-            assert!(write(&old, &new, &mut patch) && patch.len() as u64 <= 40 + edits * 150, "seed {seed}");
+            assert!(
+                write(&old, &new, &mut patch) && patch.len() as u64 <= 40 + edits * 150,
+                "seed {seed}"
+            );
             assert_eq!(applied(&old, &patch), Some(new), "seed {seed}");
             assert_eq!(applied(&noise(seed + 1, 10_000), &patch), None);
             assert_eq!(applied(&old[..100], &patch), None);

@@ -64,7 +64,8 @@ impl<'a> ActorRecord<'a> {
 
     fn parse_any(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
         let config = bincode::config::standard();
-        let (mut record, mut length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
+        let (mut record, mut length): (Self, _) =
+            bincode::serde::borrow_decode_from_slice(bytes, config)?;
         if length < bytes.len() {
             let (writer, size) = bincode::decode_from_slice(&bytes[length..], config)?;
             (record.written_by, length) = (Some(writer), length + size);
@@ -94,7 +95,10 @@ impl<'a> ActorRecord<'a> {
             || self.timers.iter().any(|timer| timer.period > 0)
         {
             append(
-                &(self.carried_from, self.timers.iter().map(|timer| timer.period).collect::<Vec<_>>()),
+                &(
+                    self.carried_from,
+                    self.timers.iter().map(|timer| timer.period).collect::<Vec<_>>(),
+                ),
                 into,
             );
             into.extend_from_slice(self.entries);
@@ -129,7 +133,8 @@ impl<'a> ActorRecord<'a> {
 
     /// Returns the size of the state and of the timers' names and messages.
     pub(in crate::actors) fn bytes(&self) -> u64 {
-        (self.state.len() + self.timers.iter().map(|it| it.name.len() + it.message.len()).sum::<usize>())
+        (self.state.len()
+            + self.timers.iter().map(|it| it.name.len() + it.message.len()).sum::<usize>())
             as u64
     }
 
@@ -137,14 +142,18 @@ impl<'a> ActorRecord<'a> {
     /// missed. A repeating timer stays for its next round after `now`.
     pub(in crate::actors) fn take_timer(&mut self, now: u64) -> (Timer<'a>, u64) {
         let timer = self.timers.remove(0);
-        let Some(missed) = now.saturating_sub(timer.due).checked_div(timer.period) else { return (timer, 0) };
+        let Some(missed) = now.saturating_sub(timer.due).checked_div(timer.period) else {
+            return (timer, 0);
+        };
         let due = timer.due.saturating_add((missed + 1).saturating_mul(timer.period));
         self.insert_timer(Timer { due, ..timer.clone() });
         (timer, missed)
     }
 
     fn insert_timer(&mut self, timer: Timer<'a>) {
-        let at = self.timers.partition_point(|other| (other.due, &other.name) < (timer.due, &timer.name));
+        let at = self
+            .timers
+            .partition_point(|other| (other.due, &other.name) < (timer.due, &timer.name));
         self.timers.insert(at, timer);
     }
 

@@ -86,7 +86,8 @@ impl ResidentState {
     pub(in crate::actors) fn pauses(&self, actor: &ActorId) -> bool {
         let max = self.limits.dead_letters_max;
         let of_type = self.letters_of_type.get(&actor.type_name).copied().unwrap_or(0);
-        let has_many = || self.letters_of.get(actor).is_some_and(|count| *count > max / DEAD_LETTER_SHARE);
+        let has_many =
+            || self.letters_of.get(actor).is_some_and(|count| *count > max / DEAD_LETTER_SHARE);
         of_type > max.saturating_mul(OVERFLOW_FACTOR) || of_type > max && has_many()
     }
 
@@ -97,8 +98,10 @@ impl ResidentState {
             begun if binary > active => begun.unwrap_or_default(),
             begun => {
                 // `7e24123` has not recorded which version came before.
-                let before =
-                    self.result_version.filter(|last| *last < active).or(begun.map(|begun| begun.to));
+                let before = self
+                    .result_version
+                    .filter(|last| *last < active)
+                    .or(begun.map(|begun| begun.to));
                 Migration { from: before.unwrap_or(active.saturating_sub(1)), to: active }
             }
         };
@@ -140,8 +143,10 @@ impl ResidentState {
     }
 
     pub(super) fn insert_dead_letter(&mut self, letter: DeadLetter) {
-        self.letters_of
-            .insert(letter.to.clone(), self.letters_of.get(&letter.to).map_or(1, |count| count + 1));
+        self.letters_of.insert(
+            letter.to.clone(),
+            self.letters_of.get(&letter.to).map_or(1, |count| count + 1),
+        );
         *self.letters_of_type.entry(letter.to.type_name.clone()).or_default() += 1;
         self.dead_letters.insert(letter.id, letter);
     }
@@ -154,7 +159,8 @@ impl ResidentState {
         trace: Option<TraceContext>,
     ) {
         let (id, status) = (self.history.next_position(), EffectStatus::Active);
-        let progress = EffectProgress { requested_at: Some(self.time), trace, ..EffectProgress::default() };
+        let progress =
+            EffectProgress { requested_at: Some(self.time), trace, ..EffectProgress::default() };
         self.effects.insert(PendingEffect { id, actor, effect, status, name, progress, writer });
     }
 
@@ -179,19 +185,25 @@ impl ResidentState {
             Command::FailEffect { id, reason } => self.effects.fail(*id, shortened(reason)),
             Command::AnnounceAttempt { id, unreported } => {
                 let is_next = |effect: &PendingEffect| effect.progress.unreported < *unreported;
-                let is_outdated = !self.effects.pending.get(id).is_some_and(|effect| is_next(effect));
+                let is_outdated =
+                    !self.effects.pending.get(id).is_some_and(|effect| is_next(effect));
                 self.effects.report(*id, |progress| progress.unreported = *unreported);
                 return is_outdated.into();
             }
-            Command::ReportAttempt { id, attempts, error, delay } => self.effects.report(*id, |progress| {
-                (progress.attempts, progress.unreported) = (progress.attempts.max(*attempts), 0);
-                (progress.last_error, progress.retry_at) =
-                    (Some(shortened(error).into()), Some(self.time.saturating_add(*delay)));
-            }),
+            Command::ReportAttempt { id, attempts, error, delay } => {
+                self.effects.report(*id, |progress| {
+                    (progress.attempts, progress.unreported) =
+                        (progress.attempts.max(*attempts), 0);
+                    (progress.last_error, progress.retry_at) =
+                        (Some(shortened(error).into()), Some(self.time.saturating_add(*delay)));
+                })
+            }
             Command::HoldEffects(name) => self.effects.hold(name.as_ref()),
             Command::ResumeEffects => self.effects.resume(None),
             Command::ResumeEffectType(name) => self.effects.resume(Some(name)),
-            Command::RetryEffects(id) => return self.effects.retry(*id, id.is_some() && writer.is_some()),
+            Command::RetryEffects(id) => {
+                return self.effects.retry(*id, id.is_some() && writer.is_some());
+            }
             Command::DiscardEffects(id) => return self.effects.discard(*id),
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
@@ -211,7 +223,8 @@ impl ResidentState {
     /// Removes an effect, and queues its result. A second result finds no effect, and is dropped.
     fn finish_effect(&mut self, id: Position, type_name: &str, message: &[u8], writer: u32) -> u64 {
         let message = (!message.is_empty()).then(|| Encoded(message.into()));
-        let is_pending = self.effects.pending.get(&id).is_some_and(|it| it.actor.type_name == type_name);
+        let is_pending =
+            self.effects.pending.get(&id).is_some_and(|it| it.actor.type_name == type_name);
         if !is_pending
             && Bug::DeliverSecondResult.is_planted()
             && let Some(message) = message

@@ -39,8 +39,10 @@ impl LowerLayers {
         after: Option<&str>,
         (count, bytes_max): (usize, usize),
     ) -> Result<(Vec<SmolStr>, bool), ReadError> {
-        let from =
-            after.map_or_else(|| keys::of_type(type_name), |key| keys::after(keys::of_actor(type_name, key)));
+        let from = after.map_or_else(
+            || keys::of_type(type_name),
+            |key| keys::after(keys::of_actor(type_name, key)),
+        );
         let (_, stored) = self.scan(keys::of_type(type_name), &from)?;
         let all = self.stores(newest).fold(stored as Changes<'_, _>, |older, store| {
             merge(actor_changes(store, type_name, after), older)
@@ -71,7 +73,9 @@ impl LowerLayers {
         let frozen = self.frozen.iter().fold(stored as Changes<'a, _>, |older, layer| {
             let first = first.clone();
             merge(
-                timer_changes(&layer.store, Some(from)).flatten().skip_while(move |(key, _)| *key < first),
+                timer_changes(&layer.store, Some(from))
+                    .flatten()
+                    .skip_while(move |(key, _)| *key < first),
                 older,
             )
         });
@@ -96,29 +100,43 @@ impl LowerLayers {
     ) -> Result<(bool, impl Iterator<Item = Result<Indexed, ReadError>>), ReadError> {
         let (totals, records) =
             self.scan(keys::of_events(actor), &keys::after(keys::of_event(actor, after)))?;
-        let is_whole = totals.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
+        let is_whole =
+            totals.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
         let (last, is_index) = (self.last_stored_event(), actor.is_some());
         let events = records.map(move |record| match record? {
             (key, _) if is_index => {
                 Ok((keys::position_in(&key).ok_or_else(|| self.undecodable(&key))?, None))
             }
-            (key, record) => self.event(&key, record).map(|(position, event)| (position, Some(event))),
+            (key, record) => {
+                self.event(&key, record).map(|(position, event)| (position, Some(event)))
+            }
         });
-        Ok((is_whole, events.take_while(move |it| it.as_ref().map_or(true, |(at, _)| Some(*at) <= last))))
+        Ok((
+            is_whole,
+            events.take_while(move |it| it.as_ref().map_or(true, |(at, _)| Some(*at) <= last)),
+        ))
     }
 
     fn with_event(&self, (position, event): Indexed) -> Result<(Position, Event), ReadError> {
         let Some(event) = event else {
             let key = keys::of_event(None, position);
             // It may have expired since the index was read.
-            return self.event(&key, Some(self.records.get(&key, self.number)?.ok_or(ReadError::Outdated)?));
+            return self.event(
+                &key,
+                Some(self.records.get(&key, self.number)?.ok_or(ReadError::Outdated)?),
+            );
         };
         Ok((position, event))
     }
 
     /// Scans run only forwards, so this bisects for an operation behind which the actor has just enough events.
-    fn latest_events(&self, actor: &ActorId, count: usize) -> Result<Vec<(Position, Event)>, ReadError> {
-        let (mut op, mut low, mut high) = (0, 0, self.last_stored_event().unwrap_or_default().op + 1);
+    fn latest_events(
+        &self,
+        actor: &ActorId,
+        count: usize,
+    ) -> Result<Vec<(Position, Event)>, ReadError> {
+        let (mut op, mut low, mut high) =
+            (0, 0, self.last_stored_event().unwrap_or_default().op + 1);
         loop {
             let most = if high - low > 1 { 4 * count } else { usize::MAX };
             let events = self.stored_events(Some(actor), Position { op, ..Position::START })?.1;
@@ -145,11 +163,14 @@ pub(in crate::actors) fn actor_keys(
 ) -> Reading<(Vec<SmolStr>, bool)> {
     let (Some(below), store) = (below.cloned(), store.clone()) else {
         let all = store.types.get(&type_name);
-        let rest = all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
+        let rest =
+            all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
         let mut keys = rest.into_iter().flatten().map(|(key, _)| key.clone());
         return Reading::Now((keys.by_ref().take(count).collect(), keys.next().is_some()));
     };
-    Reading::later(move || below.actor_keys(&store, &type_name, after.as_deref(), (count, bytes_max)))
+    Reading::later(move || {
+        below.actor_keys(&store, &type_name, after.as_deref(), (count, bytes_max))
+    })
 }
 
 /// Whether a failed read stops the replica.
@@ -168,8 +189,10 @@ pub(in crate::actors) fn actors(
     count: usize,
     need: Need,
 ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
-    let from =
-        after.map_or_else(|| keys::of_type(type_name), |key| keys::after(keys::of_actor(type_name, key)));
+    let from = after.map_or_else(
+        || keys::of_type(type_name),
+        |key| keys::after(keys::of_actor(type_name, key)),
+    );
     let stored: Changes<'_, _> = match (below, need) {
         (Some(below), Need::Required) => below.scan(keys::of_type(type_name), &from)?.1,
         (Some(below), Need::Optional) => {
@@ -220,36 +243,44 @@ impl State {
         count: usize,
     ) -> Reading<Vec<(SmolStr, Bytes)>> {
         let (Some(below), store) = (self.below.clone(), self.store.clone()) else {
-            let entries =
-                entry_changes(&self.store, &start).take_while(|(key, _)| key[..] < end[..]).take(count);
+            let entries = entry_changes(&self.store, &start)
+                .take_while(|(key, _)| key[..] < end[..])
+                .take(count);
             return Reading::Now(
                 entries.filter_map(|(key, _)| Some((keys::actor_in_entry(&key)?, key))).collect(),
             );
         };
         Reading::later(move || {
             let stored: Changes<'_, _> = below.records.scan(&start, &end, below.number)?.1;
-            let all =
-                below.stores(&store).fold(stored, |older, store| merge(entry_changes(store, &start), older));
-            let within = all.take_while(|record| record.as_ref().map_or(true, |(key, _)| key[..] < end[..]));
-            let entries =
-                within.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(|record| {
+            let all = below
+                .stores(&store)
+                .fold(stored, |older, store| merge(entry_changes(store, &start), older));
+            let within =
+                all.take_while(|record| record.as_ref().map_or(true, |(key, _)| key[..] < end[..]));
+            let entries = within.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(
+                |record| {
                     let (key, _) = record?;
                     Ok((keys::actor_in_entry(&key).ok_or_else(|| below.undecodable(&key))?, key))
-                });
+                },
+            );
             entries.collect()
         })
     }
 
     /// Returns events behind `after`, or `None` if some may be missing. The state must be as new as that of a
     /// linearizable read, or else a position that it does not contain could still be valid.
-    pub(in crate::actors) fn read_events(&self, after: Position, filter: Filter) -> Reading<Option<Batch>> {
+    pub(in crate::actors) fn read_events(
+        &self,
+        after: Position,
+        filter: Filter,
+    ) -> Reading<Option<Batch>> {
         let head = self.head.history.head();
         if after < self.events.last_dropped || !self.head.history.contains(after) {
             return Reading::Now(None);
         }
         let below = self.below.as_ref().filter(|_| !Bug::SkipStoredEvents.is_planted());
-        if let Some((below, last)) =
-            below.and_then(|it| Some((it.clone(), it.last_stored_event().filter(|last| after < *last)?)))
+        if let Some((below, last)) = below
+            .and_then(|it| Some((it.clone(), it.last_stored_event().filter(|last| after < *last)?)))
         {
             return Reading::later(move || {
                 let actor = if let Filter::Actor(actor) = &filter { Some(actor) } else { None };
@@ -261,7 +292,8 @@ impl State {
         }
         let frozen = below.into_iter().flat_map(|below| &below.frozen).map(|layer| &layer.events);
         let ends = frozen.filter_map(|events| Some((events, events.ring.last()?.0)));
-        let (events, last) = ends.into_iter().find(|(_, last)| after < *last).unwrap_or((&self.events, head));
+        let (events, last) =
+            ends.into_iter().find(|(_, last)| after < *last).unwrap_or((&self.events, head));
         let Ok::<_, Infallible>(batch) = events.read(after, &filter, (last, head));
         Reading::Now(Some(batch))
     }
@@ -273,7 +305,8 @@ impl State {
         count: usize,
     ) -> Reading<Vec<(Position, Event)>> {
         let frozen = self.below.iter().flat_map(|below| &below.frozen).map(|layer| &layer.events);
-        let all = frozen.chain([&self.events]).flat_map(|events| events.near(actor, Position::START));
+        let all =
+            frozen.chain([&self.events]).flat_map(|events| events.near(actor, Position::START));
         let own = all.rev().filter(|(_, event)| event.actor == *actor).take(count);
         let mut events: Vec<_> = own.map(|(position, event)| (*position, event.clone())).collect();
         let Some(below) = self.below.clone().filter(|_| events.len() < count) else {

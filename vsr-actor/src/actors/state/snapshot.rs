@@ -55,13 +55,15 @@ impl State {
         } = &self.head;
         let counters = (limits, version, history, last_tick, self.digest, handled, failed);
         let (messages, count) = (queue.len(), effects.pending.len());
-        let queued =
-            List(messages, || queue.iter().map(|(number, it)| (number, &it.to, &it.from, &it.message)));
+        let queued = List(messages, || {
+            queue.iter().map(|(number, it)| (number, &it.to, &it.from, &it.message))
+        });
         let pending = List(count, || {
             effects.iter().map(|it| (it.id, it.id, &it.actor, &it.effect, &it.status, &it.name))
         });
         let pending = (pending, effects.is_restored, effects.failed, effects.revision);
-        let tables = (&self.store, queued, dead_letters, pending, &self.idempotency_keys, &self.events);
+        let tables =
+            (&self.store, queued, dead_letters, pending, &self.idempotency_keys, &self.events);
         put(&(counters, tables), &mut to)?;
         if self.has_results {
             let additions = (
@@ -89,13 +91,16 @@ impl State {
 
     /// Reads a snapshot. The index of the timers is still missing.
     pub(in crate::actors) fn read(from: &mut dyn Read) -> Result<Self, String> {
-        let (mut from, mut header) = (BufReader::with_capacity(64 << 10, from), [0; MAGIC.len() + 1]);
+        let (mut from, mut header) =
+            (BufReader::with_capacity(64 << 10, from), [0; MAGIC.len() + 1]);
         let [magic @ .., format] = from.read_exact(&mut header).map_or([0; _], |()| header);
         if magic != MAGIC {
             return Err("the state was not written by `Actors`: check the data directory".into());
         }
         if !(1..=6).contains(&format) {
-            return Err(format!("the actors have format {format}, but this binary reads 1 to 6: upgrade it"));
+            return Err(format!(
+                "the actors have format {format}, but this binary reads 1 to 6: upgrade it"
+            ));
         }
         let damaged = |error| format!("the state of the actors is damaged: {error}");
         let mut state = Self { has_results: format >= 2, ..Self::default() };
@@ -132,10 +137,12 @@ impl State {
                 decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
         if format >= 6 {
-            (head.erasures, head.followed) = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            (head.erasures, head.followed) =
+                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
         let ((of_queue, of_letters, of_effects), holds, waiting, parts) = appendix;
-        for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue)) {
+        for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue))
+        {
             head.enqueue(Envelope { to, from, message, writer, trace });
         }
         for ((_, letter), writer) in letters.into_iter().zip(or_default(of_letters)) {

@@ -59,7 +59,9 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         };
         (
             chunk,
-            self.chunks.get(chunk).map_or(Err(0), |chunk| chunk.binary_search_by(|(own, _)| own.cmp(key))),
+            self.chunks
+                .get(chunk)
+                .map_or(Err(0), |chunk| chunk.binary_search_by(|(own, _)| own.cmp(key))),
         )
     }
 
@@ -80,7 +82,8 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
                 Some(chunk) => Arc::make_mut(chunk).push_back((key, value)),
                 None => {
                     self.bounds.push_back(key.clone());
-                    let mut chunk = self.spare.take().unwrap_or_else(|| Arc::new(VecDeque::with_capacity(1)));
+                    let mut chunk =
+                        self.spare.take().unwrap_or_else(|| Arc::new(VecDeque::with_capacity(1)));
                     Arc::make_mut(&mut chunk).push_back((key, value));
                     self.chunks.push_back(chunk);
                 }
@@ -182,14 +185,19 @@ impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> Deseri
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor<K, V>(PhantomData<(K, V)>);
 
-        impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> de::Visitor<'de> for Visitor<K, V> {
+        impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> de::Visitor<'de>
+            for Visitor<K, V>
+        {
             type Value = SortedMap<K, V>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a list of entries")
             }
 
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+            fn visit_seq<A: de::SeqAccess<'de>>(
+                self,
+                mut list: A,
+            ) -> Result<Self::Value, A::Error> {
                 let mut map = SortedMap::default();
                 while let Some((key, value)) = list.next_element()? {
                     map.insert(key, value);
@@ -217,7 +225,10 @@ mod tests {
                 0..=3 => (map.insert(key, step), model.insert(key, step)).0,
                 4 => assert_eq!(map.remove(&key), model.remove(&key)),
                 5 => assert_eq!(map.pop_first(), model.pop_first()),
-                6 => assert_eq!(map.get_mut(&key).map(|it| *it += 1), model.get_mut(&key).map(|it| *it += 1)),
+                6 => assert_eq!(
+                    map.get_mut(&key).map(|it| *it += 1),
+                    model.get_mut(&key).map(|it| *it += 1)
+                ),
                 7 => assert_eq!(
                     map.toggle(key, step),
                     model.remove(&key).is_none() && model.insert(key, step).is_none()
@@ -225,7 +236,11 @@ mod tests {
                 _ => clones.push((map.clone(), model.clone())),
             }
             assert_eq!((map.get(&key), map.len()), (model.get(&key), model.len() as u64));
-            assert!(map.iter_after(Some(key)).map(|(key, value)| (key, value)).eq(model.range(key + 1..)));
+            assert!(
+                map.iter_after(Some(key))
+                    .map(|(key, value)| (key, value))
+                    .eq(model.range(key + 1..))
+            );
         }
         assert!(clones.into_iter().all(|(map, model)| map.iter().copied().eq(model)));
     }

@@ -140,9 +140,13 @@ impl Store {
     }
 
     /// Loads the records of these types and keys into the cache, with overlapping misses.
-    pub(in crate::actors) fn prefetch<'a>(&self, ids: impl Iterator<Item = (&'a [u8], &'a str)> + Clone) {
+    pub(in crate::actors) fn prefetch<'a>(
+        &self,
+        ids: impl Iterator<Item = (&'a [u8], &'a str)> + Clone,
+    ) {
         for (type_name, actors) in &self.types {
-            let keys = ids.clone().filter(|(name, _)| *name == type_name.as_bytes()).map(|(_, key)| key);
+            let keys =
+                ids.clone().filter(|(name, _)| *name == type_name.as_bytes()).map(|(_, key)| key);
             actors.prefetch(keys, |Slot { record, .. }| {
                 _ = black_box((record.first().copied(), record.last().copied()))
             });
@@ -155,7 +159,13 @@ impl Store {
     }
 
     /// Stores an encoded record, whose timers have changed from `before` to `after`. There must be no lower layer.
-    pub(in crate::actors) fn put(&mut self, actor: &ActorId, record: &[u8], before: Timers, after: Timers) {
+    pub(in crate::actors) fn put(
+        &mut self,
+        actor: &ActorId,
+        record: &[u8],
+        before: Timers,
+        after: Timers,
+    ) {
         self.index(actor, before, after, false);
         if self.write(actor, record, true) {
             self.count(actor, false, true);
@@ -171,7 +181,12 @@ impl Store {
     }
 
     /// Stores an encoded record, and returns whether this layer had none. `is_new` says that no layer had one.
-    pub(in crate::actors) fn write(&mut self, actor: &ActorId, record: &[u8], is_new: bool) -> bool {
+    pub(in crate::actors) fn write(
+        &mut self,
+        actor: &ActorId,
+        record: &[u8],
+        is_new: bool,
+    ) -> bool {
         let Some(stored) = self.bytes_mut(actor) else {
             self.insert(actor, Encoded(record.into()), is_new);
             return true;
@@ -196,7 +211,8 @@ impl Store {
     }
 
     pub(super) fn insert_patched(&mut self, actor: &ActorId, patched: Patched) {
-        let (patch_bytes, record_bytes) = (patched.patch.len() as u64, patch::length(&patched.patch));
+        let (patch_bytes, record_bytes) =
+            (patched.patch.len() as u64, patch::length(&patched.patch));
         let earlier = self
             .patched
             .entry(actor.type_name.clone())
@@ -223,7 +239,8 @@ impl Store {
         }
         removed
             .inspect(|it| {
-                self.bytes = self.bytes.saturating_sub(entry_bytes(&actor.key) + it.record.len() as u64)
+                self.bytes =
+                    self.bytes.saturating_sub(entry_bytes(&actor.key) + it.record.len() as u64)
             })
             .is_some()
     }
@@ -249,7 +266,10 @@ impl Store {
     ) {
         self.totals.timers = self.totals.timers.saturating_sub(before.count) + after.count;
         if before.first_due != after.first_due {
-            before.first_due.into_iter().for_each(|due| self.set_indexed((due, actor.clone()), false));
+            before
+                .first_due
+                .into_iter()
+                .for_each(|due| self.set_indexed((due, actor.clone()), false));
             let after = after.first_due.filter(|_| !is_waiting);
             after.into_iter().for_each(|due| self.set_indexed((due, actor.clone()), true));
         }
@@ -314,7 +334,8 @@ impl Store {
             self.totals.actors.insert(type_name.clone(), actors.len() as u64);
             for (key, Slot { record: bytes, .. }) in actors {
                 let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
-                let record = ActorRecord::parse(bytes).map_err(|error| format!("{actor}: {error}"))?;
+                let record =
+                    ActorRecord::parse(bytes).map_err(|error| format!("{actor}: {error}"))?;
                 check(&actor, &record)?;
                 self.totals.timers += record.timers.len() as u64;
                 self.bytes += entry_bytes(key) + bytes.len() as u64;

@@ -92,14 +92,19 @@ impl Waiting {
         &'a self,
         actor: &'a ActorId,
     ) -> impl Iterator<Item = &'a ((ActorId, u64), Parked)> {
-        self.messages.iter_after(Some((actor.clone(), 0))).take_while(move |((to, _), _)| to == actor)
+        self.messages
+            .iter_after(Some((actor.clone(), 0)))
+            .take_while(move |((to, _), _)| to == actor)
     }
 
     /// Returns the actor that has waited longest, of those whose cause `is_over`.
     #[inline]
     pub(in crate::actors) fn next(&self, is_over: impl Fn(&Cause) -> bool) -> Option<&ActorId> {
-        let firsts =
-            self.lines.iter().filter(|(cause, _)| is_over(cause)).filter_map(|(_, line)| line.first());
+        let firsts = self
+            .lines
+            .iter()
+            .filter(|(cause, _)| is_over(cause))
+            .filter_map(|(_, line)| line.first());
         firsts.min().map(|(_, actor)| actor)
     }
 
@@ -141,8 +146,10 @@ impl Waiting {
     /// Keeps a message for an actor that waits.
     pub(in crate::actors) fn park(&mut self, envelope: Envelope, since: u64) {
         let key = (envelope.to.clone(), self.next_number());
-        let waiter =
-            self.actors.get_mut(&envelope.to).expect("a result parks messages only for a waiting actor");
+        let waiter = self
+            .actors
+            .get_mut(&envelope.to)
+            .expect("a result parks messages only for a waiting actor");
         waiter.messages += 1;
         if waiter.messages == 1 {
             *self.mailboxes.entry(envelope.to.type_name.clone()).or_default() += 1;
@@ -155,7 +162,8 @@ impl Waiting {
     /// Ends an actor's turn, in which it may have taken its first message. It waits again if it has more.
     pub(in crate::actors) fn proceed(&mut self, actor: ActorId, takes_message: bool) {
         let Some(Waiter { mut messages, .. }) = self.take(&actor) else { return };
-        let first = self.messages_of(&actor).next().filter(|_| takes_message).map(|(key, _)| key.clone());
+        let first =
+            self.messages_of(&actor).next().filter(|_| takes_message).map(|(key, _)| key.clone());
         if let Some(parked) = first.and_then(|key| self.messages.remove(&key)) {
             self.bytes -= parked.envelope.message.len() as u64;
             self.count_parked(&parked.envelope, -1);

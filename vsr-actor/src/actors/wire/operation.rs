@@ -45,7 +45,11 @@ pub(in crate::actors) struct CheckedCommand {
 }
 
 impl CheckedCommand {
-    pub(in crate::actors) fn new(command: Command, bytes: Bytes, find: Find) -> Result<Self, Failure> {
+    pub(in crate::actors) fn new(
+        command: Command,
+        bytes: Bytes,
+        find: Find,
+    ) -> Result<Self, Failure> {
         let receiver = match &command {
             Command::Call { to, .. } => Some(&to.type_name),
             Command::FinishEffect { type_name, .. } if !bytes.is_empty() => Some(type_name),
@@ -62,7 +66,11 @@ impl CheckedCommand {
     }
 
     /// Tells the primary which fields of a call it may ignore.
-    pub(in crate::actors) fn sent_by(mut self, caller: Caller, find: Find) -> Result<Self, Failure> {
+    pub(in crate::actors) fn sent_by(
+        mut self,
+        caller: Caller,
+        find: Find,
+    ) -> Result<Self, Failure> {
         let Command::Call { to, .. } = &self.command else { return Ok(self) };
         if caller == Caller::Newer {
             let mut bytes = self.bytes.to_vec();
@@ -138,10 +146,13 @@ impl<T: ActorTypes> Payload for ActorOperation<T> {
     }
 
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
-        let (command, message) = split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
+        let (command, message) =
+            split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
         let message = body.slice(part.end - message.len()..part.end);
         let Command::Call { to, .. } = &command else {
-            return CheckedCommand::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>);
+            return CheckedCommand::new(command, message, find::<T>)
+                .map(Self::from)
+                .map_err(invalid::<Self>);
         };
 
         let to = to.clone();
@@ -192,7 +203,9 @@ impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
         into.push(self.0.result.is_err().into());
         match &self.0.result {
             Ok(reply) => into.extend_from_slice(reply),
-            Err(failure) => crate::codec::encode_unmarked(failure, into).expect("it can always be encoded"),
+            Err(failure) => {
+                crate::codec::encode_unmarked(failure, into).expect("it can always be encoded")
+            }
         }
     }
 

@@ -3,7 +3,9 @@
 use crate::{
     actors::{
         model::{ActorId, Encoded, Position},
-        state::{DeadLetter, Envelope, State, effects::PendingEffect, events::Event, waiting::Cause},
+        state::{
+            DeadLetter, Envelope, State, effects::PendingEffect, events::Event, waiting::Cause,
+        },
     },
     encoding::on_disk::Reading,
 };
@@ -119,7 +121,8 @@ impl ActorOverview {
             events: Vec::new(),
         };
         state.latest_events(id, ENTRIES_MAX).map(move |events| Self {
-            events: excerpt(events.into_iter().filter(|(_, event)| !event.is_deletion()), event).first,
+            events: excerpt(events.into_iter().filter(|(_, event)| !event.is_deletion()), event)
+                .first,
             ..overview
         })
     }

@@ -65,15 +65,22 @@ impl Range {
     }
 
     /// Returns the first entry and the end, for a key with these parts.
-    pub(in crate::actors) fn bounds(&self, parts: &[KeyPart]) -> Result<(Vec<u8>, Vec<u8>), Failure> {
+    pub(in crate::actors) fn bounds(
+        &self,
+        parts: &[KeyPart],
+    ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
         let bounds = match self {
-            Self::Encoded(start, end, expected) if expected == parts => Ok((start.to_vec(), end.to_vec())),
+            Self::Encoded(start, end, expected) if expected == parts => {
+                Ok((start.to_vec(), end.to_vec()))
+            }
             Self::Encoded(..) => Err("the caller has another type for the key: upgrade it".into()),
             Self::Text(range) => range.bounds(parts),
         };
         bounds.map_err(|reason| {
             let parts: Vec<_> = parts.iter().map(KeyPart::to_string).collect();
-            Failure::InvalidRead { reason: format!("{reason}. The index's key is: {}", parts.join(", ")) }
+            Failure::InvalidRead {
+                reason: format!("{reason}. The index's key is: {}", parts.join(", ")),
+            }
         })
     }
 }
@@ -88,7 +95,9 @@ impl TextRange {
         let (next, mut start) = (part(self.equals.len()), shared.clone());
         if let Some(prefix) = &self.prefix {
             if next?.kind != Kind::Text || prefix.len() > TEXT_BYTES_MAX {
-                return Err(format!("a prefix applies only to text, and has at most {TEXT_BYTES_MAX} bytes"));
+                return Err(format!(
+                    "a prefix applies only to text, and has at most {TEXT_BYTES_MAX} bytes"
+                ));
             }
             put_text(prefix, &mut start);
             start.pop();
@@ -142,7 +151,8 @@ impl FromStr for Cursor {
         if text.len() > CURSOR_CHARS_MAX || !text.bytes().all(|it| it.is_ascii_hexdigit()) {
             return Err(InvalidCursor);
         }
-        let bytes = (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok());
+        let bytes =
+            (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok());
         bytes.collect::<Option<_>>().map(Encoded).map(Self).ok_or(InvalidCursor)
     }
 }

@@ -44,7 +44,8 @@ mod tests {
         Ok::<_, ()>(Released::Keys(vec!["ada".into()])).encode_named(&mut released).unwrap();
         ReadResult(Ok(ReadAnswer::Keys(vec!["ada".into()]))).encode_named(&mut now).unwrap();
         assert_eq!(now, released);
-        let decode = |start| ReadResult::decode_named(&released.clone().into(), start..released.len());
+        let decode =
+            |start| ReadResult::decode_named(&released.clone().into(), start..released.len());
         assert!(matches!(decode(0), Ok(ReadResult(Ok(ReadAnswer::Keys(keys)))) if keys == ["ada"]));
         assert!(decode(MARK.len()).is_err());
     }

@@ -96,12 +96,13 @@ pub struct Stats {
 
 impl Stats {
     pub(in crate::actors) fn of(state: &State) -> Self {
-        let effect_types = state.head.effects.loads.iter().map(|((actor_type, name), load)| EffectStats {
-            actor_type: actor_type.to_string(),
-            name: name.to_string(),
-            pending: load.count,
-            bytes: load.bytes,
-        });
+        let effect_types =
+            state.head.effects.loads.iter().map(|((actor_type, name), load)| EffectStats {
+                actor_type: actor_type.to_string(),
+                name: name.to_string(),
+                pending: load.count,
+                bytes: load.bytes,
+            });
         let migrations = state.head.indexes.migrating().map(|(name, visited)| MigrationStats {
             actor_type: name.to_string(),
             visited,
@@ -134,7 +135,14 @@ impl Stats {
             failed_effects: state.head.effects.failed,
             effects_held: state.head.effects.holds_all(),
             effects_held_after_restore: state.head.effects.is_restored,
-            held_effect_types: state.head.effects.holds.names.iter().map(SmolStr::to_string).collect(),
+            held_effect_types: state
+                .head
+                .effects
+                .holds
+                .names
+                .iter()
+                .map(SmolStr::to_string)
+                .collect(),
             effect_types: effect_types.collect(),
             has_results: state.has_results,
             idempotency_keys,

@@ -33,7 +33,10 @@ impl ActorSystem {
     ) -> Result<Page<WorkflowInfo>, ActorError> {
         let listing = self.find_by_name(name, NEEDS_OPERATOR, TextRange::default()).after(after);
         let Page { rows, next, position, missing } = listing.states_as::<Stored>().await?;
-        let rows = rows.iter().filter_map(|(key, stored)| WorkflowInfo::listed(key, stored, None)).collect();
+        let rows = rows
+            .iter()
+            .filter_map(|(key, stored)| WorkflowInfo::listed(key, stored, None))
+            .collect();
         Ok(Page { rows, next, position, missing })
     }
 }

@@ -38,7 +38,9 @@ impl Effects {
         actors: &Actors<T, VERSION>,
     ) -> WorkflowCheck {
         let mut check = WorkflowCheck::default();
-        actors.visit_workflows(&mut |actor, record| self.check_one(VERSION, actor, record, &mut check));
+        actors.visit_workflows(&mut |actor, record| {
+            self.check_one(VERSION, actor, record, &mut check)
+        });
         check
     }
 
@@ -59,7 +61,13 @@ impl Effects {
         Ok(check)
     }
 
-    fn check_one(&self, version: u32, actor: &ActorId, record: &Encoded, check: &mut WorkflowCheck) {
+    fn check_one(
+        &self,
+        version: u32,
+        actor: &ActorId,
+        record: &Encoded,
+        check: &mut WorkflowCheck,
+    ) {
         let stored = Stored::in_record(record);
         let was_stuck = stored.as_ref().is_ok_and(|stored| stored.progress.stuck.is_some());
         let replayed = match (stored, self.workflows.get(actor.type_name())) {

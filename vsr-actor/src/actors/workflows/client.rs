@@ -6,7 +6,9 @@ use super::{
 };
 use crate::actors::{
     client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer, watch::Watched},
-    model::{ActorError, ActorId, Failure, Position, command::Command, limits::check_key, value::decode},
+    model::{
+        ActorError, ActorId, Failure, Position, command::Command, limits::check_key, value::decode,
+    },
     wire::read::{Read, ReadAnswer},
 };
 use bytes::Bytes;
@@ -107,7 +109,11 @@ impl ActorSystem {
 /// errors of a request or of a linearizable read.
 impl ActorSystem {
     /// Returns the next page of the workflows of one type, behind the key `after`. It is empty at the end.
-    pub async fn workflows(&self, name: &str, after: Option<&str>) -> Result<Vec<WorkflowInfo>, ActorError> {
+    pub async fn workflows(
+        &self,
+        name: &str,
+        after: Option<&str>,
+    ) -> Result<Vec<WorkflowInfo>, ActorError> {
         match self
             .connection
             .read(Read::Workflows { type_name: name.into(), after: after.map(Into::into) })
@@ -119,7 +125,11 @@ impl ActorSystem {
     }
 
     /// Returns the operations of one workflow with their attempts and errors, or `None` if it does not exist.
-    pub async fn workflow_timeline(&self, name: &str, key: &str) -> Result<Option<Timeline>, ActorError> {
+    pub async fn workflow_timeline(
+        &self,
+        name: &str,
+        key: &str,
+    ) -> Result<Option<Timeline>, ActorError> {
         let overview = self.overview(name, key).await?;
         let stored = overview.actor.map(|actor| actor.state.decode()).transpose()?;
         let Some(mut timeline) = stored.and_then(|stored| Timeline::of(key, &stored)) else {
@@ -129,10 +139,15 @@ impl ActorSystem {
         // The overview has only the first effects.
         let mut effects = overview.effects.first;
         while let Some(last) = effects.last().map(|effect| effect.id) {
-            timeline
-                .add_attempts(|id| effects.get(effects.binary_search_by_key(&id, |effect| effect.id).ok()?));
-            let Some(next) =
-                timeline.entries.iter().filter_map(|entry| entry.effect).filter(|id| *id > last).min()
+            timeline.add_attempts(|id| {
+                effects.get(effects.binary_search_by_key(&id, |effect| effect.id).ok()?)
+            });
+            let Some(next) = timeline
+                .entries
+                .iter()
+                .filter_map(|entry| entry.effect)
+                .filter(|id| *id > last)
+                .min()
             else {
                 break;
             };
@@ -154,7 +169,12 @@ impl ActorSystem {
 
     /// Ends a workflow whose undo has failed, because an operator has done the rest by hand. It gets the error that it was
     /// undoing, and its timeline keeps the note, of up to 4 KiB. Returns `false` if it has another status.
-    pub async fn resolve_workflow(&self, name: &str, key: &str, note: &str) -> Result<bool, ActorError> {
+    pub async fn resolve_workflow(
+        &self,
+        name: &str,
+        key: &str,
+        note: &str,
+    ) -> Result<bool, ActorError> {
         self.command_workflow(name, key, WorkflowMessage::Resolve(note.into())).await
     }
 

@@ -128,11 +128,15 @@ impl<W: Workflow> WorkflowContext<W> {
         F: Future<Output = Result<T, EffectError>> + Send + 'static,
     {
         let encoded = encoded_checked(&input);
-        let mut ticket =
-            self.prepare_step::<T>(name, content_hash(&input), erased(move |attempt| code(input, attempt)));
+        let mut ticket = self.prepare_step::<T>(
+            name,
+            content_hash(&input),
+            erased(move |attempt| code(input, attempt)),
+        );
         let command = match encoded {
             Ok(encoded) => {
-                ticket.input = Some((encoded, |recorded| content_hash(&recorded.decode::<I>().ok()?)));
+                ticket.input =
+                    Some((encoded, |recorded| content_hash(&recorded.decode::<I>().ok()?)));
                 Command::Step(ticket.number)
             }
             Err(failure) => Command::Refused(failure),
@@ -230,7 +234,10 @@ impl<W: Workflow> WorkflowContext<W> {
     /// Inside an undo action.
     pub fn commit(&self) {
         let is_undoing = self.workflow().lock_for_code().is_undoing();
-        assert!(!is_undoing, "an undo action has called `commit`: only the workflow's function may");
+        assert!(
+            !is_undoing,
+            "an undo action has called `commit`: only the workflow's function may"
+        );
         // The actions may own operations, so they must outlive the lock.
         let actions = self.workflow().lock().commit();
         drop(actions);
@@ -242,7 +249,10 @@ impl<W: Workflow> WorkflowContext<W> {
         F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
     {
         let is_undoing = self.workflow().lock_for_code().is_undoing();
-        assert!(!is_undoing, "an undo action has registered another: register both before the failure");
+        assert!(
+            !is_undoing,
+            "an undo action has registered another: register both before the failure"
+        );
         self.workflow().lock().register(UndoCode {
             run: Box::new(move |workflow, value| {
                 let running = action.clone()(Self::new(workflow), value);
@@ -306,13 +316,18 @@ impl<W: WorkflowState> WorkflowContext<W> {
     ) -> Pending<bool> {
         let workflow = self.workflow();
         let name = SmolStr::new_static("until a condition holds");
-        let ticket = workflow.lock_for_code().prepare(Signature { kind: Kind::Sleep, name, hash: None });
-        let wait = Pending::start(workflow, &ticket, Command::Sleep(milliseconds(timeout)), |value, _| {
-            !value.is_empty()
-        });
+        let ticket =
+            workflow.lock_for_code().prepare(Signature { kind: Kind::Sleep, name, hash: None });
+        let wait =
+            Pending::start(workflow, &ticket, Command::Sleep(milliseconds(timeout)), |value, _| {
+                !value.is_empty()
+            });
 
         let binary = workflow.origin.deployed;
-        workflow.await_condition(ticket.id, Box::new(move |stored| holds(&usable(stored.load::<W>(binary)))));
+        workflow.await_condition(
+            ticket.id,
+            Box::new(move |stored| holds(&usable(stored.load::<W>(binary)))),
+        );
         wait
     }
 }
@@ -341,12 +356,15 @@ fn stand_in<T: Serialize + DeserializeOwned>() -> Option<Encoded> {
 /// Returns whether a value is an `Err`, or `None` if it is no `Result`. The type has no bound that would tell.
 fn is_err<T>(value: &T) -> Option<bool> {
     let variant = || format!("{:?}", discriminant(value));
-    let is_result = type_name::<T>().split('<').next() == type_name::<Result<(), ()>>().split('<').next();
+    let is_result =
+        type_name::<T>().split('<').next() == type_name::<Result<(), ()>>().split('<').next();
     is_result.then(|| variant() == format!("{:?}", discriminant(&Err::<(), ()>(()))))
 }
 
 fn sending(to: ActorId, message: Result<Encoded, Failure>) -> Command {
-    check_key(to.key()).and(message).map_or_else(Command::Refused, |message| Command::Send(to, message))
+    check_key(to.key())
+        .and(message)
+        .map_or_else(Command::Refused, |message| Command::Send(to, message))
 }
 
 fn milliseconds(time: Duration) -> u64 {

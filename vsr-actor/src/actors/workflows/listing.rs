@@ -15,7 +15,11 @@ const PAGE: usize = 250;
 
 impl WorkflowInfo {
     /// Describes a workflow for a list. `effects` has the errors of its steps.
-    pub(super) fn listed(key: &str, stored: &Stored, effects: Option<&EffectTable>) -> Option<Self> {
+    pub(super) fn listed(
+        key: &str,
+        stored: &Stored,
+        effects: Option<&EffectTable>,
+    ) -> Option<Self> {
         let info = if stored.progress.is_unfinished() {
             let mut timeline = Timeline::of(key, stored)?;
             timeline.add_attempts(|id| Some(&**effects?.pending.get(&id)?));
@@ -39,13 +43,19 @@ pub(in crate::actors) fn read_page(
         let mut page = Vec::new();
         // An empty page means the end, but a key that is kept without its workflow is not listed.
         loop {
-            let (keys, has_more) =
-                scans::actor_keys(&store, below.as_ref(), (type_name.clone(), after), (PAGE, usize::MAX))
-                    .wait()?;
+            let (keys, has_more) = scans::actor_keys(
+                &store,
+                below.as_ref(),
+                (type_name.clone(), after),
+                (PAGE, usize::MAX),
+            )
+            .wait()?;
             after = keys.last().cloned();
             for key in keys {
                 let actor = ActorId { key, type_name: type_name.clone() };
-                let Some(record) = layers::record(&store, below.as_ref(), &actor).wait()? else { continue };
+                let Some(record) = layers::record(&store, below.as_ref(), &actor).wait()? else {
+                    continue;
+                };
                 let info = Stored::in_record(&record)
                     .map(|stored| WorkflowInfo::listed(actor.key(), &stored, Some(&effects)));
                 page.extend(info.transpose());

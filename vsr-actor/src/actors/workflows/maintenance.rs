@@ -38,7 +38,10 @@ pub(in crate::actors) fn awaits(record: &[u8]) -> bool {
 }
 
 /// Returns the message for an ended workflow whose timer is later than its type's retention allows.
-pub(in crate::actors) fn wake_for_retention(record: &[u8], retention: Retention) -> Option<Encoded> {
+pub(in crate::actors) fn wake_for_retention(
+    record: &[u8],
+    retention: Retention,
+) -> Option<Encoded> {
     let Stored { progress, safeguards, .. } = Stored::in_record(record).ok()?;
     let expiry = retention.expiry(&progress, &safeguards)?;
     progress.wake_at.is_none_or(|time| time > expiry).then(|| Control::Wake.into_message())

@@ -89,7 +89,9 @@ pub use timeline_entry::TimelineEntry;
 
 #[cfg(feature = "inject")]
 pub(super) mod simulated;
-pub(super) use maintenance::{awaits, parking_message, status_in, waiting_workflow, wake_for_retention};
+pub(super) use maintenance::{
+    awaits, parking_message, status_in, waiting_workflow, wake_for_retention,
+};
 pub(super) use replay::Code;
 pub(super) use runner::{MissingCode, Replays, WorkflowFunction};
 pub(super) use state::DeclaredUpdate;
@@ -184,7 +186,9 @@ pub enum WorkflowError {
     Refused(#[from] Failure),
     /// The journal has used up its share of [`state_bytes_max`](super::ActorLimits::state_bytes_max). Only code
     /// that handles this error receives it. A workflow that would pass it on becomes stuck instead.
-    #[error("the workflow's journal is full: move parts into child workflows, or raise state_bytes_max")]
+    #[error(
+        "the workflow's journal is full: move parts into child workflows, or raise state_bytes_max"
+    )]
     JournalFull,
     /// An undo action has failed, so something is left half done. The workflow is kept until an operator retries or
     /// deletes it.

@@ -19,11 +19,17 @@ use std::{
 pub(super) type Convert<T> = fn(Encoded, &LoadedWorkflow) -> T;
 
 /// A value of another type makes the workflow stuck, so that a rollback can resume it.
-pub(super) fn decoded<T: Serialize + DeserializeOwned>(value: Encoded, workflow: &LoadedWorkflow) -> T {
+pub(super) fn decoded<T: Serialize + DeserializeOwned>(
+    value: Encoded,
+    workflow: &LoadedWorkflow,
+) -> T {
     from_journal(&value, workflow.origin.deployed > workflow.version)
 }
 
-pub(super) fn from_journal<T: Serialize + DeserializeOwned>(value: &Encoded, may_drop_fields: bool) -> T {
+pub(super) fn from_journal<T: Serialize + DeserializeOwned>(
+    value: &Encoded,
+    may_drop_fields: bool,
+) -> T {
     match decode_whole(value) {
         Ok((_, Some(field))) if !may_drop_fields => panic!(
             "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \

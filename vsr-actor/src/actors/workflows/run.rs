@@ -55,7 +55,11 @@ impl<W: Workflow> Run<W> {
             Entry::Start { input, .. } => Some(input),
             _ => None,
         })?;
-        Some(input.decode().unwrap_or_else(|error| panic!("the stored input has another type: {error}")))
+        Some(
+            input
+                .decode()
+                .unwrap_or_else(|error| panic!("the stored input has another type: {error}")),
+        )
     }
 
     /// Returns the replicated time of the start, or `None` if the workflow was never started.
@@ -93,7 +97,12 @@ impl<W: Workflow> Reads<Run<W>> {
         W: WorkflowUpdate<U>,
     {
         let is_new = self.0.updates.insert(W::UPDATE, DeclaredUpdate::of::<W, U>()).is_none();
-        assert!(is_new, "two updates of {:?} are named {:?}: change one `UPDATE`", W::NAME, W::UPDATE);
+        assert!(
+            is_new,
+            "two updates of {:?} are named {:?}: change one `UPDATE`",
+            W::NAME,
+            W::UPDATE
+        );
         self
     }
 
@@ -108,11 +117,19 @@ impl<W: Workflow> Reads<Run<W>> {
 }
 
 fn declared_update<W: Workflow>(name: &str) -> Result<DeclaredUpdate, Failure> {
-    W::reads().0.updates.get(name).copied().ok_or_else(|| Failure::UnknownUpdate { name: name.into() })
+    W::reads()
+        .0
+        .updates
+        .get(name)
+        .copied()
+        .ok_or_else(|| Failure::UnknownUpdate { name: name.into() })
 }
 
 /// An update is compared as its own type, because equal values can have different bytes.
-fn compare_message<W: Workflow>(message: &[u8], first: Option<u64>) -> Result<(u64, bool), Failure> {
+fn compare_message<W: Workflow>(
+    message: &[u8],
+    first: Option<u64>,
+) -> Result<(u64, bool), Failure> {
     #[derive(Deserialize)]
     enum Only {
         Update(String, Encoded),
@@ -154,7 +171,9 @@ impl<W: Workflow> Actor for Run<W> {
             cx.is_request && matches!(message, WorkflowMessage::Retry | WorkflowMessage::Delete);
         let input = || {
             Ok(match message {
-                WorkflowMessage::Start(input) => Input::Start(encoded_checked(&input)?, Starter::Caller),
+                WorkflowMessage::Start(input) => {
+                    Input::Start(encoded_checked(&input)?, Starter::Caller)
+                }
                 WorkflowMessage::Signal(signal) => Input::Signal(encoded_checked(&signal)?),
                 WorkflowMessage::Cancel => Input::Cancel,
                 WorkflowMessage::Retry => Input::Retry,
@@ -175,7 +194,9 @@ impl<W: Workflow> Actor for Run<W> {
                 WorkflowMessage::StartFor(input, parent) => {
                     Input::Start(encoded_checked(&input)?, Starter::Parent(parent))
                 }
-                WorkflowMessage::Internal(Internal(control)) => Input::Control(control, cx.answer.take()),
+                WorkflowMessage::Internal(Internal(control)) => {
+                    Input::Control(control, cx.answer.take())
+                }
             })
         };
         let input = input();

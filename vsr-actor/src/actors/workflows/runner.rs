@@ -97,7 +97,9 @@ impl Replays {
         let (bytes, replay) = cache
             .remove(run)
             .unwrap_or_else(|| (0, Arc::new(Replay::new(code, self.deployed, actor, run).into())));
-        while let Some((_, &oldest)) = cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES) {
+        while let Some((_, &oldest)) =
+            cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES)
+        {
             evicted.push(cache.remove(oldest));
         }
 
@@ -124,9 +126,15 @@ impl WorkflowFunction {
         actor: &ActorId,
         turn: Turn,
     ) -> Result<Option<Control>, Unfinished> {
-        let replay = shared.replays.get(&self.code, actor, turn.run, turn.from as usize + turn.entries.len());
+        let replay = shared.replays.get(
+            &self.code,
+            actor,
+            turn.run,
+            turn.from as usize + turn.entries.len(),
+        );
         let mut replay = replay.lock().await;
-        let Some(fed) = follow(shared, actor, turn.run, &mut replay, (turn.from, &turn.entries)).await?
+        let Some(fed) =
+            follow(shared, actor, turn.run, &mut replay, (turn.from, &turn.entries)).await?
         else {
             return Ok(None);
         };
@@ -153,8 +161,10 @@ impl WorkflowFunction {
             return Ok(Some(Control::Blocked(operation, Obstacle::NoEffect(NO_SECOND_RUN.into()))));
         }
 
-        let length =
-            step.next.as_ref().map_or(0, |NextTurn(from, entries, _)| *from as usize + entries.len());
+        let length = step
+            .next
+            .as_ref()
+            .map_or(0, |NextTurn(from, entries, _)| *from as usize + entries.len());
         let cached = shared.replays.get(&self.code, &effect.actor, operation.run, length);
         let mut replay = cached.lock().await;
         let fed = match &step.next {
@@ -174,13 +184,17 @@ impl WorkflowFunction {
         let if_still_cached = Arc::downgrade(&cached);
         drop(cached);
 
-        let error =
-            effect.progress.last_error.as_ref().map(|error| error.chars().take(ERROR_CHARS).collect());
+        let error = effect
+            .progress
+            .last_error
+            .as_ref()
+            .map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
-        let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.or_else(|error| {
-            let rejection = Retry::rejection_in(&*error).filter(|_| step.is_format_2);
-            rejection.map(Err).ok_or(Unfinished::Failed(error))
-        })?;
+        let outcome =
+            code(Attempt { key: step.key.clone(), ..attempt }).await.or_else(|error| {
+                let rejection = Retry::rejection_in(&*error).filter(|_| step.is_format_2);
+                rejection.map(Err).ok_or(Unfinished::Failed(error))
+            })?;
 
         let done = step.done(outcome, attempts);
         if let Control::Done(_, Ok(value), _) = &done
@@ -194,7 +208,8 @@ impl WorkflowFunction {
     }
 
     fn stuck_at(&self, step: &Step, job: &Job, reason: &str) -> Control {
-        let is_untried = step.is_format_2 && (self.at_most_once || !step.is_repeat && job.is_untried);
+        let is_untried =
+            step.is_format_2 && (self.at_most_once || !step.is_repeat && job.is_untried);
         let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
         stuck(step.operation, shortened(reason).into())
     }
@@ -253,7 +268,8 @@ fn take_next_turn(
 
 /// Runs a workflow's own code. A fault makes that workflow stuck.
 fn run_code<T>(actor: &ActorId, code: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    guard::run(sites::of_actor(guard::Code::Workflow, actor), code).map_err(|fault| fault.to_string())?
+    guard::run(sites::of_actor(guard::Code::Workflow, actor), code)
+        .map_err(|fault| fault.to_string())?
 }
 
 /// Tells the workflow if the step that has ended may not run again.
@@ -288,14 +304,16 @@ async fn catch_up(
     replay: &mut Replay,
 ) -> Result<Option<Result<(), String>>, Unfinished> {
     let read = async {
-        let ReadAnswer::Actor(stored, _) = shared.connection.read(Read::Actor(actor.clone())).await? else {
+        let ReadAnswer::Actor(stored, _) =
+            shared.connection.read(Read::Actor(actor.clone())).await?
+        else {
             return Err(wrong_answer());
         };
         Ok::<_, ActorError>(stored.map(|it| it.state.decode::<Stored>()).transpose()?)
     };
-    let stored = read
-        .await
-        .map_err(|error| Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error))))?;
+    let stored = read.await.map_err(|error| {
+        Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error)))
+    })?;
     let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
     Ok(stored.map(|stored| run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
 }
@@ -320,7 +338,11 @@ impl Step {
                 Obstacle::Unencodable(shortened(&failure.to_string()).into())
             }
             (fits, outcome) => {
-                return Control::Done(self.operation, fits.map_err(Into::into).and(outcome), attempts);
+                return Control::Done(
+                    self.operation,
+                    fits.map_err(Into::into).and(outcome),
+                    attempts,
+                );
             }
         };
         Control::Blocked(self.operation, obstacle)
@@ -328,9 +350,15 @@ impl Step {
 }
 
 /// Returns the message for an effect of a workflow that is not tried again.
-pub(super) fn given_up(effect: &PendingEffect, GaveUp { reason }: GaveUp) -> Result<Control, ActorError> {
+pub(super) fn given_up(
+    effect: &PendingEffect,
+    GaveUp { reason }: GaveUp,
+) -> Result<Control, ActorError> {
     if effect.name() == TURN {
-        return Ok(effect.effect.decode::<Turn>()?.decided(Err(format!("its turn was given up: {reason}"))));
+        return Ok(effect
+            .effect
+            .decode::<Turn>()?
+            .decided(Err(format!("its turn was given up: {reason}"))));
     }
     let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
     let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
@@ -381,7 +409,11 @@ impl Function for WorkflowFunction {
     }
 
     fn withdrawn(&self, effect: &PendingEffect) -> Option<Bytes> {
-        let step = effect.effect.decode::<Step>().ok().filter(|step| step.is_format_2 && !step.is_repeat)?;
+        let step = effect
+            .effect
+            .decode::<Step>()
+            .ok()
+            .filter(|step| step.is_format_2 && !step.is_repeat)?;
         Some(bytes_of(step.done(Err(WorkflowError::Cancelled), Attempts::default())))
     }
 
@@ -418,7 +450,12 @@ impl Function for MissingCode {
         Ok(self.give_up(&job.effect, version, GaveUp::new(NO_CODE)))
     }
 
-    fn give_up(&self, effect: &PendingEffect, _: u32, GaveUp { reason }: GaveUp) -> function::Outcome {
+    fn give_up(
+        &self,
+        effect: &PendingEffect,
+        _: u32,
+        GaveUp { reason }: GaveUp,
+    ) -> function::Outcome {
         let turn: Turn = effect.effect.decode().map_err(|error| error.to_string())?;
         Ok(Some(bytes_of(turn.decided(Err(reason)))))
     }
@@ -433,7 +470,12 @@ mod tests {
     fn the_future_that_was_used_longest_ago_makes_room() {
         let (replays, code) = (Replays::new(0), Code::new(async |_: Untyped, _| Ok(())));
         let get = |run| {
-            replays.get(&code, &ActorId::of::<Run<Untyped>>(""), run, CACHE_BYTES / JOURNAL_FACTOR / 10)
+            replays.get(
+                &code,
+                &ActorId::of::<Run<Untyped>>(""),
+                run,
+                CACHE_BYTES / JOURNAL_FACTOR / 10,
+            )
         };
         let (used, unused) = (get(0), get(1));
         for run in 2..100 {

@@ -47,12 +47,14 @@ impl WorkflowCode {
         effect: &PendingEffect,
         output: impl FnOnce(&str) -> Result<Encoded, String>,
     ) -> (Option<Encoded>, Option<String>) {
-        let Some(stored) = stored(view, &effect.actor).filter(|it| it.progress.is_unfinished()) else {
+        let Some(stored) = stored(view, &effect.actor).filter(|it| it.progress.is_unfinished())
+        else {
             return (None, None);
         };
         let replay = Replay::of(&self.0, self.1, &effect.actor, &stored);
         let stuck = replay.as_ref().err().cloned();
-        let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay) {
+        let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay)
+        {
             (Ok(turn), _, replay) => turn.decided(replay.map(|replay| replay.decision(&turn))),
             (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
             (_, Ok(step), Ok(_)) => {
@@ -81,7 +83,8 @@ impl View<'_> {
                 (self.0.actor_keys(name.clone(), None, usize::MAX).expect(), name.clone());
             keys.into_iter().map(move |key| ActorId { key, type_name: type_name.clone() })
         };
-        let with_status = |actor| stored(self, &actor)?.progress.status().map(|status| (actor, status));
+        let with_status =
+            |actor| stored(self, &actor)?.progress.status().map(|status| (actor, status));
         self.0.head.workflows.keys().flat_map(of_type).filter_map(with_status).collect()
     }
 }
@@ -89,8 +92,11 @@ impl View<'_> {
 impl Input {
     /// Returns an operator's cancellation of a workflow, or else a retry.
     pub fn for_workflow(to: ActorId, cancels: bool) -> Self {
-        let message =
-            encoded(&if cancels { WorkflowMessage::<Untyped>::Cancel } else { WorkflowMessage::Retry });
+        let message = encoded(&if cancels {
+            WorkflowMessage::<Untyped>::Cancel
+        } else {
+            WorkflowMessage::Retry
+        });
         Self::Call { to, message, idempotency: None }
     }
 }

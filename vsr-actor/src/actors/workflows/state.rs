@@ -173,7 +173,8 @@ impl DeclaredUpdate {
             let before = StoredState::of::<W>(&state, binary)?;
             Ok(match W::update(&mut state, update) {
                 Ok(accepted) => {
-                    let change = StateChange::between(&before, StoredState::of::<W>(&state, binary)?);
+                    let change =
+                        StateChange::between(&before, StoredState::of::<W>(&state, binary)?);
                     (Ok(encoded_checked(&accepted)?), Some(change))
                 }
                 Err(refused) => (Err(encoded_checked(&refused)?), None),

@@ -19,13 +19,14 @@ pub(super) struct StateChange {
 
 impl StateChange {
     pub(super) fn between(before: &StoredState, after: StoredState) -> Self {
-        let [old, new] =
-            [before, &after].map(|state| BTreeMap::from_iter(map_entries(&state.value).unwrap_or_default()));
+        let [old, new] = [before, &after]
+            .map(|state| BTreeMap::from_iter(map_entries(&state.value).unwrap_or_default()));
         let changed: BTreeSet<_> =
             old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect();
 
         let copy = |bytes: &&[u8]| Encoded((*bytes).into());
-        let replaced = changed.into_iter().map(|name| (copy(name), old.get(name).map(copy))).collect();
+        let replaced =
+            changed.into_iter().map(|name| (copy(name), old.get(name).map(copy))).collect();
         Self { after, replaced }
     }
 
@@ -49,14 +50,17 @@ impl StateChange {
         let mut fields = map_entries(&current.value)?;
         let mut different = Vec::new();
         for (name, value) in &mut fields {
-            if let Some(earlier) = earlier.get(name).copied().flatten().filter(|earlier| earlier != value) {
+            if let Some(earlier) =
+                earlier.get(name).copied().flatten().filter(|earlier| earlier != value)
+            {
                 *value = earlier;
                 different.push(*name);
             }
         }
 
         let name = different.first()?;
-        (content(&self.with_fields(&fields))? != content(current)?).then(|| decode(name).unwrap_or_default())
+        (content(&self.with_fields(&fields))? != content(current)?)
+            .then(|| decode(name).unwrap_or_default())
     }
 
     /// Returns the state after the change, with the other fields as `current` has them, as far as that `is_valid`.
@@ -65,7 +69,8 @@ impl StateChange {
         current: &StoredState,
         is_valid: impl Fn(&StoredState) -> bool,
     ) -> StoredState {
-        let (Some(recorded), Some(current)) = (map_entries(&self.after.value), map_entries(&current.value))
+        let (Some(recorded), Some(current)) =
+            (map_entries(&self.after.value), map_entries(&current.value))
         else {
             return self.after;
         };
@@ -73,8 +78,10 @@ impl StateChange {
         let mut kept: BTreeMap<_, _> =
             current.into_iter().filter(|(name, _)| !changed.contains(name)).collect();
 
-        let common: Vec<_> =
-            recorded.iter().map(|&(name, value)| (name, kept.remove(name).unwrap_or(value))).collect();
+        let common: Vec<_> = recorded
+            .iter()
+            .map(|&(name, value)| (name, kept.remove(name).unwrap_or(value)))
+            .collect();
         if common == recorded && kept.is_empty() {
             return self.after;
         }

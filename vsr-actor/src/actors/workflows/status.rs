@@ -1,7 +1,8 @@
 //! The status of workflows, without their journals.
 
 use super::{
-    WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored, timeline_entry::TimelineEntry,
+    WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored,
+    timeline_entry::TimelineEntry,
 };
 use crate::{
     actors::{
@@ -92,13 +93,17 @@ impl WorkflowInfo {
     }
 
     fn in_record(key: &str, record: Option<Encoded>) -> Result<Option<Self>, Failure> {
-        Ok(record.map(|it| Stored::in_record(&it)).transpose()?.and_then(|stored| Self::of(key, &stored)))
+        Ok(record
+            .map(|it| Stored::in_record(&it))
+            .transpose()?
+            .and_then(|stored| Self::of(key, &stored)))
     }
 }
 
 impl Stored {
     pub(super) fn in_record(record: &[u8]) -> Result<Self, Failure> {
-        decode(ActorRecord::of(record).state).map_err(|error| Failure::unencodable::<Self>(error.why))
+        decode(ActorRecord::of(record).state)
+            .map_err(|error| Failure::unencodable::<Self>(error.why))
     }
 }
 

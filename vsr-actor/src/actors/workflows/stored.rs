@@ -164,9 +164,13 @@ impl Retention {
     /// Returns when the result or the remaining key is removed, unless that is never.
     pub(super) fn expiry(self, progress: &Progress, safeguards: &Safeguards) -> Option<u64> {
         let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {
-            (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => return None,
+            (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => {
+                return None;
+            }
             // Format 1 cannot store a key alone.
-            (Some((ended_at, _)), _) if safeguards.seed.is_none() => (*ended_at, self.result.max(self.key)),
+            (Some((ended_at, _)), _) if safeguards.seed.is_none() => {
+                (*ended_at, self.result.max(self.key))
+            }
             (Some((ended_at, _)), _) => (*ended_at, self.result),
             (None, ended_at) => (ended_at?, self.key),
         };
@@ -199,7 +203,8 @@ impl Serialize for Stored {
 
 impl<'de> Deserialize<'de> for Stored {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (format, journal, progress): (u8, Encoded, Encoded) = Deserialize::deserialize(deserializer)?;
+        let (format, journal, progress): (u8, Encoded, Encoded) =
+            Deserialize::deserialize(deserializer)?;
         if !matches!(format, 1 | 2) {
             return Err(D::Error::custom(format!(
                 "the workflow has format {format}, but this binary reads 1 and 2"

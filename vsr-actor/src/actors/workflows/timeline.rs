@@ -46,8 +46,11 @@ impl Timeline {
                 PendingOperation::Timer(due) => line.due = due.checked_mul(MILLISECOND),
                 PendingOperation::Step { effect, name, number, .. } => {
                     line.effect = *effect;
-                    line.key =
-                        Some(step_key(stored.safeguards.seed.unwrap_or(stored.progress.run), name, *number));
+                    line.key = Some(step_key(
+                        stored.safeguards.seed.unwrap_or(stored.progress.run),
+                        name,
+                        *number,
+                    ));
                 }
                 PendingOperation::Child(child) => line.child = Some(child.clone()),
                 _ => {}
@@ -55,8 +58,12 @@ impl Timeline {
         }
 
         let owner = stored.safeguards.parent.as_ref();
-        let others =
-            stored.progress.parents.iter().map(|(parent, _)| parent).filter(|parent| Some(*parent) != owner);
+        let others = stored
+            .progress
+            .parents
+            .iter()
+            .map(|(parent, _)| parent)
+            .filter(|parent| Some(*parent) != owner);
         let parents = owner.into_iter().chain(others).cloned().collect();
 
         let mut timeline = Self { info, input: reader.input, entries: reader.lines, parents };
@@ -67,17 +74,26 @@ impl Timeline {
     }
 
     fn find_wait(&mut self) {
-        let pending =
-            self.entries.iter().filter(|line| line.ended_at.is_none() && self.info.ended_at.is_none());
+        let pending = self
+            .entries
+            .iter()
+            .filter(|line| line.ended_at.is_none() && self.info.ended_at.is_none());
         let first = pending.min_by_key(|line| (line.error.is_none(), !line.has_effect));
-        self.info.waits_for = first.map(|line| Box::new(TimelineEntry { input: None, ..line.clone() }));
+        self.info.waits_for =
+            first.map(|line| Box::new(TimelineEntry { input: None, ..line.clone() }));
     }
 
     /// Adds what their effects say about the steps in flight.
-    pub(super) fn add_attempts<'a>(&mut self, find: impl Fn(Position) -> Option<&'a PendingEffect>) {
+    pub(super) fn add_attempts<'a>(
+        &mut self,
+        find: impl Fn(Position) -> Option<&'a PendingEffect>,
+    ) {
         for line in &mut self.entries {
-            let Some(PendingEffect { status, progress, .. }) = line.effect.and_then(&find) else { continue };
-            let failure = if let EffectStatus::Failed(reason) = status { Some(reason) } else { None };
+            let Some(PendingEffect { status, progress, .. }) = line.effect.and_then(&find) else {
+                continue;
+            };
+            let failure =
+                if let EffectStatus::Failed(reason) = status { Some(reason) } else { None };
             line.attempts = progress.attempts;
             line.due = progress.retry_at;
             line.error = failure.or(progress.last_error.as_ref()).cloned();
@@ -108,8 +124,12 @@ impl Reader {
             Entry::Update(name, change) => {
                 self.add(&format!("update {name}"), time, shown(change.after.value))
             }
-            Entry::Resolved(note) => self.add("resolved by an operator", time, Some(encoded(&note))),
-            Entry::Signal(value) | Entry::LateSignal(_, value) => self.add("signal", time, shown(value)),
+            Entry::Resolved(note) => {
+                self.add("resolved by an operator", time, Some(encoded(&note)))
+            }
+            Entry::Signal(value) | Entry::LateSignal(_, value) => {
+                self.add("signal", time, shown(value))
+            }
             Entry::UnreadSignal(value) => self.add("unread signal", time, shown(value)),
             Entry::Cancel => self.add("cancellation", time, None),
             Entry::Full => self.add("the journal is full", time, None),
@@ -132,7 +152,8 @@ impl Reader {
                 if let Some((Kind::Step, index)) = self.unfinished.remove(&id)
                     && is_withdrawn
                 {
-                    self.lines[index].error = Some("it was withdrawn before its first attempt".into());
+                    self.lines[index].error =
+                        Some("it was withdrawn before its first attempt".into());
                 }
             }
         }
@@ -156,7 +177,8 @@ impl Reader {
                 .seed
                 .filter(|_| label.kind == Kind::Step)
                 .map(|seed| step_key(seed, &label.name, number)),
-            child: child.map(|(type_name, key)| ActorId { key: key.into(), type_name: type_name.into() }),
+            child: child
+                .map(|(type_name, key)| ActorId { key: key.into(), type_name: type_name.into() }),
             has_effect: label.kind.has_effect(),
             is_undo: label.is_undo,
             ..Default::default()

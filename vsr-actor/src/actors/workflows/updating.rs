@@ -51,8 +51,10 @@ impl<W: WorkflowState> WorkflowRef<W> {
         drop(update);
 
         let actor = &self.0;
-        let verdict =
-            actor.system.send_update(&actor.id, (W::UPDATE, value), actor.idempotency_key.as_deref()).await?;
+        let verdict = actor
+            .system
+            .send_update(&actor.id, (W::UPDATE, value), actor.idempotency_key.as_deref())
+            .await?;
         Ok(typed_verdict::<W, U>(verdict)?)
     }
 }
@@ -88,12 +90,14 @@ impl ActorSystem {
     ) -> Result<Verdict, ActorError> {
         check_key(to.key())?;
         idempotency_key.map(check_idempotency_key).transpose()?;
-        let idempotency =
-            idempotency_key.map(|key| Idempotency { key: key.into(), hash: vsr_core::checksum(&value) });
+        let idempotency = idempotency_key
+            .map(|key| Idempotency { key: key.into(), hash: vsr_core::checksum(&value) });
         let update = WorkflowMessage::Update(name.into(), value);
         let send = |message: &WorkflowMessage<Untyped>, idempotency| {
-            self.connection
-                .execute(Command::Call { to: to.clone(), idempotency }, Bytes::from_owner(encoded(message).0))
+            self.connection.execute(
+                Command::Call { to: to.clone(), idempotency },
+                Bytes::from_owner(encoded(message).0),
+            )
         };
 
         let began = Instant::now();

@@ -96,11 +96,15 @@ fn merge_fields<'a>(
         changed_names.insert(name);
     }
 
-    let is_unknown = |name: Vec<u8>| !known_values.contains_key(&name) && !changed_names.contains(&name);
-    let unknown: Vec<_> =
-        stored.iter().filter(|(name, value)| rules.keep(value) && is_unknown(encoded(name))).collect();
+    let is_unknown =
+        |name: Vec<u8>| !known_values.contains_key(&name) && !changed_names.contains(&name);
+    let unknown: Vec<_> = stored
+        .iter()
+        .filter(|(name, value)| rules.keep(value) && is_unknown(encoded(name)))
+        .collect();
     if rules.is_newer && !unknown.is_empty() {
-        for default in known.iter().filter(|(name, _)| !stored_values.contains_key(&encoded(name))) {
+        for default in known.iter().filter(|(name, _)| !stored_values.contains_key(&encoded(name)))
+        {
             changed.remove(changed.iter().position(|field| field == default)?);
         }
     }
@@ -142,18 +146,23 @@ fn merge_elements<'a>(
         gone.iter().any(|from| has_unknown(originals[*from], &known[*from], counts))
     };
     // Of two elements that differ only in unknown fields, nothing tells which one has stayed.
-    let gone_originals: HashMap<_, _> = gone.iter().map(|from| (content(&known[*from]), *from)).collect();
+    let gone_originals: HashMap<_, _> =
+        gone.iter().map(|from| (content(&known[*from]), *from)).collect();
     let is_mistakable = |place: usize| {
         gone_originals.get(&content(&known[place])).is_some_and(|from| {
-            let has_value = |at: usize| has_unknown(originals[at], &known[at], &|value| rules.keep(value));
-            content(originals[*from]) != content(originals[place]) && (has_value(*from) || has_value(place))
+            let has_value =
+                |at: usize| has_unknown(originals[at], &known[at], &|value| rules.keep(value));
+            content(originals[*from]) != content(originals[place])
+                && (has_value(*from) || has_value(place))
         })
     };
     let stayed: HashSet<_> = (0..known.len())
         .filter(|place| gone.binary_search(place).is_err())
         .map(|place| content(&known[place]))
         .collect();
-    if (0..known.len()).any(|place| stayed.contains(&content(&known[place])) && is_mistakable(place)) {
+    if (0..known.len())
+        .any(|place| stayed.contains(&content(&known[place])) && is_mistakable(place))
+    {
         return None;
     }
 
@@ -164,14 +173,16 @@ fn merge_elements<'a>(
     if edited.len() != gone.len() || any_has(&|value| !is_empty(value)) {
         return None;
     }
-    edited
-        .into_iter()
-        .zip(gone)
-        .try_for_each(|(place, from)| merge(&mut changed[place], originals[from], &known[from], rules))
+    edited.into_iter().zip(gone).try_for_each(|(place, from)| {
+        merge(&mut changed[place], originals[from], &known[from], rules)
+    })
 }
 
 /// Returns the stored element that each known one was decoded from. A set has them in another order.
-fn originals<'v, 'a>(stored: &'v [ValueRef<'a>], known: &[ValueRef<'a>]) -> Option<Vec<&'v ValueRef<'a>>> {
+fn originals<'v, 'a>(
+    stored: &'v [ValueRef<'a>],
+    known: &[ValueRef<'a>],
+) -> Option<Vec<&'v ValueRef<'a>>> {
     if stored.len() != known.len() {
         return None;
     }
@@ -197,16 +208,20 @@ fn agree(stored: &ValueRef<'_>, known: &ValueRef<'_>) -> bool {
     match (stored, known) {
         (ValueRef::Map(stored), ValueRef::Map(known)) => {
             let known = by_name(known);
-            stored
-                .iter()
-                .all(|(name, value)| known.get(&encoded(name)).is_none_or(|known| agree(value, known)))
+            stored.iter().all(|(name, value)| {
+                known.get(&encoded(name)).is_none_or(|known| agree(value, known))
+            })
         }
         (ValueRef::Array(stored), ValueRef::Array(known)) => originals(stored, known).is_some(),
         _ => stored == known,
     }
 }
 
-fn has_unknown(stored: &ValueRef<'_>, known: &ValueRef<'_>, counts: &dyn Fn(&ValueRef<'_>) -> bool) -> bool {
+fn has_unknown(
+    stored: &ValueRef<'_>,
+    known: &ValueRef<'_>,
+    counts: &dyn Fn(&ValueRef<'_>) -> bool,
+) -> bool {
     match (stored, known) {
         (ValueRef::Map(stored), ValueRef::Map(known)) => {
             let known = by_name(known);
@@ -236,8 +251,9 @@ fn content_without(value: &ValueRef<'_>, left_out: &HashSet<&str>) -> u64 {
     match value {
         ValueRef::Array(elements) => mix(elements.iter().map(content).fold(1, u64::wrapping_add)),
         ValueRef::Map(fields) => {
-            let counted =
-                fields.iter().filter(|(name, _)| text_of(name).is_none_or(|name| !left_out.contains(name)));
+            let counted = fields
+                .iter()
+                .filter(|(name, _)| text_of(name).is_none_or(|name| !left_out.contains(name)));
             let hashes = counted.map(|(name, value)| mix(mix(content(name)) ^ content(value)));
             mix(hashes.fold(2, u64::wrapping_add))
         }
@@ -253,7 +269,8 @@ mod tests {
 
     #[track_caller]
     fn check(stored: &Value, known: &Value, changed: Value, expected: Option<Value>) {
-        let carried = with_unknown_fields(&bytes(&changed), &bytes(stored), &bytes(known), true, &|_| true);
+        let carried =
+            with_unknown_fields(&bytes(&changed), &bytes(stored), &bytes(known), true, &|_| true);
         assert_eq!(carried, expected.as_ref().map(bytes));
     }
 
@@ -262,7 +279,12 @@ mod tests {
         let stored = json!({"a": {"b": 1, "c": 0}, "d": "x"});
         let known = json!({"a": {"b": 1}});
 
-        check(&stored, &known, json!({"a": {"b": 2}}), Some(json!({"a": {"b": 2, "c": 0}, "d": "x"})));
+        check(
+            &stored,
+            &known,
+            json!({"a": {"b": 2}}),
+            Some(json!({"a": {"b": 2, "c": 0}, "d": "x"})),
+        );
         check(&stored, &known, json!({"a": null}), Some(json!({"a": null, "d": "x"})));
     }
 

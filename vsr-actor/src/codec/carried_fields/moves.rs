@@ -66,7 +66,11 @@ impl<'v, 'a> Search<'v, 'a> {
                     *self.stayed.entry(content(stored)).or_default() += 1;
                 } else {
                     let has_value = unknown.iter().any(|value| !is_empty(value));
-                    self.orphans.entry(content(known)).or_default().push(Orphan { stored, known, has_value });
+                    self.orphans.entry(content(known)).or_default().push(Orphan {
+                        stored,
+                        known,
+                        has_value,
+                    });
                 }
             }
             _ => {}
@@ -90,7 +94,9 @@ impl<'v, 'a> Search<'v, 'a> {
             ValueRef::Array(elements) => {
                 elements.iter_mut().try_for_each(|element| self.adopt(element, rules))
             }
-            ValueRef::Map(fields) => fields.iter_mut().try_for_each(|(_, value)| self.adopt(value, rules)),
+            ValueRef::Map(fields) => {
+                fields.iter_mut().try_for_each(|(_, value)| self.adopt(value, rules))
+            }
             _ => Some(()),
         }
     }

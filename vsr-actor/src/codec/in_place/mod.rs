@@ -162,10 +162,14 @@ impl<'de> Decoder<'de> {
             None => self.scalar(marker, visitor),
             Some(Opening::Text(bytes)) => match str::from_utf8(bytes) {
                 Ok(text) => visitor.visit_borrowed_str(text),
-                Err(why) => visitor.visit_borrowed_bytes::<Error>(bytes).map_err(|_| error(why.into())),
+                Err(why) => {
+                    visitor.visit_borrowed_bytes::<Error>(bytes).map_err(|_| error(why.into()))
+                }
             },
             Some(Opening::Bytes(bytes)) if fields.is_none() => visitor.visit_borrowed_bytes(bytes),
-            Some(Opening::Bytes(bytes)) => visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied())),
+            Some(Opening::Bytes(bytes)) => {
+                visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()))
+            }
             Some(Opening::List(count)) => {
                 let mut parts = Parts::begin(self, count, &[])?;
                 let value = visitor.visit_seq(&mut parts)?;
@@ -176,12 +180,15 @@ impl<'de> Decoder<'de> {
                 let value = visitor.visit_map(&mut parts)?;
                 parts.end(count).map(|()| value)
             }
-            Some(Opening::Extension(tag, data)) => visitor.visit_newtype_struct(Extension::Whole(tag, data)),
+            Some(Opening::Extension(tag, data)) => {
+                visitor.visit_newtype_struct(Extension::Whole(tag, data))
+            }
         }
     }
 
     fn wide_number(&mut self) -> Result<i128> {
-        de::Deserialize::deserialize(&mut rmp_serde::Deserializer::new(&mut self.rest)).map_err(error)
+        de::Deserialize::deserialize(&mut rmp_serde::Deserializer::new(&mut self.rest))
+            .map_err(error)
     }
 }
 
@@ -250,13 +257,19 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     #[inline]
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &str,
+        visitor: V,
+    ) -> Result<V::Value> {
         if name != rmp_serde::MSGPACK_EXT_STRUCT_NAME {
             return visitor.visit_newtype_struct(self);
         }
         let marker = self.marker()?;
         match self.long_opening(marker)? {
-            Some(Opening::Extension(tag, data)) => visitor.visit_newtype_struct(Extension::Whole(tag, data)),
+            Some(Opening::Extension(tag, data)) => {
+                visitor.visit_newtype_struct(Extension::Whole(tag, data))
+            }
             _ => Err(mismatch(marker)),
         }
     }
@@ -269,17 +282,32 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value> {
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
         self.deserialize_seq(visitor)
     }
 
     #[inline]
-    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, fields: Names, visitor: V) -> Result<V::Value> {
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value> {
         self.value(Some(fields), visitor)
     }
 
     #[inline]
-    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, variants: Names, visitor: V) -> Result<V::Value> {
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &str,
+        variants: Names,
+        visitor: V,
+    ) -> Result<V::Value> {
         visitor.visit_enum(Variant::begin(self, variants)?)
     }
 

@@ -192,9 +192,8 @@ impl<'de> Deserializer<'de> for Extension<'de> {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self {
-            Self::Whole(tag, data) => {
-                visitor.visit_seq(SeqDeserializer::new([Self::Tag(tag), Self::Data(data)].into_iter()))
-            }
+            Self::Whole(tag, data) => visitor
+                .visit_seq(SeqDeserializer::new([Self::Tag(tag), Self::Data(data)].into_iter())),
             Self::Tag(tag) => visitor.visit_i8(tag),
             Self::Data(data) => visitor.visit_borrowed_bytes(data),
         }

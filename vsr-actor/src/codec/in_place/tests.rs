@@ -42,8 +42,9 @@ enum Any {
 
 fn assert_same<T: Debug + DeserializeOwned>(bytes: &[u8]) {
     let mut rest = bytes;
-    let expected =
-        T::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).ok().map(|value| (value, rest));
+    let expected = T::deserialize(&mut rmp_serde::Deserializer::new(&mut rest))
+        .ok()
+        .map(|value| (value, rest));
     let mut decoder = Decoder::new(bytes);
     let found = T::deserialize(&mut decoder).ok().map(|value| (value, decoder.rest));
     assert_eq!(format!("{found:?}"), format!("{expected:?}"), "{bytes:x?}");

@@ -27,7 +27,9 @@ impl Layout {
         while let Some((slot_then, slot_now, path)) = queue.pop_front() {
             let (then, now) = match (stored.part(slot_then), self.part(slot_now)) {
                 (Part::Node(then), Part::Node(now)) => (then, now),
-                (Part::Absent, Part::Absent) | (Part::Unknown, Part::Absent | Part::Unknown) => continue,
+                (Part::Absent, Part::Absent) | (Part::Unknown, Part::Absent | Part::Unknown) => {
+                    continue;
+                }
                 // Format 1 has no entry for a unit, and a unit has no bytes to misread.
                 (Part::Unknown, Part::Node(now)) if self.nodes[now].is_unit() => continue,
                 (Part::Node(then), Part::Unknown) => {
@@ -112,7 +114,9 @@ impl Layout {
                         now + 1
                     ));
                 }
-                None if index < new.names.len() => renamed.push((name, self.kind_of(old.parts.get(index)))),
+                None if index < new.names.len() => {
+                    renamed.push((name, self.kind_of(old.parts.get(index))))
+                }
                 _ => {}
             }
         }
@@ -132,8 +136,9 @@ impl Layout {
             return Err(format!("the aliases of `{path}` have changed, which can hide a move"));
         }
         for (index, name) in &old.type_names {
-            let is_new_there =
-                |(at, other): &(&usize, &String)| *other == name && old.type_names.get(at) != Some(name);
+            let is_new_there = |(at, other): &(&usize, &String)| {
+                *other == name && old.type_names.get(at) != Some(name)
+            };
             if let Some((now, _)) = new.type_names.iter().find(is_new_there)
                 && new.type_names.get(index) != Some(name)
             {
@@ -145,7 +150,11 @@ impl Layout {
             }
         }
         if old.kind == Kind::FirstFields && new.kind == Kind::Fields && old.len() > new.len() {
-            return Err(format!("`{path}` had at least {} fields and has {}", old.len(), new.len()));
+            return Err(format!(
+                "`{path}` had at least {} fields and has {}",
+                old.len(),
+                new.len()
+            ));
         }
         if old.has_fields()
             && !is_prefix
@@ -157,7 +166,11 @@ impl Layout {
         }
         // An unknown last field may be the surplus of an alias, so only the names can be counted.
         let (names, names_now) = (old.names.len(), new.names.len());
-        if old.has_fields() && names.min(names_now) > 0 && names != names_now && old.len() != new.len() {
+        if old.has_fields()
+            && names.min(names_now) > 0
+            && names != names_now
+            && old.len() != new.len()
+        {
             return Err(format!("`{path}` had {names} fields and has {names_now}"));
         }
         let is_open = is_prefix || old.kind == Kind::Enum;

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 impl Layout {
     /// Returns the layout of the type that the lines call `root`, or `None` if they do not describe it.
     pub(crate) fn from_format_1(text: &str, root: &str) -> Option<Self> {
-        let lines: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once(' ')).collect();
+        let lines: BTreeMap<&str, &str> =
+            text.lines().filter_map(|line| line.split_once(' ')).collect();
         let mut layout = Self::default();
         let mut pending = vec![(Slot::ROOT, root.to_owned())];
         // Repeated names and high positions could describe more places than there are bytes. Those beyond
@@ -37,7 +38,8 @@ fn node_at(lines: &BTreeMap<&str, &str>, path: &str) -> Option<Node> {
     let node = |kind, names, len| Some(Node::new(kind, names, len));
     let Some(line) = lines.get(path) else {
         let prefix = format!("{path}.");
-        let below = lines.range(prefix.as_str()..).map_while(|(path, _)| path.strip_prefix(&prefix));
+        let below =
+            lines.range(prefix.as_str()..).map_while(|(path, _)| path.strip_prefix(&prefix));
         let last = below.filter_map(|rest| rest.split('.').next()?.parse::<usize>().ok()).max()?;
         return node(Kind::FirstFields, Vec::new(), last.min(PARTS_MAX - 1) + 1);
     };
@@ -51,7 +53,8 @@ fn node_at(lines: &BTreeMap<&str, &str>, path: &str) -> Option<Node> {
         "list" => node(Kind::List, Vec::new(), 1),
         leaf => {
             let (first, rest) = leaf.split_at_checked(1)?;
-            let kind = Kind::deserialize(StrDeserializer::<Error>::new(&(first.to_uppercase() + rest)));
+            let kind =
+                Kind::deserialize(StrDeserializer::<Error>::new(&(first.to_uppercase() + rest)));
             node(kind.ok()?, Vec::new(), 0)
         }
     }

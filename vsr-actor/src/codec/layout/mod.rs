@@ -73,7 +73,13 @@ struct Node {
 
 impl Node {
     fn new(kind: Kind, names: Vec<String>, len: usize) -> Self {
-        Self { kind, names, parts: vec![Part::Unknown; len], type_names: BTreeMap::new(), origin: None }
+        Self {
+            kind,
+            names,
+            parts: vec![Part::Unknown; len],
+            type_names: BTreeMap::new(),
+            origin: None,
+        }
     }
 }
 
@@ -118,15 +124,23 @@ impl Default for Layout {
 impl Layout {
     /// Records that the value at `slot` is read as a `kind` with `len` parts, by the visitor with the type
     /// number `visitor`. Returns the node, or `None` if the slot has no fixed layout.
-    pub(super) fn record(&mut self, slot: Slot, (visitor, kind, len): Key, names: &[&str]) -> Option<usize> {
+    pub(super) fn record(
+        &mut self,
+        slot: Slot,
+        (visitor, kind, len): Key,
+        names: &[&str],
+    ) -> Option<usize> {
         let key = (if len == 0 { 0 } else { visitor }, kind, len);
         match self.part(slot) {
-            Part::Node(node) if self.nodes[node].origin.is_some_and(|(known, _)| known == key) => Some(node),
+            Part::Node(node) if self.nodes[node].origin.is_some_and(|(known, _)| known == key) => {
+                Some(node)
+            }
             Part::Unknown if len <= PARTS_MAX => {
                 let node = *self.index.entry(key).or_insert_with(|| {
                     // Format 1 stored names without white space.
                     let names = names.iter().map(|name| name.replace([' ', '\n'], "_")).collect();
-                    self.nodes.push(Node { origin: Some((key, slot)), ..Node::new(kind, names, len) });
+                    self.nodes
+                        .push(Node { origin: Some((key, slot)), ..Node::new(kind, names, len) });
                     self.nodes.len() - 1
                 });
                 self.set(slot, Part::Node(node));
@@ -174,7 +188,8 @@ impl Layout {
 
     /// Records that a struct or a tuple was read completely, so the parts that were not read do not exist.
     pub(super) fn record_end(&mut self, node: usize) {
-        (0..self.nodes[node].parts.len()).for_each(|index| self.record_absent(Slot { node, index }));
+        (0..self.nodes[node].parts.len())
+            .for_each(|index| self.record_absent(Slot { node, index }));
     }
 
     fn record_absent(&mut self, slot: Slot) {
@@ -211,7 +226,8 @@ impl Layout {
 
     /// Returns whether a value may contain a list, a set or a map. A text may hold one too, as in JSON.
     pub(crate) fn may_have_collection(&self) -> bool {
-        !self.is_exact() || self.nodes.iter().any(|node| matches!(node.kind, Kind::List | Kind::Text))
+        !self.is_exact()
+            || self.nodes.iter().any(|node| matches!(node.kind, Kind::List | Kind::Text))
     }
 
     fn has(&self, part: Part) -> bool {

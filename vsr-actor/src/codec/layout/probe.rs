@@ -8,8 +8,8 @@
 use super::{Kind, Layout, Part, Slot};
 use crate::{codec::type_number::number_of, util::panics::caught};
 use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer, MapAccess,
-    SeqAccess, VariantAccess, Visitor, value::Error,
+    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer,
+    MapAccess, SeqAccess, VariantAccess, Visitor, value::Error,
 };
 use std::{
     cell::{Cell, RefCell},
@@ -60,14 +60,19 @@ impl Probe {
         let progress = || (self.layout.borrow().revision, self.accepted_variants.borrow().len());
         let mut before = None;
         while before.replace(progress()) != Some(progress()) {
-            let counts: Vec<_> = self.layout.borrow().nodes.iter().map(|node| node.parts.len()).collect();
+            let counts: Vec<_> =
+                self.layout.borrow().nodes.iter().map(|node| node.parts.len()).collect();
             let slots = |(node, count)| (0..count).map(move |index| Slot { node, index });
             for slot in counts.into_iter().enumerate().flat_map(slots) {
                 for skips in [false, true] {
-                    if self.layout.borrow().part(slot) == Part::Unknown && self.steps.get() < STEPS_MAX {
+                    if self.layout.borrow().part(slot) == Part::Unknown
+                        && self.steps.get() < STEPS_MAX
+                    {
                         self.skips.set(skips);
-                        let route: Vec<_> = self.route_to(slot).iter().map(|slot| slot.index).collect();
-                        let root = Generator { probe: &self, slot: Slot::ROOT, route: &route, depth: 0 };
+                        let route: Vec<_> =
+                            self.route_to(slot).iter().map(|slot| slot.index).collect();
+                        let root =
+                            Generator { probe: &self, slot: Slot::ROOT, route: &route, depth: 0 };
                         // User code may panic on a value that it does not expect.
                         drop(caught(|| round(root)));
                     }
@@ -112,11 +117,14 @@ impl Generator<'_> {
         self.probe.steps.set(steps);
         // The visitor of a collection is named after it.
         if kind == Kind::List
-            && ["::HashMap<", "::HashSet<"].iter().any(|name| std::any::type_name::<V>().contains(name))
+            && ["::HashMap<", "::HashSet<"]
+                .iter()
+                .any(|name| std::any::type_name::<V>().contains(name))
         {
             self.probe.layout.borrow_mut().has_hash_table = true;
         }
-        let node = self.probe.layout.borrow_mut().record(self.slot, (number_of::<V>(), kind, len), names);
+        let node =
+            self.probe.layout.borrow_mut().record(self.slot, (number_of::<V>(), kind, len), names);
         node.filter(|_| self.depth < DEPTH_MAX && steps < STEPS_MAX).ok_or_else(stop)
     }
 
@@ -136,7 +144,12 @@ impl Generator<'_> {
         seed.deserialize(self)
     }
 
-    fn fields<'de, V: Visitor<'de>>(self, len: usize, names: &[&str], visitor: V) -> Result<V::Value, Error> {
+    fn fields<'de, V: Visitor<'de>>(
+        self,
+        len: usize,
+        names: &[&str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         let node = self.record::<V>(Kind::Fields, len, names)?;
         if let [index @ (1..), ..] = self.route
             && self.probe.skips.get()
@@ -201,18 +214,30 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         visitor.visit_unit()
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         self.deserialize_unit(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         self.probe.layout.borrow_mut().record_type_name(self.slot, name);
         visitor.visit_newtype_struct(self)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let node = self.record::<V>(Kind::Option, 1, &[])?;
-        if self.route.is_empty() { visitor.visit_none() } else { visitor.visit_some(self.part(node, 0)) }
+        if self.route.is_empty() {
+            visitor.visit_none()
+        } else {
+            visitor.visit_some(self.part(node, 0))
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -296,7 +321,11 @@ impl<'de> VariantAccess<'de> for Generator<'_> {
         self.fields(len, &[], visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, names: &[&str], visitor: V) -> Result<V::Value, Error> {
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        names: &[&str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         self.fields(names.len(), names, visitor)
     }
 }
@@ -311,7 +340,10 @@ struct Parts<'p> {
 impl<'de> SeqAccess<'de> for Parts<'_> {
     type Error = Error;
 
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Error> {
         self.left.next().map(|index| self.of.part(self.node, index).generate(seed)).transpose()
     }
 
@@ -323,7 +355,10 @@ impl<'de> SeqAccess<'de> for Parts<'_> {
 impl<'de> MapAccess<'de> for Parts<'_> {
     type Error = Error;
 
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Error> {
         self.next_element_seed(seed)
     }
 
@@ -359,7 +394,10 @@ struct OneField<'p> {
 impl<'de> MapAccess<'de> for OneField<'_> {
     type Error = Error;
 
-    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Error> {
         // An error, so that the incomplete struct is not accepted with defaults.
         if std::mem::replace(&mut self.is_done, true) {
             return Err(stop());

@@ -115,7 +115,10 @@ fn fields_and_map_values_behind_a_validated_type_are_reached() {
     types! { struct Booking<T> { iban: Iban, #[serde(alias = "payment")] pay: T } }
     assert!(layout::<Booking<Pay>>().is_exact());
     assert!(difference::<Booking<Pay>, Booking<Swapped>>().contains("`from` in `Ask.pay`"));
-    assert!(difference::<BTreeMap<Iban, Pay>, BTreeMap<Iban, Swapped>>().contains("`from` in `Ask.each.1`"));
+    assert!(
+        difference::<BTreeMap<Iban, Pay>, BTreeMap<Iban, Swapped>>()
+            .contains("`from` in `Ask.each.1`")
+    );
 }
 
 #[test]
@@ -130,13 +133,17 @@ fn tuple_elements_behind_a_validated_type_need_a_real_value() {
         layout
     };
     let then = recorded(StoredType::operation::<(Iban, Pay)>());
-    let (probed, now) = (layout::<(Iban, Swapped)>(), recorded(StoredType::operation::<(Iban, Swapped)>()));
+    let (probed, now) =
+        (layout::<(Iban, Swapped)>(), recorded(StoredType::operation::<(Iban, Swapped)>()));
     let compared = probed.compare(&then, "Ask").expect("nothing is known yet");
     assert!(compared.has_unmatched);
     // The stored part survives until a real value arrives.
     let kept = probed.completed(&then, &compared);
     assert!(now.compare(&kept, "Ask").expect_err("it has moved").contains("`from` in `Ask.1`"));
-    assert_eq!(now.compare(&probed, "Ask").expect("no difference").undescribed.as_deref(), Some("Ask.1"));
+    assert_eq!(
+        now.compare(&probed, "Ask").expect("no difference").undescribed.as_deref(),
+        Some("Ask.1")
+    );
 }
 
 #[test]
@@ -171,7 +178,10 @@ fn format_1_is_compared_as_far_as_it_goes() {
     let text = "Ask enum Pay Done Bury\nAsk.Bury list\nAsk.Bury.each option\nAsk.Bury.each.some u8\n\
                 Ask.Pay struct to cents\nAsk.Pay.cents u32\nAsk.Pay.to text\nPair.0 text\nOne.0 u8\n";
     let stored = |root| Layout::from_format_1(text, root).expect("it has lines");
-    assert_eq!(layout::<First>().compare(&stored("Ask"), "Ask").expect("it is unchanged").undescribed, None);
+    assert_eq!(
+        layout::<First>().compare(&stored("Ask"), "Ask").expect("it is unchanged").undescribed,
+        None
+    );
     types! { enum Wider { Pay { to: String, cents: u64 }, Done, Bury(Vec<Option<u8>>) } }
     let found = layout::<Wider>().compare(&stored("Ask"), "Ask").expect_err("it has changed");
     assert_eq!(found, "`Ask.Pay.cents` was u32 and is u64");
@@ -211,9 +221,13 @@ fn a_hand_written_union_has_no_fixed_layout() {
     }
     let recorded = |bytes: &[u8]| {
         let mut layout = layout::<Union>();
-        StoredType::operation::<Union>().record(bytes, &mut layout).map(|()| layout).expect("it is valid")
+        StoredType::operation::<Union>()
+            .record(bytes, &mut layout)
+            .map(|()| layout)
+            .expect("it is valid")
     };
-    let compared =
-        recorded(&[8, 1]).compare(&recorded(&[7, 0, 0, 0, 0]), "Ask").expect("the type is the same");
+    let compared = recorded(&[8, 1])
+        .compare(&recorded(&[7, 0, 0, 0, 0]), "Ask")
+        .expect("the type is the same");
     assert_eq!(compared.undescribed.as_deref(), Some("Ask.1"));
 }

@@ -92,7 +92,9 @@ impl<M: StateMachine> Cluster<M> {
         change: impl FnOnce(&ReplicaStorage) -> Result<(), StorageError>,
     ) -> Result<(), ClusterError> {
         let slot = self.slot_of(id)?;
-        let Ok(_changing) = slot.changing.try_lock() else { return Err(ClusterError::Running { id }) };
+        let Ok(_changing) = slot.changing.try_lock() else {
+            return Err(ClusterError::Running { id });
+        };
         if slot.state().handle.is_some() {
             return Err(ClusterError::Running { id });
         }

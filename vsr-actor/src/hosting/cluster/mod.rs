@@ -9,8 +9,8 @@ mod storage;
 mod waiting;
 
 use crate::{
-    Client, ClusterError, Config, Handle, Health, Observer, PrimaryChanges, ReplicaBuilder, ReplicaError,
-    StateMachine, Status, Transport, VsrServer,
+    Client, ClusterError, Config, Handle, Health, Observer, PrimaryChanges, ReplicaBuilder,
+    ReplicaError, StateMachine, Status, Transport, VsrServer,
     callbacks::{Hooks, hooks_of},
     client::{
         Preference,
@@ -146,7 +146,10 @@ impl<M: StateMachine> Cluster<M> {
     }
 
     /// Returns a builder for a cluster like that of [`servers`](Self::servers), with custom settings.
-    pub fn server_builder(n: usize, factory: impl Fn() -> M + Send + Sync + 'static) -> ClusterBuilder<M>
+    pub fn server_builder(
+        n: usize,
+        factory: impl Fn() -> M + Send + Sync + 'static,
+    ) -> ClusterBuilder<M>
     where
         M: VsrServer,
     {
@@ -159,7 +162,13 @@ impl<M: StateMachine> Cluster<M> {
     /// the way that [`client_at`](Self::client_at) describes.
     #[must_use]
     pub fn client(&self) -> Client<M> {
-        Client::start(&self.config, self.endpoints.subscribe(), Preference::Primary, &self.runtime, None)
+        Client::start(
+            &self.config,
+            self.endpoints.subscribe(),
+            Preference::Primary,
+            &self.runtime,
+            None,
+        )
     }
 
     /// Creates a client that prefers replica `id`, and uses other replicas while that one does not answer.
@@ -208,9 +217,11 @@ impl<M: StateMachine> Cluster<M> {
     pub async fn primary(&self) -> Result<ReplicaId, ClusterError> {
         let quorum = self.members().voters / 2 + 1;
         let primary = |statuses: &[Status]| {
-            let normal =
-                |status: &&Status| status.health.is_running() && status.protocol.status == StatusName::Normal;
-            let primaries = statuses.iter().filter(normal).filter(|status| status.protocol.is_primary);
+            let normal = |status: &&Status| {
+                status.health.is_running() && status.protocol.status == StatusName::Normal
+            };
+            let primaries =
+                statuses.iter().filter(normal).filter(|status| status.protocol.is_primary);
             let latest = primaries.max_by_key(|status| status.protocol.view)?.protocol;
             let followers =
                 statuses.iter().filter(normal).filter(|status| status.protocol.view == latest.view);
@@ -238,21 +249,24 @@ impl<M: StateMachine> Cluster<M> {
     /// If the replicas have not converged after 30 s.
     pub async fn await_convergence(&self) -> Result<(), ClusterError> {
         let converged = |statuses: &[Status]| {
-            let mut running =
-                statuses.iter().filter(|status| status.health.is_running()).map(|status| status.protocol);
+            let mut running = statuses
+                .iter()
+                .filter(|status| status.health.is_running())
+                .map(|status| status.protocol);
             let first = running.next()?;
             let settled = |status: &vsr_core::Status| {
                 status.status == StatusName::Normal
                     && status.op == status.commit
                     && status.op == status.applied
             };
-            let same =
-                running.all(|other| settled(&other) && (other.view, other.op) == (first.view, first.op));
+            let same = running
+                .all(|other| settled(&other) && (other.view, other.op) == (first.view, first.op));
             (settled(&first) && same).then_some(())
         };
-        self.until(converged)
-            .await
-            .ok_or_else(|| ClusterError::NotConverged { waited: PATIENCE, replicas: self.describe() })
+        self.until(converged).await.ok_or_else(|| ClusterError::NotConverged {
+            waited: PATIENCE,
+            replicas: self.describe(),
+        })
     }
 
     /// Restarts a crashed or stopped replica from its storage.
@@ -265,7 +279,9 @@ impl<M: StateMachine> Cluster<M> {
     pub async fn restart(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.start_again(id).await?;
         // A concurrent `crash` is not an error.
-        let Ok(mut status) = self.handle(id).map(|handle| handle.watch_status()) else { return Ok(()) };
+        let Ok(mut status) = self.handle(id).map(|handle| handle.watch_status()) else {
+            return Ok(());
+        };
         let mut latest = status.latest();
         let arrived = async {
             loop {
@@ -347,12 +363,19 @@ impl<M: StateMachine> Cluster<M> {
         } else {
             ReplicaBuilder::new(id, self.founders.iter().copied(), machine)
         };
-        let mut builder =
-            builder.config(self.config.clone()).transport(transport).listeners(self.listeners.clone());
+        let mut builder = builder
+            .config(self.config.clone())
+            .transport(transport)
+            .listeners(self.listeners.clone());
         builder = slot.storage.give(builder);
         builder.hooks = self.hooks;
-        builder.place =
-            Some(Place { endpoints: self.endpoints.clone(), index, clock: self.clock, peers, start });
+        builder.place = Some(Place {
+            endpoints: self.endpoints.clone(),
+            index,
+            clock: self.clock,
+            peers,
+            start,
+        });
         let handle = builder.start().await.map_err(replica)?;
         slot.state().handle = Some(handle);
         Ok(())
@@ -364,14 +387,16 @@ impl<M: StateMachine> Cluster<M> {
     /// Returns the error of the first replica that had already failed. A replica that stopped because the
     /// group removed it has not failed. All replicas are stopped in any case.
     pub async fn shutdown(self) -> Result<(), ClusterError> {
-        let handles: Vec<_> = self.slots.iter().filter_map(|slot| slot.state().handle.take()).collect();
+        let handles: Vec<_> =
+            self.slots.iter().filter_map(|slot| slot.state().handle.take()).collect();
         let mut result = Ok(());
         for handle in handles {
             let ended = match handle.end(false).await {
                 Err(ReplicaError::Fenced(StopReason::Removed { .. })) => Ok(()),
                 ended => ended,
             };
-            result = result.and(ended.map_err(|error| ClusterError::Replica { id: handle.id(), error }));
+            result =
+                result.and(ended.map_err(|error| ClusterError::Replica { id: handle.id(), error }));
         }
         result
     }
@@ -406,8 +431,10 @@ impl<M: StateMachine> Slot<M> {
     fn has_left(&self) -> bool {
         let state = self.state();
         let health = state.handle.as_ref().map(|handle| handle.status().health);
-        let was_told =
-            matches!(health, Some(Health::Failed(ReplicaError::Fenced(StopReason::Removed { .. }))));
+        let was_told = matches!(
+            health,
+            Some(Health::Failed(ReplicaError::Fenced(StopReason::Removed { .. })))
+        );
         was_told || self.has_left.load(Relaxed)
     }
 
@@ -499,12 +526,17 @@ impl<M: StateMachine> ClusterBuilder<M> {
     pub async fn start(self) -> Result<Cluster<M>, ClusterError> {
         let Self { n, factory, hooks, config, wrap, listeners, data_dir } = self;
         config.validate()?;
-        let mut members: Vec<_> = (0..u32::try_from(n).unwrap_or(u32::MAX).min(64)).map(ReplicaId).collect();
-        config.core(ReplicaId(0), members.clone(), 0).validate().map_err(crate::ConfigError::Protocol)?;
+        let mut members: Vec<_> =
+            (0..u32::try_from(n).unwrap_or(u32::MAX).min(64)).map(ReplicaId).collect();
+        config
+            .core(ReplicaId(0), members.clone(), 0)
+            .validate()
+            .map_err(crate::ConfigError::Protocol)?;
         if let Some(directory) = &data_dir {
             let first = members[0];
             let known = ReplicaStorage::members_in(directory);
-            let known = known.map_err(|error| ClusterError::Replica { id: first, error: error.into() })?;
+            let known =
+                known.map_err(|error| ClusterError::Replica { id: first, error: error.into() })?;
             // The group may have been reconfigured since it was founded.
             members = if known.is_empty() { members } else { known };
         }

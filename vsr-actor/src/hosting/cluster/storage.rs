@@ -24,8 +24,9 @@ impl ReplicaStorage {
     pub(super) fn members_in(data_dir: &Path) -> Result<Vec<ReplicaId>, StorageError> {
         let Ok(entries) = fs::read_dir(data_dir) else { return Ok(Vec::new()) };
         let mut newest = Membership::default();
-        for entry in
-            entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with("replica-"))
+        for entry in entries
+            .flatten()
+            .filter(|entry| entry.file_name().to_string_lossy().starts_with("replica-"))
         {
             let record = FileLog::new(entry.path()).record()?.filter(|record| !record.is_removed());
             let members = record.and_then(|record| record.membership);

@@ -32,7 +32,9 @@ impl<M: StateMachine> Cluster<M> {
         let endpoint = async move { drop(endpoints.changed().await) };
         let mut changes: Vec<Pin<Box<dyn Future<Output = ()> + Send>>> = vec![Box::pin(endpoint)];
         for slot in self.slots.iter() {
-            let Some(mut status) = slot.state().handle.as_ref().map(Handle::watch_status) else { continue };
+            let Some(mut status) = slot.state().handle.as_ref().map(Handle::watch_status) else {
+                continue;
+            };
             let _ = status.latest();
             changes.push(Box::pin(async move {
                 if status.next().await.is_none() {

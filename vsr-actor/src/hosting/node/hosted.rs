@@ -15,7 +15,12 @@ pub(super) trait Hosted: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn has_ended(&self) -> bool;
     async fn shutdown(&self) -> Result<(), ReplicaError>;
-    async fn replace(&self, old: ReplicaId, new: ReplicaId, place: Place) -> Result<(), ChangeError>;
+    async fn replace(
+        &self,
+        old: ReplicaId,
+        new: ReplicaId,
+        place: Place,
+    ) -> Result<(), ChangeError>;
 }
 
 #[async_trait]
@@ -33,7 +38,12 @@ impl<M: StateMachine> Hosted for Handle<M> {
     }
 
     /// Only the primary can reconfigure a group, so this replica becomes the primary temporarily.
-    async fn replace(&self, old: ReplicaId, new: ReplicaId, place: Place) -> Result<(), ChangeError> {
+    async fn replace(
+        &self,
+        old: ReplicaId,
+        new: ReplicaId,
+        place: Place,
+    ) -> Result<(), ChangeError> {
         let former = self.status().protocol.primary;
         if former != self.id() && self.hand_over(Some(self.id())).await.is_err() {
             return Err(ChangeError::NotPrimary { primary: Some(former) });
@@ -61,7 +71,9 @@ async fn give_seat<M: StateMachine>(
         let change = now.change().instead_of(old, new);
         // An earlier, successful call would have started an epoch and stored the address.
         let may_be_done = now.epoch.0 > 0 && (!is_given || now.place(new) == Some(place));
-        let error = match replica.change(if is_given { change.at(new, place.clone()) } else { change }).await
+        let error = match replica
+            .change(if is_given { change.at(new, place.clone()) } else { change })
+            .await
         {
             Ok(_) => return Ok(()),
             Err(ChangeError::InItsSeat { .. }) if old == new && may_be_done => return Ok(()),

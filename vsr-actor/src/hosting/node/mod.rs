@@ -215,8 +215,13 @@ impl Node {
         let reservation = self.reserve(group, queue.clone())?;
         let data_dir = self.inner.data_dir.get().map(|it| stored::group_directory(it, group));
         let queues = (queue, arriving);
-        let builder =
-            builder.on_node(group, IDLE_HEARTBEAT_INTERVAL, &self.inner.transport, queues, data_dir);
+        let builder = builder.on_node(
+            group,
+            IDLE_HEARTBEAT_INTERVAL,
+            &self.inner.transport,
+            queues,
+            data_dir,
+        );
         let started = self.inner.in_turn(pin!(builder.start())).await;
         let handle = started.map_err(|error| NodeError::Replica { group, error })?;
         reservation.take(Arc::new(handle.clone()));
@@ -230,7 +235,11 @@ impl Node {
         Ok(handle)
     }
 
-    fn reserve(&self, group: GroupId, queue: mpsc::Sender<Message>) -> Result<Reservation, NodeError> {
+    fn reserve(
+        &self,
+        group: GroupId,
+        queue: mpsc::Sender<Message>,
+    ) -> Result<Reservation, NodeError> {
         let node = self.inner.id;
         let mut routes = self.inner.change();
         if self.inner.closed.load(Ordering::SeqCst) {
@@ -343,8 +352,9 @@ impl Node {
             };
             results.push((group, result));
         }
-        let had_seat =
-            |(_, result): &(_, Result<_, _>)| !matches!(result, Err(ChangeError::NotAMember { .. }));
+        let had_seat = |(_, result): &(_, Result<_, _>)| {
+            !matches!(result, Err(ChangeError::NotAMember { .. }))
+        };
         if results.iter().any(had_seat) {
             results.retain(had_seat);
         }
@@ -364,7 +374,11 @@ impl Node {
         let hosted: Vec<_> = {
             let routes = self.inner.change();
             self.inner.closed.store(true, Ordering::SeqCst);
-            routes.iter().filter(|(_, route)| route.replica.is_some()).map(|(group, _)| *group).collect()
+            routes
+                .iter()
+                .filter(|(_, route)| route.replica.is_some())
+                .map(|(group, _)| *group)
+                .collect()
         };
         let mut stopping = JoinSet::new();
         for group in hosted {
@@ -456,7 +470,8 @@ struct Reservation {
 impl Reservation {
     fn take(mut self, replica: Arc<dyn Hosted>) {
         self.taken = true;
-        if let Some(route) = self.node.change().get_mut(&self.group).filter(|route| route.start == self.start)
+        if let Some(route) =
+            self.node.change().get_mut(&self.group).filter(|route| route.start == self.start)
         {
             route.replica = Some(replica);
         }

@@ -45,7 +45,11 @@ impl NodeNetwork {
 
     /// Connects a node, so that it receives the messages for its id.
     pub fn connect(&self, node: &Node) {
-        self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).insert(node.id(), node.downgrade());
+        self.0
+            .nodes
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node.id(), node.downgrade());
         self.0.version.fetch_add(1, Ordering::Release);
     }
 

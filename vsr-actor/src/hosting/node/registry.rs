@@ -77,7 +77,10 @@ impl Registry {
         if entries.contains_key(&name) {
             return Err(RegistryError::NameTaken { name });
         }
-        entries.insert(name, Entry { machine: type_name::<M>(), handle: Box::new(handle.downgrade()) });
+        entries.insert(
+            name,
+            Entry { machine: type_name::<M>(), handle: Box::new(handle.downgrade()) },
+        );
         Ok(())
     }
 
@@ -89,7 +92,8 @@ impl Registry {
     pub fn get<M: StateMachine>(&self, name: &str) -> Result<Handle<M>, RegistryError> {
         let not_registered = || RegistryError::NotRegistered { name: name.to_owned() };
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let entry = entries.get(name).filter(|entry| entry.handle.runs()).ok_or_else(not_registered)?;
+        let entry =
+            entries.get(name).filter(|entry| entry.handle.runs()).ok_or_else(not_registered)?;
         let Some(handle) = entry.handle.as_any().downcast_ref::<WeakHandle<M>>() else {
             let (wanted, found) = (type_name::<M>(), entry.machine);
             return Err(RegistryError::OtherType { name: name.to_owned(), wanted, found });
@@ -107,7 +111,11 @@ impl Registry {
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        entries.iter().filter(|(_, entry)| entry.handle.runs()).map(|(name, _)| name.clone()).collect()
+        entries
+            .iter()
+            .filter(|(_, entry)| entry.handle.runs())
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 }
 

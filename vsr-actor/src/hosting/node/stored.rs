@@ -1,7 +1,9 @@
 //! Finds the groups in a node's data directory, and starts them again.
 
 use super::{Node, NodeError};
-use crate::{FileLog, Handle, ReplicaBuilder, StateMachine, StorageError, VsrServer, storage::failed_at};
+use crate::{
+    FileLog, Handle, ReplicaBuilder, StateMachine, StorageError, VsrServer, storage::failed_at,
+};
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
@@ -39,7 +41,8 @@ impl StoredGroup {
 
     /// Like [`builder`](Self::builder), with the callbacks of a [`VsrServer`].
     pub fn server<M: VsrServer>(&self, server: M) -> ReplicaBuilder<M> {
-        let new = if self.is_voter() { ReplicaBuilder::server } else { ReplicaBuilder::join_server };
+        let new =
+            if self.is_voter() { ReplicaBuilder::server } else { ReplicaBuilder::join_server };
         new(self.node, self.members.clone(), server)
     }
 
@@ -83,7 +86,8 @@ impl Node {
     pub async fn stored_groups(&self) -> Result<Vec<Result<StoredGroup, NodeError>>, NodeError> {
         let node = self.id();
         let failed = |error| NodeError::DataDir { node, error };
-        let unset = || failed(StorageError::new("it has no data directory: call `Node::data_dir` first"));
+        let unset =
+            || failed(StorageError::new("it has no data directory: call `Node::data_dir` first"));
         let directory = self.inner.data_dir.get().ok_or_else(unset)?.clone();
         let listed = spawn_blocking(move || list(&directory, node)).await;
         listed.map_err(|_| NodeError::ShuttingDown { node })?.map_err(failed)
@@ -136,7 +140,9 @@ impl Node {
                     if is_running(group) => {}
                 Ok(stored) => {
                     let (node, builder) = (self.clone(), builder(&stored));
-                    starting.spawn(async move { (stored.group, node.start(stored.group, builder).await) });
+                    starting.spawn(async move {
+                        (stored.group, node.start(stored.group, builder).await)
+                    });
                 }
                 Err(error) => errors.push(error),
             }
@@ -155,9 +161,13 @@ impl Node {
     }
 }
 
-fn list(directory: &Path, node: ReplicaId) -> Result<Vec<Result<StoredGroup, NodeError>>, StorageError> {
-    let names =
-        || fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>();
+fn list(
+    directory: &Path,
+    node: ReplicaId,
+) -> Result<Vec<Result<StoredGroup, NodeError>>, StorageError> {
+    let names = || {
+        fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()
+    };
     let mut names = match names() {
         Ok(names) => names,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -176,13 +186,16 @@ fn group_of(name: &OsStr) -> Option<GroupId> {
 
 fn read(path: PathBuf, group: Option<GroupId>, node: ReplicaId) -> Result<StoredGroup, NodeError> {
     let foreign = |reason: String| NodeError::Foreign { path: path.clone(), reason };
-    let group = group.ok_or_else(|| foreign(format!("its name is not `{PREFIX}` and a group id")))?;
+    let group =
+        group.ok_or_else(|| foreign(format!("its name is not `{PREFIX}` and a group id")))?;
     if !path.is_dir() {
         return Err(foreign("it is not a directory".into()));
     }
     let failed = |error: StorageError| NodeError::Replica { group, error: error.into() };
     let record = FileLog::new(&path).record_for_start().map_err(failed)?;
-    if let Some(record) = record.as_ref().filter(|record| (record.group, record.replica) != (group, node)) {
+    if let Some(record) =
+        record.as_ref().filter(|record| (record.group, record.replica) != (group, node))
+    {
         return Err(foreign(format!(
             "it holds {} of {}, not {node} of {group}",
             record.replica, record.group

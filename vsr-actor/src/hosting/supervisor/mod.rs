@@ -157,7 +157,8 @@ impl Supervisor {
         let (name, stop): (Arc<str>, _) = (name.into().into(), CancellationToken::new());
         let (child, shown) = Child::new(name.clone());
         let history = History::new(self.config, &name);
-        let runner = Runner { name: name.clone(), restart, factory, shown, stop: stop.clone(), history };
+        let runner =
+            Runner { name: name.clone(), restart, factory, shown, stop: stop.clone(), history };
         let admission = Admission { name, stop, life: Box::pin(runner.run()) };
         self.admissions.send(admission).await.map_err(|_| SupervisorError::Ended)?;
         Ok(child)

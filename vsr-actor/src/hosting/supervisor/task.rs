@@ -97,7 +97,8 @@ impl Task {
         // this library.
         let (number, end) = ended.unwrap_or_else(|error| resume_unwind(error.into_panic()));
         let index = self.children.binary_search_by_key(&number, |child| child.number);
-        let child = self.children.remove(index.expect("each task of the set is a child's, and ends once"));
+        let child =
+            self.children.remove(index.expect("each task of the set is a child's, and ends once"));
         (child.name, end)
     }
 }

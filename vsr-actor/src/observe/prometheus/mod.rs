@@ -41,7 +41,8 @@ pub struct Metrics(PrometheusHandle);
 /// # Errors
 /// Fails if another metrics recorder is already installed.
 pub fn record() -> Result<Metrics, PrometheusError> {
-    let recorder = buckets(PrometheusBuilder::new()).map_err(PrometheusError::Settings)?.build_recorder();
+    let recorder =
+        buckets(PrometheusBuilder::new()).map_err(PrometheusError::Settings)?.build_recorder();
     let metrics = Metrics(recorder.handle());
     metrics::set_global_recorder(recorder).map_err(|_| PrometheusError::AnotherRecorder)?;
     Ok(metrics)

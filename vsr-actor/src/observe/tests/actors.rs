@@ -30,8 +30,11 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
     let capture = Capture::default();
     let _recorder = metrics::set_default_local_recorder(&capture);
     let cluster = Cluster::in_process(2, Actors::<Account>::default).await.unwrap();
-    let config =
-        EffectConfig { attempts_max: Some(3), timeout: Duration::from_secs(1), ..Default::default() };
+    let config = EffectConfig {
+        attempts_max: Some(3),
+        timeout: Duration::from_secs(1),
+        ..Default::default()
+    };
     let effects = Effects::new().on_with(config, |mail: Mail, attempt: Attempt| async move {
         match (mail.to.as_str(), attempt.number) {
             ("ada", _) => Ok(()),
@@ -53,20 +56,26 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
         assert_eq!(capture.gauge("vsr_actor_pending_effects", &labels[..2]), Some(1.0));
         assert_eq!(capture.gauge("vsr_actor_effects_held", &labels[..2]), Some(0.0));
         assert_eq!(capture.gauge("vsr_actors", &labels), Some(2.0));
-        assert_eq!(capture.gauge("vsr_catch_up_limit_bytes", &labels[..2]), Some(f64::from(512 << 20)));
+        assert_eq!(
+            capture.gauge("vsr_catch_up_limit_bytes", &labels[..2]),
+            Some(f64::from(512 << 20))
+        );
     }
     system.hold_effects(None).await.unwrap();
     system.actor::<Account>("cy").request(Message::Remind).await.unwrap();
     let mail = [("group", "0"), ("replica", "1"), ("effect", "mail")];
     until(|| {
-        capture.gauge("vsr_actor_oldest_effect_age", &mail).is_some_and(|age| (4.0..5.1).contains(&age))
+        capture
+            .gauge("vsr_actor_oldest_effect_age", &mail)
+            .is_some_and(|age| (4.0..5.1).contains(&age))
     })
     .await;
     assert_eq!(capture.gauge("vsr_actor_effects", &mail), Some(2.0));
     assert_eq!(capture.gauge("vsr_actor_effect_type_held", &mail), Some(0.0));
     system.hold_effects(Some("mail")).await.unwrap();
     until(|| capture.gauge("vsr_actor_effect_type_held", &mail) == Some(1.0)).await;
-    let usage = capture.gauge("vsr_actor_limit_usage", &[mail[0], mail[1], ("limit", "effects_max")]);
+    let usage =
+        capture.gauge("vsr_actor_limit_usage", &[mail[0], mail[1], ("limit", "effects_max")]);
     assert_eq!(usage, Some(1.0 / 100_000.0), "the failed effect counts apart");
     let series = capture.series();
     for outcome in ["succeeded", "failed", "panicked", "timed_out"] {
@@ -78,7 +87,9 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
     assert!(matches!(watch.next().await, Some(Ok(Watched::Reset))));
     assert_eq!(capture.total("vsr_actor_watch_resets_total"), 1);
     let described = capture.described();
-    assert!(ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| described.contains(it.name)));
+    assert!(
+        ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| described.contains(it.name))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -121,7 +132,8 @@ async fn a_failed_index_is_reported_until_its_actor_has_changed() {
     for (divisor, failed) in [(1, 0.0), (0, 1.0), (2, 0.0)] {
         actor.request(divisor).await.unwrap();
         until(|| {
-            capture.gauge("vsr_actor_indexes_failed", &[("group", "0"), ("replica", "1")]) == Some(failed)
+            capture.gauge("vsr_actor_indexes_failed", &[("group", "0"), ("replica", "1")])
+                == Some(failed)
         })
         .await;
     }

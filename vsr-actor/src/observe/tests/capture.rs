@@ -129,8 +129,9 @@ impl Capture {
     }
 
     pub(super) fn series(&self) -> BTreeMap<Series, u64> {
-        let value =
-            |(series, taken): (&Series, &Arc<Taken>)| (series.clone(), taken.value.load(Ordering::Relaxed));
+        let value = |(series, taken): (&Series, &Arc<Taken>)| {
+            (series.clone(), taken.value.load(Ordering::Relaxed))
+        };
         lock(&self.metrics).iter().map(value).collect()
     }
 
@@ -161,7 +162,8 @@ impl Capture {
     }
 
     fn handle(&self, key: &Key) -> Arc<Taken> {
-        let labels = key.labels().map(|label| (label.key().to_owned(), label.value().to_owned())).collect();
+        let labels =
+            key.labels().map(|label| (label.key().to_owned(), label.value().to_owned())).collect();
         lock(&self.metrics).entry((key.name().to_owned(), labels)).or_default().clone()
     }
 }

@@ -2,21 +2,23 @@
 
 use super::{Capture, agree, alone, metrics_fit};
 use crate::{
-    Config, FaultTolerance, LogStorage, Members, MemoryStorage, Persisted, ReplicaError, StorageError,
+    Config, FaultTolerance, LogStorage, Members, MemoryStorage, Persisted, ReplicaError,
+    StorageError,
     observe::{EVENTS, Listeners, METRICS, Observer, Record, Telemetry, Value},
     util::clock::Clock,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use vsr_core::{
-    Asked, BlobError, ClientId, EpochNumber, Event, Ignored, MessageName, OpNumber, Refusal, Replica,
-    ReplicaId, RequestNumber, SessionId, StatusName, TraceContext, ViewNumber, WriteId,
+    Asked, BlobError, ClientId, EpochNumber, Event, Ignored, MessageName, OpNumber, Refusal,
+    Replica, ReplicaId, RequestNumber, SessionId, StatusName, TraceContext, ViewNumber, WriteId,
 };
 
 async fn replica(clock: Clock) -> Replica {
     let members: Vec<_> = (0..3).map(ReplicaId).collect();
     let restored = MemoryStorage::default().open(Persisted::default()).await.expect("it is empty");
     let config = Config::default().core(ReplicaId(1), members, 7);
-    Replica::start(clock.now(), config, restored, &mut Vec::new()).expect("the configuration is valid")
+    Replica::start(clock.now(), config, restored, &mut Vec::new())
+        .expect("the configuration is valid")
 }
 
 fn listener(observer: impl Observer) -> Listeners {
@@ -169,7 +171,9 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
         tell_all(&mut telemetry, &core);
         // What the table says an event changes was changed.
         for definition in EVENTS {
-            for metric in definition.metrics.iter().filter(|name| !name.ends_with("vsr_up") && ending > 0) {
+            for metric in
+                definition.metrics.iter().filter(|name| !name.ends_with("vsr_up") && ending > 0)
+            {
                 assert_ne!(capture.total(metric), 0, "{} and {metric}", definition.name);
             }
         }
@@ -193,9 +197,17 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
     let used: BTreeSet<_> = capture.series().into_keys().map(|(name, _)| name).collect();
     assert_eq!(used, METRICS.iter().map(|metric| metric.name.to_owned()).collect());
     assert_eq!(capture.total("vsr_operations_committed_total"), 3 * 3);
-    assert_eq!(capture.gauge("vsr_link_missing", &[("link", "R1-R2")]), Some(0.0), "the replica has ended");
-    assert!(capture.gauge("vsr_tolerated_failures", &[]).is_some_and(f64::is_nan), "the replica has ended");
-    let acknowledged = capture.gauge("vsr_peer_acknowledged_number", &[("replica", "1"), ("peer", "0")]);
+    assert_eq!(
+        capture.gauge("vsr_link_missing", &[("link", "R1-R2")]),
+        Some(0.0),
+        "the replica has ended"
+    );
+    assert!(
+        capture.gauge("vsr_tolerated_failures", &[]).is_some_and(f64::is_nan),
+        "the replica has ended"
+    );
+    let acknowledged =
+        capture.gauge("vsr_peer_acknowledged_number", &[("replica", "1"), ("peer", "0")]);
     assert!(acknowledged.is_some_and(f64::is_nan), "nobody is behind a view that is over");
     // Whatever ended it: nothing is said to be the case that is so no more.
     for gauge in [
@@ -242,10 +254,13 @@ async fn a_view_change_and_a_leadership_are_reported_with_their_true_durations()
     telemetry.event(&core, &Event::ViewEntered { from: to, to: ViewNumber(4) });
     tokio::time::advance(Duration::from_millis(500)).await;
     telemetry.event(&core, &Event::LeadershipStarted { view: ViewNumber(4) });
-    telemetry.event(&core, &Event::ViewStarted { view: ViewNumber(4), primary, start_op: OpNumber(0) });
+    telemetry
+        .event(&core, &Event::ViewStarted { view: ViewNumber(4), primary, start_op: OpNumber(0) });
     let complete = &capture.named("vsr.view_change.complete")[0];
     assert_eq!(complete.field("duration"), &Value::F64(2.0), "since the first view was left");
-    let span = || capture.spans().into_iter().find(|span| span.name == "vsr.leadership").expect("it is open");
+    let span = || {
+        capture.spans().into_iter().find(|span| span.name == "vsr.leadership").expect("it is open")
+    };
     assert!(!span().is_closed());
     tokio::time::advance(Duration::from_secs(60)).await;
     telemetry.event(&core, &Event::LeadershipStopped { view: ViewNumber(4) });
@@ -320,7 +335,8 @@ async fn the_view_is_exact_in_a_high_epoch() {
     let _recorder = metrics::set_default_local_recorder(&recorder);
     let clock = Clock::new();
     let mut status = replica(clock).await.status();
-    let mut telemetry = Telemetry::new(Config::default().group, status, clock, Listeners::default());
+    let mut telemetry =
+        Telemetry::new(Config::default().group, status, clock, Listeners::default());
     status.view = ViewNumber(900_000_001 << 32 | 7);
     telemetry.status(&status);
     let shown = ["vsr_epoch", "vsr_view_in_epoch"].map(|name| capture.gauge(name, &[]));

@@ -18,7 +18,8 @@ async fn group(capture: &Capture) -> Cluster<Adder> {
     config.client.deadline = Duration::from_secs(3);
     // Only this is measured by a clock that does not stand still.
     config.slow_callback = Duration::from_secs(3600);
-    let cluster = Cluster::builder(3, Adder::default).config(config).seed(7).observer(capture.clone());
+    let cluster =
+        Cluster::builder(3, Adder::default).config(config).seed(7).observer(capture.clone());
     cluster.start().await.expect("the configuration is valid")
 }
 
@@ -70,7 +71,8 @@ async fn bad_networks(cluster: &Cluster<Adder>) {
     let (primary, backups) = settled(cluster).await;
     let (deaf, other) = (backups[0], backups[1]);
     // One backup hears nothing for a while: it votes, and takes its vote back; what it missed is sent again.
-    let rule = cluster.rule(move |_, to, _| if to == deaf { Verdict::Drop } else { Verdict::Deliver });
+    let rule =
+        cluster.rule(move |_, to, _| if to == deaf { Verdict::Drop } else { Verdict::Deliver });
     let client = cluster.client();
     add(&client, 1).await;
     tokio::time::sleep(Duration::from_millis(700)).await;
@@ -87,11 +89,12 @@ async fn bad_networks(cluster: &Cluster<Adder>) {
     // The reply to a client of a backup is late: it asks another replica, which knows the reply.
     let client = cluster.client_at(other).expect("it is there");
     add(&client, 1).await;
-    let rule = cluster.rule(
-        move |from, to, _| {
-            if (from, to) == (primary, other) { Verdict::Drop } else { Verdict::Deliver }
-        },
-    );
+    let rule =
+        cluster.rule(
+            move |from, to, _| {
+                if (from, to) == (primary, other) { Verdict::Drop } else { Verdict::Deliver }
+            },
+        );
     let late = client.submit(1).await.expect("there is room");
     tokio::time::sleep(Duration::from_millis(400)).await;
     drop(rule);
@@ -133,7 +136,8 @@ async fn a_lease_that_is_in_the_way(cluster: &Cluster<Adder>) {
     let (primary, _) = settled(cluster).await;
     let client = cluster.client();
     client.read_leased(|adder| adder.total).await.expect("a quorum is there");
-    let rule = cluster.rule(move |_, to, _| if to == primary { Verdict::Drop } else { Verdict::Deliver });
+    let rule =
+        cluster.rule(move |_, to, _| if to == primary { Verdict::Drop } else { Verdict::Deliver });
     tokio::time::sleep(Duration::from_millis(300)).await;
     client.read_leased(|adder| adder.total).await.expect("the lease lasts, and is to be renewed");
     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -193,7 +197,10 @@ const UNSEEN: &[(&str, &str)] = &[
     ("vsr.members.replaced_group_running", "no replica is forced"),
     ("vsr.members.rival_group", "the cluster has one history"),
     ("vsr.protocol.request.conflict", "a client of this crate uses no number twice"),
-    ("vsr.recovery.digests_differ", "the state machine is deterministic, and no disk changes its state"),
+    (
+        "vsr.recovery.digests_differ",
+        "the state machine is deterministic, and no disk changes its state",
+    ),
     ("vsr.recovery.rolled_back", "nobody puts an older state in the place of a storage"),
     ("vsr.snapshot.failed", "memory has room for states"),
     ("vsr.snapshot.slow", "no snapshot takes the hour that counts as slow here"),
@@ -233,7 +240,8 @@ async fn running_groups_emit_the_events_and_metrics_that_the_tables_define() {
 
     agree(&capture);
     metrics_fit(&capture);
-    let mut told: BTreeMap<&str, u64> = EVENTS.iter().map(|definition| (definition.name, 0)).collect();
+    let mut told: BTreeMap<&str, u64> =
+        EVENTS.iter().map(|definition| (definition.name, 0)).collect();
     for heard in capture.observed() {
         *told.get_mut(heard.name).expect("agreed above") += 1;
     }
@@ -305,7 +313,9 @@ async fn metrics_are_the_same_with_and_without_an_observer_of_each_operation() {
 async fn an_observer_that_panics_ends_its_replica_and_is_not_called_again() {
     let _alone = alone().await;
     let capture = Capture::default();
-    let panics = |record: &Record<'_>| assert!(record.name() != "vsr.state_machine.operation.stop", "enough");
+    let panics = |record: &Record<'_>| {
+        assert!(record.name() != "vsr.state_machine.operation.stop", "enough")
+    };
     let cluster = Cluster::builder(1, Adder::default).observer(panics).observer(capture.clone());
     let cluster = cluster.start().await.expect("the configuration is valid");
     let replica = cluster.handle(cluster.ids()[0]).expect("it runs");
@@ -354,7 +364,10 @@ async fn a_removed_replica_is_not_reported_as_down() {
     let (primary, backups) = settled(&cluster).await;
     let (kept, dead) = (backups[0], backups[1]);
     let peer_up = |replica: vsr_core::ReplicaId, peer: vsr_core::ReplicaId| {
-        capture.gauge("vsr_peer_up", &[("replica", &*replica.0.to_string()), ("peer", &*peer.0.to_string())])
+        capture.gauge(
+            "vsr_peer_up",
+            &[("replica", &*replica.0.to_string()), ("peer", &*peer.0.to_string())],
+        )
     };
     cluster.crash(dead).await.expect("it runs");
     tokio::time::sleep(Duration::from_secs(2)).await;

@@ -14,8 +14,8 @@ mod traces;
 mod transport;
 
 use super::{
-    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, COMMON_FIELDS, EVENTS, METRICS,
-    MetricKind, PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS, Value,
+    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, COMMON_FIELDS, EVENTS,
+    METRICS, MetricKind, PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS, Value,
 };
 use crate::prelude::*;
 use capture::Capture;
@@ -48,15 +48,24 @@ fn agree(capture: &Capture) {
     assert_eq!(observed.len(), traced.len(), "whatever is told is told to both");
     for (observed, mut traced) in observed.into_iter().zip(traced) {
         let definition = EVENTS.iter().find(|definition| definition.name == observed.name);
-        let definition = definition.unwrap_or_else(|| panic!("{} is not in the table", observed.name));
+        let definition =
+            definition.unwrap_or_else(|| panic!("{} is not in the table", observed.name));
         let special = definition.fields.iter().map(|field| field.name);
         let wanted: Vec<_> = COMMON_FIELDS.into_iter().chain(special).collect();
         let names: Vec<_> = observed.fields.iter().map(|(name, _)| *name).collect();
         assert_eq!(names, wanted, "{}", observed.name);
-        assert_eq!((traced.target, traced.level), (definition.target, definition.level), "{}", traced.name);
+        assert_eq!(
+            (traced.target, traced.level),
+            (definition.target, definition.level),
+            "{}",
+            traced.name
+        );
         // What a person reads first is the name.
-        let message =
-            traced.fields.iter().position(|(name, _)| *name == "message").expect("it has a message");
+        let message = traced
+            .fields
+            .iter()
+            .position(|(name, _)| *name == "message")
+            .expect("it has a message");
         assert_eq!(traced.fields.remove(message).1, Value::from(traced.name));
         let mut present = observed.clone();
         present.fields.retain(|(_, value)| *value != Value::Absent);
@@ -83,23 +92,46 @@ fn names_are_unique_and_follow_the_conventions() {
     for definition in [EVENTS, TRANSPORT_EVENTS, PORT_EVENTS, CLIENT_EVENTS].concat() {
         assert!(names.insert(definition.name), "{} is there twice", definition.name);
         let topic = definition.target.strip_prefix("vsr::").expect("targets begin with vsr::");
-        assert!(definition.name.starts_with(&format!("vsr.{topic}.")), "{} in {topic}", definition.name);
+        assert!(
+            definition.name.starts_with(&format!("vsr.{topic}.")),
+            "{} in {topic}",
+            definition.name
+        );
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte == b'_' || byte == b'.';
         assert!(definition.name.bytes().all(plain), "{}", definition.name);
         assert!(definition.meaning.ends_with(['.', ')']), "{}", definition.name);
         let special: BTreeSet<_> = definition.fields.iter().map(|field| field.name).collect();
         assert_eq!(special.len(), definition.fields.len(), "{}", definition.name);
-        assert!(COMMON_FIELDS.iter().all(|common| !special.contains(common)), "{}", definition.name);
+        assert!(
+            COMMON_FIELDS.iter().all(|common| !special.contains(common)),
+            "{}",
+            definition.name
+        );
     }
     names.clear();
-    for metric in
-        [METRICS, TRANSPORT_METRICS, PORT_METRICS, CLIENT_METRICS, ACTOR_METRICS, ACTOR_PROCESS_METRICS]
-            .concat()
+    for metric in [
+        METRICS,
+        TRANSPORT_METRICS,
+        PORT_METRICS,
+        CLIENT_METRICS,
+        ACTOR_METRICS,
+        ACTOR_PROCESS_METRICS,
+    ]
+    .concat()
     {
         assert!(names.insert(metric.name), "{} is there twice", metric.name);
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';
-        assert!(metric.name.starts_with("vsr_") && metric.name.bytes().all(plain), "{}", metric.name);
-        assert_eq!(metric.name.ends_with("_total"), metric.kind == MetricKind::Counter, "{}", metric.name);
+        assert!(
+            metric.name.starts_with("vsr_") && metric.name.bytes().all(plain),
+            "{}",
+            metric.name
+        );
+        assert_eq!(
+            metric.name.ends_with("_total"),
+            metric.kind == MetricKind::Counter,
+            "{}",
+            metric.name
+        );
         assert_eq!(
             metric.name.ends_with("_seconds"),
             metric.kind == MetricKind::Histogram,
@@ -155,7 +187,10 @@ fn every_event_of_the_original_has_exactly_one_counterpart() {
     assert_eq!(set.len(), answered.len(), "one each");
     for (name, fields) in [
         ("vsr.leadership.stop", &["duration"][..]),
-        ("vsr.state.commit_advance", &["operations_committed", "old_commit_number", "new_commit_number"]),
+        (
+            "vsr.state.commit_advance",
+            &["operations_committed", "old_commit_number", "new_commit_number"],
+        ),
         ("vsr.view_change.vote_received", &["total_votes"]),
         ("vsr.view_change.do_view_change.sent", &["sender_op_number", "sender_commit_number"]),
         ("vsr.view_change.do_view_change.received", &["sender_op_number", "sender_commit_number"]),
@@ -163,7 +198,8 @@ fn every_event_of_the_original_has_exactly_one_counterpart() {
         ("vsr.protocol.client_request.stop", &["duration"]),
         ("vsr.timer.primary_timeout", &["timeout_ms"]),
     ] {
-        let definition = EVENTS.iter().find(|definition| definition.name == name).expect("it is there");
+        let definition =
+            EVENTS.iter().find(|definition| definition.name == name).expect("it is there");
         let has = |field: &&str| definition.fields.iter().any(|known| known.name == *field);
         assert!(fields.iter().all(has), "{name}");
     }

@@ -1,6 +1,8 @@
 //! Checks that the dashboard and the alert rules query existing metrics, according to their types.
 
-use crate::observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS, METRICS, Metric, MetricKind, TRANSPORT_METRICS};
+use crate::observe::{
+    ACTOR_METRICS, ACTOR_PROCESS_METRICS, METRICS, Metric, MetricKind, TRANSPORT_METRICS,
+};
 use std::{fs, path::Path};
 
 /// The dashboard, and the alarms.
@@ -55,7 +57,8 @@ fn dashboard_and_alarms_ask_for_what_there_is() {
     }
     serde_json::from_str::<serde_json::Value>(&dashboard).expect("JSON");
     // The check finds what it is there for.
-    for wrong in ["vsr_no_such", "rate(vsr_ready[1m])", "vsr_requests_total > 0", "vsr_view_bucket"] {
+    for wrong in ["vsr_no_such", "rate(vsr_ready[1m])", "vsr_requests_total > 0", "vsr_view_bucket"]
+    {
         assert_eq!(faults(wrong).len(), 1, "{wrong}");
     }
 }
@@ -63,14 +66,18 @@ fn dashboard_and_alarms_ask_for_what_there_is() {
 /// A label in a query or a text must be one that the metrics have, or one that Prometheus gives every target.
 #[test]
 fn labels_are_those_of_the_tables() {
-    let known: Vec<_> = metrics().filter_map(|metric| metric.label).chain(["route", "status"]).collect();
+    let known: Vec<_> =
+        metrics().filter_map(|metric| metric.label).chain(["route", "status"]).collect();
     let is_known = |label: &str| {
-        ["job", "instance", "group", "replica", "cluster", "le"].contains(&label) || known.contains(&label)
+        ["job", "instance", "group", "replica", "cluster", "le"].contains(&label)
+            || known.contains(&label)
     };
     let [dashboard, alarms] = texts();
-    let of_alarms = alarms.split("$labels.").skip(1).map(|rest| rest.split(' ').next().expect("a word"));
+    let of_alarms =
+        alarms.split("$labels.").skip(1).map(|rest| rest.split(' ').next().expect("a word"));
     let of_queries = [&dashboard, &alarms].into_iter().flat_map(|text| text.split(" by (").skip(1));
-    let of_queries = of_queries.flat_map(|rest| rest.split(')').next().expect("an end").split(", "));
+    let of_queries =
+        of_queries.flat_map(|rest| rest.split(')').next().expect("an end").split(", "));
     for label in of_alarms.chain(of_queries) {
         assert!(is_known(label), "{label}");
     }

@@ -1,15 +1,17 @@
 //! Generates the tables of docs/telemetry.md. The text above them is written by hand.
 
 use crate::observe::{
-    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, Definition, EVENTS, METRICS, Metric,
-    PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS,
+    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, Definition, EVENTS,
+    METRICS, Metric, PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS,
 };
 use std::{fmt::Write as _, fs, path::Path};
 
-const BEGIN: &str = "<!-- the tables: written by UPDATE_EXPECT=1 cargo test -p vsr-actor observe -->\n";
+const BEGIN: &str =
+    "<!-- the tables: written by UPDATE_EXPECT=1 cargo test -p vsr-actor observe -->\n";
 
 fn tables() -> String {
-    let mut text = String::from("## Events\n\nAll have the [common fields](#fields-of-every-event).\n");
+    let mut text =
+        String::from("## Events\n\nAll have the [common fields](#fields-of-every-event).\n");
     events(EVENTS, &mut text);
     text += "\n## Metrics\n\nAll have the labels `group` and `replica`.\n";
     metrics(METRICS, &mut text);
@@ -21,8 +23,7 @@ fn tables() -> String {
     events(PORT_EVENTS, &mut text);
     text += "\n## Metrics of a client port\n\nAll have the label `replica`.\n";
     metrics(PORT_METRICS, &mut text);
-    text +=
-        "\n## Events of a remote client\n\nAll have the field `machine`, the name of the state machine.\n";
+    text += "\n## Events of a remote client\n\nAll have the field `machine`, the name of the state machine.\n";
     events(CLIENT_EVENTS, &mut text);
     text += "\n## Metrics of a remote client\n\nAll have the label `machine`.\n";
     metrics(CLIENT_METRICS, &mut text);
@@ -38,7 +39,8 @@ fn tables() -> String {
 fn events(table: &[Definition], text: &mut String) {
     *text += "\n| event | level | description | fields | metrics |\n|---|---|---|---|---|\n";
     for definition in table {
-        let fields = definition.fields.iter().map(|field| format!("`{}`: {}", field.name, field.what));
+        let fields =
+            definition.fields.iter().map(|field| format!("`{}`: {}", field.name, field.what));
         let metrics = definition.metrics.iter().map(|name| format!("`{name}`"));
         let _ = writeln!(
             text,
@@ -56,8 +58,13 @@ fn metrics(table: &[Metric], text: &mut String) {
     *text += "\n| metric | type | label | description |\n|---|---|---|---|\n";
     for metric in table {
         let label = metric.label.map_or(String::new(), |label| format!("`{label}`"));
-        let _ =
-            writeln!(text, "| `{}` | {} | {label} | {} |", metric.name, metric.kind.name(), metric.meaning);
+        let _ = writeln!(
+            text,
+            "| `{}` | {} | {label} | {} |",
+            metric.name,
+            metric.kind.name(),
+            metric.meaning
+        );
     }
 }
 
@@ -72,5 +79,8 @@ fn the_page_of_telemetry_is_up_to_date() {
         return;
     }
     let differs = text.lines().zip(wanted.lines()).find(|(old, new)| old != new);
-    assert!(text == wanted, "docs/telemetry.md is outdated, regenerate it with UPDATE_EXPECT=1: {differs:?}");
+    assert!(
+        text == wanted,
+        "docs/telemetry.md is outdated, regenerate it with UPDATE_EXPECT=1: {differs:?}"
+    );
 }

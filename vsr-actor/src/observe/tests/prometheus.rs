@@ -24,7 +24,8 @@ fn exporter() -> (SocketAddr, PrometheusRecorder, Exporter) {
 
 fn scrape(address: SocketAddr) -> String {
     let mut stream = TcpStream::connect(address).expect("somebody listens");
-    write!(stream, "GET /metrics HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n").expect("it reads");
+    write!(stream, "GET /metrics HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n")
+        .expect("it reads");
     let mut text = String::new();
     stream.read_to_string(&mut text).expect("it answers");
     text
@@ -40,11 +41,20 @@ async fn a_scrape_shows_the_metrics_of_the_table() {
     cluster.await_convergence().await.expect("all are connected");
     let text = scrape(address);
     assert!(text.starts_with("HTTP/1.1 200"), "{text}");
-    for metric in
-        METRICS.iter().filter(|metric| metric.label.is_none() && metric.kind != MetricKind::Histogram)
+    for metric in METRICS
+        .iter()
+        .filter(|metric| metric.label.is_none() && metric.kind != MetricKind::Histogram)
     {
-        assert!(text.contains(&format!("# HELP {} {}", metric.name, metric.meaning)), "{}", metric.name);
-        assert!(text.contains(&format!("# TYPE {} {}", metric.name, metric.kind.name())), "{}", metric.name);
+        assert!(
+            text.contains(&format!("# HELP {} {}", metric.name, metric.meaning)),
+            "{}",
+            metric.name
+        );
+        assert!(
+            text.contains(&format!("# TYPE {} {}", metric.name, metric.kind.name())),
+            "{}",
+            metric.name
+        );
         for replica in 0..3 {
             let series = format!("{}{{group=\"0\",replica=\"{replica}\"}}", metric.name);
             assert!(text.contains(&series), "{series}");

@@ -27,17 +27,24 @@ async fn calls_connections_and_refusals_are_counted() {
 
     let series = capture.series();
     let requests = |outcome: &str| {
-        let labels = [("machine", "Counter"), ("outcome", outcome)].map(|(key, it)| (key.into(), it.into()));
+        let labels =
+            [("machine", "Counter"), ("outcome", outcome)].map(|(key, it)| (key.into(), it.into()));
         series[&("vsr_client_requests_total".to_owned(), labels.into())]
     };
     assert_eq!(["replied", "not_executed", "unknown"].map(requests), [2, 0, 1]);
     assert_eq!(capture.seconds("vsr_client_request_duration_seconds").last(), Some(&0.05));
-    for name in
-        ["client_connections_total", "client_refusals_total", "port_connections_total", "port_refusals_total"]
-    {
+    for name in [
+        "client_connections_total",
+        "client_refusals_total",
+        "port_connections_total",
+        "port_refusals_total",
+    ] {
         assert_eq!(capture.total(&format!("vsr_{name}")), 1, "{name}");
     }
     assert_eq!(capture.gauge("vsr_port_connections", &[("replica", "0")]), Some(1.0));
     let refusals = capture.traced().into_iter().filter(|event| event.name.ends_with(".refused"));
-    assert_eq!(refusals.filter(|it| it.field("reason").to_string().contains("\"Bank\"")).count(), 2);
+    assert_eq!(
+        refusals.filter(|it| it.field("reason").to_string().contains("\"Bank\"")).count(),
+        2
+    );
 }

@@ -2,7 +2,8 @@
 
 use super::{Adder, Capture, alone};
 use crate::{
-    Cluster, Config, Handle, ReplicaError, ReplicaId, Restart, Supervisor, SupervisorConfig, prelude::*,
+    Cluster, Config, Handle, ReplicaError, ReplicaId, Restart, Supervisor, SupervisorConfig,
+    prelude::*,
 };
 use std::{collections::BTreeSet, fs, path::Path, sync::Arc, time::Duration};
 

@@ -5,7 +5,8 @@ use crate::{Client, Cluster, ReplicaId, TraceContext, observe::Value, prelude::*
 
 /// A group that is listened to, and a client of one of its backups, whose session is open.
 async fn listened(capture: &Capture) -> (Cluster<Adder>, ReplicaId, Client<Adder>) {
-    let cluster = Cluster::builder(3, Adder::default).observer(capture.clone()).start().await.expect("valid");
+    let cluster =
+        Cluster::builder(3, Adder::default).observer(capture.clone()).start().await.expect("valid");
     let primary = cluster.primary().await.expect("there is one");
     let backup = *cluster.ids().iter().find(|id| **id != primary).expect("there are three");
     let client = cluster.client_at(backup).expect("it is there");
@@ -52,7 +53,8 @@ async fn a_request_at_a_backup_is_one_trace_from_the_client_to_all_commits() {
         assert_eq!(seen(&capture, "vsr.trace.request", &trace), [u64::from(backup.0)]);
         assert_eq!(seen(&capture, "vsr.trace.forwarded", &trace), [u64::from(primary.0)]);
         assert_eq!(seen(&capture, "vsr.trace.commit", &trace), [0, 1, 2]);
-        let commits = spans.iter().filter(|span| span.name == "vsr.commit" && trace_of(span) == trace);
+        let commits =
+            spans.iter().filter(|span| span.name == "vsr.commit" && trace_of(span) == trace);
         assert_eq!(commits.filter(|span| span.is_closed()).count(), 3);
     }
 }
@@ -71,5 +73,9 @@ async fn the_callers_trace_is_kept_and_observers_alone_do_not_start_a_trace() {
     assert_eq!(seen(&capture, "vsr.trace.commit", &trace), [0, 1, 2]);
     let commits = capture.named("vsr.trace.commit");
     assert_eq!(commits.len(), 3, "only that one");
-    assert!(commits.iter().all(|heard| heard.field("span_id") == &Value::from(format!("{:016x}", 0xdef))));
+    assert!(
+        commits
+            .iter()
+            .all(|heard| heard.field("span_id") == &Value::from(format!("{:016x}", 0xdef)))
+    );
 }

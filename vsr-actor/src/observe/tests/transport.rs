@@ -18,7 +18,12 @@ fn samples() -> Vec<TransportEvent> {
     let address: SocketAddr = ([127, 0, 0, 1], 7400).into();
     let refusal = PeerRefusal::NotAMember { id: peer };
     vec![
-        TransportEvent::Connected { peer, address, dialled: Side::Here, incarnation: Some(Incarnation(5)) },
+        TransportEvent::Connected {
+            peer,
+            address,
+            dialled: Side::Here,
+            incarnation: Some(Incarnation(5)),
+        },
         TransportEvent::Disconnected {
             peer,
             duration: Duration::from_secs(2),
@@ -57,21 +62,29 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
         assert_eq!((traced.name, traced.target, traced.level), (row.name, row.target, row.level));
         assert_eq!(traced.field("cluster"), &Value::U64(7));
         assert_eq!(traced.field("node_id"), &Value::U64(0));
-        for (name, value) in event.fields().into_iter().filter(|(_, value)| *value != Value::Absent) {
+        for (name, value) in event.fields().into_iter().filter(|(_, value)| *value != Value::Absent)
+        {
             assert_eq!(traced.field(name), &value, "{} {name}", row.name);
         }
         for metric in row.metrics.iter().filter(|name| !name.ends_with("_connected")) {
             assert_ne!(capture.total(metric), 0, "{} and {metric}", row.name);
         }
     }
-    assert_eq!(*observed.lock().expect("no panic"), TRANSPORT_EVENTS.iter().map(|row| row.name).collect());
+    assert_eq!(
+        *observed.lock().expect("no panic"),
+        TRANSPORT_EVENTS.iter().map(|row| row.name).collect()
+    );
     telemetry.certificates(vec![("leaf", 60.0)], true);
     let all = [counters.messages_out, counters.bytes_out, counters.messages_in, counters.bytes_in];
     all.iter().chain([&counters.dropped, &counters.forged]).for_each(|counter| counter.take(1));
-    let names: BTreeSet<_> = TRANSPORT_METRICS.iter().map(|metric| metric.name.to_owned()).collect();
+    let names: BTreeSet<_> =
+        TRANSPORT_METRICS.iter().map(|metric| metric.name.to_owned()).collect();
     assert_eq!(capture.described(), names, "every metric is described, and no other");
     for ((name, labels), value) in capture.series() {
-        let metric = TRANSPORT_METRICS.iter().find(|metric| metric.name == name).expect("it is in the table");
+        let metric = TRANSPORT_METRICS
+            .iter()
+            .find(|metric| metric.name == name)
+            .expect("it is in the table");
         let wanted: BTreeSet<_> = ["cluster", "replica"].into_iter().chain(metric.label).collect();
         assert_eq!(labels.keys().map(String::as_str).collect::<BTreeSet<_>>(), wanted, "{name}");
         // The last word on the connection was that it ended.

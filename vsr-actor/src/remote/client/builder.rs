@@ -96,7 +96,9 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
             let address = address.to_string();
             match address.trim().rsplit_once(':') {
                 Some((host, port))
-                    if !host.is_empty() && !host.contains(['/', ',']) && port.parse::<u16>().is_ok() =>
+                    if !host.is_empty()
+                        && !host.contains(['/', ','])
+                        && port.parse::<u16>().is_ok() =>
                 {
                     Ok(Address::Tcp(address.trim().into()))
                 }
@@ -105,7 +107,12 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
         };
         let seeds: Result<_, _> = addresses.into_iter().map(parse).collect();
         async move {
-            self.start(seeds?, security, Box::new(|address| Box::pin(dial_tcp(address.to_string())))).await
+            self.start(
+                seeds?,
+                security,
+                Box::new(|address| Box::pin(dial_tcp(address.to_string()))),
+            )
+            .await
         }
     }
 
@@ -123,11 +130,17 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
         F: Future<Output = io::Result<S>> + Send + 'static,
     {
         let dial = move |address: &Address| -> Dialing {
-            let Address::Custom(id) = address else { unreachable!("all addresses are of the seeds' kind") };
+            let Address::Custom(id) = address else {
+                unreachable!("all addresses are of the seeds' kind")
+            };
             let dialing = dial(*id);
             Box::pin(async { Ok(Box::pin(dialing.await?) as Stream) })
         };
-        self.start(ids.into_iter().map(Address::Custom).collect(), ClientSecurity::none(), Box::new(dial))
+        self.start(
+            ids.into_iter().map(Address::Custom).collect(),
+            ClientSecurity::none(),
+            Box::new(dial),
+        )
     }
 
     async fn start(
@@ -186,7 +199,10 @@ async fn dial_tcp(address: String) -> io::Result<Stream> {
     Ok(Box::pin(stream))
 }
 
-async fn first_connection<R>(directory: &Directory<R>, config: ClientConfig) -> Result<(), ConnectError> {
+async fn first_connection<R>(
+    directory: &Directory<R>,
+    config: ClientConfig,
+) -> Result<(), ConnectError> {
     let (deadline, mut is_late) = (after(Instant::now(), config.deadline), false);
     loop {
         let Some(failures) = directory.attempts() else { return Ok(()) };

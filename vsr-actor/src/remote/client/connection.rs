@@ -59,8 +59,16 @@ pub(super) async fn serve<R: Send + 'static>(
 ) -> CloseReason {
     report_to(&entry.activity, &mut reader, &mut writer);
     let (output, queries, uploads, port_keeps_uploads) = Default::default();
-    let connection =
-        OpenConnection { welcome, directory, entry, decode, output, queries, uploads, port_keeps_uploads };
+    let connection = OpenConnection {
+        welcome,
+        directory,
+        entry,
+        decode,
+        output,
+        queries,
+        uploads,
+        port_keeps_uploads,
+    };
     let failure = select! {
         biased;
         Err(failure) = connection.receive(&mut reader) => failure,
@@ -137,7 +145,9 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
         let (bytes_max, mut has_gap, mut sent) = (self.welcome.operation_bytes_max, false, 0);
         for Request { origin, operation, trace } in batch.drain(..) {
             match origin {
-                Origin::Register { client } => self.output.push(&ToPort::Register { stamp, client }, &[]),
+                Origin::Register { client } => {
+                    self.output.push(&ToPort::Register { stamp, client }, &[])
+                }
                 // Like the port, this keeps back what is behind a rejected request.
                 Origin::Request { request, .. } if has_gap => {
                     self.report(stamp, Report::Refused(request.0, Refusal::Overloaded));
@@ -145,18 +155,24 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
                 // This replica has a lower limit than the first one, and would close the connection.
                 Origin::Request { request, .. } if operation.len() > bytes_max => {
                     has_gap = true;
-                    self.report(stamp, Report::Rejected(request.0, Rejection::TooLarge { bytes_max }));
+                    self.report(
+                        stamp,
+                        Report::Rejected(request.0, Rejection::TooLarge { bytes_max }),
+                    );
                 }
                 Origin::Request { session, request, acked_below, .. } => {
-                    let (number, acked_below, trace) = (request.0, acked_below.0, trace.as_deref().copied());
+                    let (number, acked_below, trace) =
+                        (request.0, acked_below.0, trace.as_deref().copied());
                     if sent == 0 {
                         self.entry.activity.sends_from(number);
                     }
                     if let Some(upload) = self.earlier_upload(stamp, number, &operation) {
-                        let message = ToPort::Repeat { stamp, session, number, acked_below, trace, upload };
+                        let message =
+                            ToPort::Repeat { stamp, session, number, acked_below, trace, upload };
                         self.output.push(&message, &[]);
                     } else {
-                        let message = ToPort::Request { stamp, session, number, acked_below, trace };
+                        let message =
+                            ToPort::Request { stamp, session, number, acked_below, trace };
                         self.output.push(&message, &operation);
                     }
                     sent += 1;
@@ -190,9 +206,13 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
         let Some((name, query)) = job.work.query().filter(|_| job.work.is_wanted()) else { return };
         let (bytes, bytes_max) = (query.len(), self.welcome.operation_bytes_max);
         if bytes > bytes_max {
-            return job.run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
+            return job
+                .run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
         }
-        self.output.push(&ToPort::Query { id, consistency: Consistency::of(&job), name: name.into() }, query);
+        self.output.push(
+            &ToPort::Query { id, consistency: Consistency::of(&job), name: name.into() },
+            query,
+        );
         self.queries().insert(id, SentQuery { job, sent_at: Instant::now(), is_suspect: false });
     }
 
@@ -206,8 +226,8 @@ impl<R: Send + 'static> OpenConnection<'_, R> {
             let (stamp, number, op, reply) = match message {
                 ToClient::Reply { stamp, number, op } => {
                     reply_bytes = payload.len().max(reply_bytes - reply_bytes.div_ceil(8));
-                    let decoded =
-                        caught(|| (self.decode)(payload)).unwrap_or_else(|panic| Err(unreadable::<R>(panic)));
+                    let decoded = caught(|| (self.decode)(payload))
+                        .unwrap_or_else(|panic| Err(unreadable::<R>(panic)));
                     (stamp, number, op, decoded.map_err(RequestError::Reply))
                 }
                 // This short answer may have overtaken the reply to an earlier copy.

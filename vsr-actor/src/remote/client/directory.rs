@@ -114,7 +114,9 @@ impl<R> Directory<R> {
                 || known.connections.values().filter(|it| it.replica == *id).map(|it| &it.address);
             match connected().find(|it| known.seeds.contains(it)).or(connected().next()) {
                 Some(address) => wanted.extend([address.clone()]),
-                None if matches!(known.seeds[0], Address::Custom(_)) => wanted.extend([Address::Custom(*id)]),
+                None if matches!(known.seeds[0], Address::Custom(_)) => {
+                    wanted.extend([Address::Custom(*id)])
+                }
                 None => {
                     let reported = known.reports.values().flatten().filter(|it| it.id == *id);
                     wanted.extend(reported.filter_map(|it| it.address.clone().map(Address::Tcp)));
@@ -136,7 +138,13 @@ impl<R> Directory<R> {
         let known = self.known();
         let connected = known.members().iter().filter(|it| known.is_connected_to(it.id)).count();
         let works = |seed: &&Address| known.connections.values().any(|it| it.address == **seed);
-        known.seeds.iter().filter(|_| connected * 2 <= known.members().len()).filter(works).cloned().collect()
+        known
+            .seeds
+            .iter()
+            .filter(|_| connected * 2 <= known.members().len())
+            .filter(works)
+            .cloned()
+            .collect()
     }
 
     pub(super) fn is_connected_to(&self, replica: ReplicaId) -> bool {
@@ -146,7 +154,8 @@ impl<R> Directory<R> {
     /// Returns `None` after the first handshake, and until then the last failure of each seed.
     pub(super) fn attempts(&self) -> Option<Vec<(Address, Option<CloseReason>)>> {
         let known = self.known();
-        let failures = known.seeds.iter().map(|seed| (seed.clone(), known.failures.get(seed).cloned()));
+        let failures =
+            known.seeds.iter().map(|seed| (seed.clone(), known.failures.get(seed).cloned()));
         known.group.is_none().then(|| failures.collect())
     }
 
@@ -164,7 +173,9 @@ impl<R> Directory<R> {
         };
         let (is_new, address) = (before.as_ref() != Some(&failure), address.to_string());
         self.telemetry.report(&match failure {
-            CloseReason { is_refusal: true, reason } if is_new => ClientEvent::Refused { address, reason },
+            CloseReason { is_refusal: true, reason } if is_new => {
+                ClientEvent::Refused { address, reason }
+            }
             CloseReason { reason, .. } => ClientEvent::DialFailed { address, reason },
         });
         self.attempted.notify_one();
@@ -187,7 +198,8 @@ impl<R> Directory<R> {
                 connection.outdated.cancel();
                 old_queues.push(self.close_endpoint(index));
             }
-            self.endpoints.send_modify(|endpoints| endpoints.iter_mut().for_each(|it| it.version = None));
+            self.endpoints
+                .send_modify(|endpoints| endpoints.iter_mut().for_each(|it| it.version = None));
             failed = Some(self.session.change_group());
             known.group = None;
             known.reports.clear();
@@ -202,14 +214,17 @@ impl<R> Directory<R> {
         let activity = Arc::new(Activity::default());
         let index = (0..).find(|index| !known.connections.contains_key(index)).unwrap_or_default();
         let (outdated, replica) = (CancellationToken::new(), welcome.replica);
-        let connection = ConnectionInfo { address: address.clone(), replica, outdated: outdated.clone() };
+        let connection =
+            ConnectionInfo { address: address.clone(), replica, outdated: outdated.clone() };
         known.connections.insert(index, connection);
         self.explain(&known);
         self.endpoints.send_modify(|endpoints| {
             endpoints.resize_with(endpoints.len().max(index + 1), || closed(NO_REPLICA));
             let endpoint = &mut endpoints[index];
-            (endpoint.id, endpoint.queue, endpoint.reads) = (replica, Some(queues.0), Some(queues.1));
-            (endpoint.started, endpoint.activity) = (welcome.status.started, Some(activity.clone()));
+            (endpoint.id, endpoint.queue, endpoint.reads) =
+                (replica, Some(queues.0), Some(queues.1));
+            (endpoint.started, endpoint.activity) =
+                (welcome.status.started, Some(activity.clone()));
             endpoint.version = endpoint.version.max(Some(welcome.status.version));
         });
         drop(known);
@@ -217,7 +232,10 @@ impl<R> Directory<R> {
         if is_replaced {
             self.telemetry.report(&ClientEvent::GroupReplaced { address: address.to_string() });
         }
-        failed.into_iter().flat_map(|released| released.errors).for_each(|(to, error)| to.send(Err(error)));
+        failed
+            .into_iter()
+            .flat_map(|released| released.errors)
+            .for_each(|(to, error)| to.send(Err(error)));
         let entry = Entry { directory: self, index, replica, outdated, activity };
         entry.update(&welcome.status);
         self.attempted.notify_one();
@@ -226,7 +244,8 @@ impl<R> Directory<R> {
 
     /// Tells the session whether a refusal is the reason for having no connection.
     fn explain(&self, known: &Known) {
-        self.session.set_refused(known.refusal().map(|(address, reason)| format!("{address}: {reason}")));
+        self.session
+            .set_refused(known.refusal().map(|(address, reason)| format!("{address}: {reason}")));
     }
 
     /// Returns the queues, which must be dropped without a lock.
@@ -253,10 +272,16 @@ impl Known {
     /// A refusal is the cause only if most addresses give one. Otherwise an address is outdated, and the group
     /// is down.
     fn refusal(&self) -> Option<(Address, String)> {
-        let asked: BTreeSet<_> =
-            if self.proven.is_empty() { self.seeds.iter().collect() } else { self.proven.iter().collect() };
-        let refusals: Vec<_> =
-            self.failures.iter().filter(|(address, it)| it.is_refusal && asked.contains(address)).collect();
+        let asked: BTreeSet<_> = if self.proven.is_empty() {
+            self.seeds.iter().collect()
+        } else {
+            self.proven.iter().collect()
+        };
+        let refusals: Vec<_> = self
+            .failures
+            .iter()
+            .filter(|(address, it)| it.is_refusal && asked.contains(address))
+            .collect();
         let is_cause = self.connections.is_empty() && refusals.len() * 2 > asked.len();
         is_cause.then(|| (refusals[0].0.clone(), refusals[0].1.reason.clone()))
     }
@@ -301,7 +326,9 @@ impl<R> Entry<'_, R> {
     /// Records a new status of the connection's replica.
     pub(super) fn update(&self, status: &GroupStatus) {
         let known = &mut *self.directory.known();
-        let Some(group) = known.group.as_mut().filter(|_| !self.outdated.is_cancelled()) else { return };
+        let Some(group) = known.group.as_mut().filter(|_| !self.outdated.is_cancelled()) else {
+            return;
+        };
         if status.epoch > group.status.epoch {
             group.status = status.clone();
             known.reports.clear();

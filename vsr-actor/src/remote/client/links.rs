@@ -114,7 +114,11 @@ impl<R: Send + 'static> Links<R> {
 
     /// Returns why the connection ended, or as the error why it could not be established. A probe is kept only
     /// if it reaches a replica to which there is no connection yet.
-    async fn connect_and_serve(&self, address: &Address, is_probe: bool) -> Result<CloseReason, CloseReason> {
+    async fn connect_and_serve(
+        &self,
+        address: &Address,
+        is_probe: bool,
+    ) -> Result<CloseReason, CloseReason> {
         let too_slow = |_| CloseReason::temporary(format!("no handshake within {TIMEOUT:?}"));
         let (reader, writer, welcome, renewed) =
             timeout(TIMEOUT, self.handshake(address)).await.map_err(too_slow)??;
@@ -123,10 +127,18 @@ impl<R: Send + 'static> Links<R> {
         }
         let ((requests, ready), (reads, jobs)) = (mpsc::channel(1), mpsc::channel(READS_MAX));
         let entry = self.directory.open(address, &welcome, (requests, reads))?;
-        let connected = ClientEvent::Connected { address: address.to_string(), replica: welcome.replica };
+        let connected =
+            ClientEvent::Connected { address: address.to_string(), replica: welcome.replica };
         self.directory.telemetry.report(&connected);
-        let serving =
-            connection::serve(reader, writer, (ready, jobs), &welcome, &self.directory, &entry, self.decode);
+        let serving = connection::serve(
+            reader,
+            writer,
+            (ready, jobs),
+            &welcome,
+            &self.directory,
+            &entry,
+            self.decode,
+        );
         Ok(select! {
             biased;
             () = entry.outdated.cancelled() => CloseReason::temporary("another group has replaced the replica's"),
@@ -135,8 +147,13 @@ impl<R: Send + 'static> Links<R> {
         })
     }
 
-    async fn handshake(&self, address: &Address) -> Result<(Reader, Writer, Welcome, Work), CloseReason> {
-        let stream = (self.dial)(address).await.map_err(|error| CloseReason::temporary(error.to_string()))?;
+    async fn handshake(
+        &self,
+        address: &Address,
+    ) -> Result<(Reader, Writer, Welcome, Work), CloseReason> {
+        let stream = (self.dial)(address)
+            .await
+            .map_err(|error| CloseReason::temporary(error.to_string()))?;
         let Protected { stream, proof, renewed } = self.security.protect(stream, false).await?;
         let (mut reader, mut writer) = split(stream, TIMEOUT);
         // A port that has refused the client may have closed already, so its answer is read in any case.

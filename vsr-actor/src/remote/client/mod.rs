@@ -11,8 +11,8 @@ pub use builder::RemoteClientBuilder;
 pub use error::ConnectError;
 
 use crate::{
-    Client, ClientSecurity, PrimaryChanges, PrimaryHint, RequestError, RequestId, StateMachine, Ticket,
-    Token,
+    Client, ClientSecurity, PrimaryChanges, PrimaryHint, RequestError, RequestId, StateMachine,
+    Ticket, Token,
     observe::{ClientTelemetry, RequestTimer},
 };
 use std::{fmt, io, sync::Arc, time::Duration};

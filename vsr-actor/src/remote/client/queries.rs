@@ -40,7 +40,11 @@ impl<M: StateMachine> RemoteClient<M> {
     ///
     /// # Errors
     /// The same as for [`query`](Self::query).
-    pub async fn query_after<Q: Payload>(&self, token: Token, query: Q) -> Result<M::Answer, RequestError>
+    pub async fn query_after<Q: Payload>(
+        &self,
+        token: Token,
+        query: Q,
+    ) -> Result<M::Answer, RequestError>
     where
         M: Query<Q>,
     {
@@ -94,7 +98,8 @@ impl<M: StateMachine> RemoteClient<M> {
         M: Query<Q>,
     {
         let mut bytes = Vec::new();
-        let unreadable = |PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why };
+        let unreadable =
+            |PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why };
         query.encode_named(&mut bytes).map_err(unreadable)?;
         let query = Bytes::from(bytes);
         let new_job = || {
@@ -123,8 +128,11 @@ impl Work for EncodedQuery {
     }
 
     fn run(self: Box<Self>, result: &dyn Any, at: OpNumber) {
-        let result: &QueryResult = result.downcast_ref().expect("only a connection receives this job");
-        let _ = self.to.send(result.clone().map_or_else(Attempt::Failed, |answer| Attempt::Seen(answer, at)));
+        let result: &QueryResult =
+            result.downcast_ref().expect("only a connection receives this job");
+        let _ = self
+            .to
+            .send(result.clone().map_or_else(Attempt::Failed, |answer| Attempt::Seen(answer, at)));
     }
 
     fn refuse(self: Box<Self>, reason: Refusal) {

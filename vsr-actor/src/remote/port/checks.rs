@@ -61,13 +61,20 @@ impl Checks {
                 outcome => outcome,
             };
             checked.extend(
-                outcome.unwrap_or_else(|stopped| vec![Err(Rejection::Unreadable(stopped.to_string()))]),
+                outcome.unwrap_or_else(|stopped| {
+                    vec![Err(Rejection::Unreadable(stopped.to_string()))]
+                }),
             );
         }
         checked
     }
 
-    fn spawn(&self, guard: &Guard, operations: Arc<[Bytes]>, version: u32) -> guard::Running<Vec<Checked>> {
+    fn spawn(
+        &self,
+        guard: &Guard,
+        operations: Arc<[Bytes]>,
+        version: u32,
+    ) -> guard::Running<Vec<Checked>> {
         let checks = self.clone();
         let check = move |operation: &Bytes| {
             let site = Site { class: CHECKS, subject: vsr_core::checksum(operation), input: 0 };

@@ -60,8 +60,13 @@ pub(super) fn serve<R: Send + 'static>(
     ended: Box<dyn FnOnce(CloseReason) + Send>,
 ) -> Work {
     let Accepted { mut reader, mut writer, stop, address, config, telemetry } = accepted;
-    let Target { replica: Replica { requests, reads, welcome, watcher }, agreement, check, encode, queries } =
-        target;
+    let Target {
+        replica: Replica { requests, reads, welcome, watcher },
+        agreement,
+        check,
+        encode,
+        queries,
+    } = target;
     let output = Arc::new(FrameQueue::default());
     let mut input = Input {
         checks: Checks {
@@ -95,7 +100,8 @@ pub(super) fn serve<R: Send + 'static>(
             writer.begin(&ToClient::Welcome(Box::new(welcome))).await?;
             writer.run(&output).await
         });
-        let announce = |status: &_| output.push(&ToClient::Status(Box::new(Clone::clone(status))), &[]);
+        let announce =
+            |status: &_| output.push(&ToClient::Status(Box::new(Clone::clone(status))), &[]);
         let stopped = || CloseReason::temporary("the replica has stopped");
         let failure = select! {
             biased;
@@ -164,8 +170,11 @@ impl<R: Send + 'static> Input<R> {
                 frames.push(frame);
             }
             let version = version();
-            let mut checked =
-                self.checks.run_guarded(frames.iter().filter_map(operation_of), version).await.into_iter();
+            let mut checked = self
+                .checks
+                .run_guarded(frames.iter().filter_map(operation_of), version)
+                .await
+                .into_iter();
 
             for (message, payload) in frames.drain(..) {
                 match message {
@@ -173,7 +182,8 @@ impl<R: Send + 'static> Input<R> {
                         return Err(CloseReason::refusal("the client repeated its handshake"));
                     }
                     ToPort::Register { stamp, client } => {
-                        self.arrived.push((stamp, Request::new(Origin::Register { client }, Bytes::new())));
+                        self.arrived
+                            .push((stamp, Request::new(Origin::Register { client }, Bytes::new())));
                     }
                     ToPort::Request { stamp, session, number, acked_below, trace } => {
                         self.request(
@@ -229,7 +239,8 @@ impl<R: Send + 'static> Input<R> {
             Ok(operation) => {
                 let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
                 let origin = Origin::Request { session, request, acked_below, checksum };
-                self.arrived.push((stamp, Request { origin, operation, trace: trace.map(Arc::new) }));
+                self.arrived
+                    .push((stamp, Request { origin, operation, trace: trace.map(Arc::new) }));
             }
             Err(report) => drop(self.relay.report(stamp, report)),
         }
@@ -255,12 +266,20 @@ impl<R: Send + 'static> Input<R> {
         self.checked(operation, checked, version).map_err(|why| self.reject(stamp, number, why))
     }
 
-    fn checked(&self, operation: Bytes, checked: Option<Checked>, version: u32) -> Result<Bytes, Rejection> {
+    fn checked(
+        &self,
+        operation: Bytes,
+        checked: Option<Checked>,
+        version: u32,
+    ) -> Result<Bytes, Rejection> {
         let bytes_max = self.operation_bytes_max;
-        let fitting =
-            |it: Bytes| (it.len() <= bytes_max).then_some(it).ok_or(Rejection::TooLarge { bytes_max });
+        let fitting = |it: Bytes| {
+            (it.len() <= bytes_max).then_some(it).ok_or(Rejection::TooLarge { bytes_max })
+        };
         let operation = fitting(operation)?;
-        checked.unwrap_or_else(|| self.checks.run_here(&operation, version))?.map_or(Ok(operation), fitting)
+        checked
+            .unwrap_or_else(|| self.checks.run_here(&operation, version))?
+            .map_or(Ok(operation), fitting)
     }
 
     fn reject(&mut self, stamp: Stamp, number: u64, rejection: Rejection) -> Report {
@@ -280,9 +299,10 @@ impl<R: Send + 'static> Input<R> {
     async fn query(&mut self, id: u64, consistency: Consistency, name: &str, query: Bytes) {
         // Waiting would hold up the requests behind the query.
         let Some(_share) = self.query_budget.take(query.len()) else {
-            return self
-                .output
-                .push(&ToClient::NoAnswer { id, why: NoAnswer::Refused(Refusal::Overloaded) }, &[]);
+            return self.output.push(
+                &ToClient::NoAnswer { id, why: NoAnswer::Refused(Refusal::Overloaded) },
+                &[],
+            );
         };
         match self.queries.decode(name, &query).map_err(shortened) {
             Ok((run, may_end_process)) => {

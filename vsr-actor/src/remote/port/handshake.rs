@@ -1,7 +1,8 @@
 //! Runs the handshake of an incoming connection, and counts the open connections.
 
 use super::{
-    config::PortConfig, connection::Accepted, queries::shortened, replica::Addresses, service::Service,
+    config::PortConfig, connection::Accepted, queries::shortened, replica::Addresses,
+    service::Service,
 };
 use crate::{
     ClientSecurity,
@@ -65,15 +66,17 @@ impl Port {
             .map_err(|failure| self.lost(&address, failure))
             .ok()?;
         let (mut reader, mut writer) = split(stream, config.timeout);
-        let hello =
-            timeout(config.timeout, read_hello(&mut reader)).await.unwrap_or_else(|_| Err(too_slow()));
+        let hello = timeout(config.timeout, read_hello(&mut reader))
+            .await
+            .unwrap_or_else(|_| Err(too_slow()));
         let opened = hello.and_then(|hello| Ok((self.open(&hello)?, self.count(&address)?)));
         let (serve, mut counted) = match opened {
             Ok(opened) => opened,
             Err(failure) => {
                 let failure = CloseReason { reason: shortened(failure.reason), ..failure };
                 self.lost(&address, failure.clone());
-                let _ = timeout(config.timeout, say_goodbye(&mut reader, &mut writer, failure)).await;
+                let _ =
+                    timeout(config.timeout, say_goodbye(&mut reader, &mut writer, failure)).await;
                 return None;
             }
         };
@@ -98,10 +101,12 @@ impl Port {
 
     fn open(&self, hello: &Hello) -> Result<super::service::Serve, CloseReason> {
         let found = caught(|| {
-            let answers = self.services.iter().filter_map(|service| service.open(hello, &self.addresses));
+            let answers =
+                self.services.iter().filter_map(|service| service.open(hello, &self.addresses));
             answers.reduce(|first, next| first.or_else(|failure| next.map_err(|_| failure)))
         });
-        let found = found.map_err(|panic| CloseReason::temporary(format!("the port panicked: {panic}")))?;
+        let found =
+            found.map_err(|panic| CloseReason::temporary(format!("the port panicked: {panic}")))?;
         found.unwrap_or_else(|| {
             Err(CloseReason::temporary(match hello.group {
                 Some(group) => format!("the port has no running replica of {group}"),
@@ -115,16 +120,24 @@ impl Port {
     fn count(&self, address: &str) -> Result<Counted, CloseReason> {
         let max = self.config.connections_max;
         let one_more = |open| (open < max).then_some(open + 1);
-        let before =
-            self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).map_err(|_| {
-                let reason = format!("the port has {max} connections already: raise `connections_max`");
+        let before = self
+            .open
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
+            .map_err(|_| {
+                let reason =
+                    format!("the port has {max} connections already: raise `connections_max`");
                 // The operator must learn of it, but the client should keep trying.
                 self.lost(address, CloseReason::refusal(&reason));
                 CloseReason::temporary(reason)
             })?;
         self.telemetry.report(&PortEvent::Connected { address: address.into(), open: before + 1 });
         let (open, telemetry) = (self.open.clone(), self.telemetry.clone());
-        Ok(Counted { open, telemetry, address: address.into(), reason: "the port was dropped".into() })
+        Ok(Counted {
+            open,
+            telemetry,
+            address: address.into(),
+            reason: "the port was dropped".into(),
+        })
     }
 
     fn lost(&self, address: &str, CloseReason { is_refusal, reason }: CloseReason) {

@@ -63,7 +63,11 @@ impl ClientListener {
     }
 }
 
-async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shutdown: CancellationToken) {
+async fn accept(
+    listener: TcpListener,
+    shared: Arc<(Port, ClientSecurity)>,
+    shutdown: CancellationToken,
+) {
     let (port, security) = &*shared;
     let (mut handshakes, mut connections) = (PendingHandshakes::new(usize::MAX), JoinSet::new());
     let (established, mut to_serve) = mpsc::channel(EXTRA_HANDSHAKES);
@@ -72,7 +76,9 @@ async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shut
     loop {
         let places = port.config.connections_max.saturating_sub(port.open.load(Ordering::Relaxed));
         let next = async {
-            handshakes.wait_for_room(places.saturating_add(EXTRA_HANDSHAKES), HANDSHAKE_GRACE).await;
+            handshakes
+                .wait_for_room(places.saturating_add(EXTRA_HANDSHAKES), HANDSHAKE_GRACE)
+                .await;
             listener.accept().await
         };
         let accepted = select! {
@@ -94,17 +100,20 @@ async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shut
                 continue;
             }
         };
-        let (shared, shutdown, established) = (shared.clone(), shutdown.clone(), established.clone());
+        let (shared, shutdown, established) =
+            (shared.clone(), shutdown.clone(), established.clone());
         handshakes.add(async move {
             // A failure means that the connection is broken, which the handshake reports.
             let _ = stream.set_nodelay(true);
             let (port, security) = &*shared;
-            if let Some(serve) = port.accept(Box::pin(stream), security, address.to_string(), shutdown).await
+            if let Some(serve) =
+                port.accept(Box::pin(stream), security, address.to_string(), shutdown).await
             {
                 let _ = established.send(serve).await;
             }
         });
     }
     drop((listener, handshakes));
-    let _ = timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
+    let _ =
+        timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
 }

@@ -97,7 +97,11 @@ impl<M: StateMachine> ClientPort<M> {
             open: Arc::default(),
         };
         Self {
-            machine: Machine { name: default_name::<M>(), find, queries: Arc::new(M::port_queries().table) },
+            machine: Machine {
+                name: default_name::<M>(),
+                find,
+                queries: Arc::new(M::port_queries().table),
+            },
             port,
         }
     }
@@ -179,7 +183,11 @@ impl<M: StateMachine> ClientPort<M> {
     ///
     /// # Errors
     /// Fails if the socket's address cannot be read.
-    pub fn listen_on(self, listener: TcpListener, security: ClientSecurity) -> io::Result<ClientListener> {
+    pub fn listen_on(
+        self,
+        listener: TcpListener,
+        security: ClientSecurity,
+    ) -> io::Result<ClientListener> {
         let (address, mut port) = (listener.local_addr()?, self.into_port());
         port.addresses.own_port = Some(address.port());
         Ok(ClientListener::start(listener, address, port, security))
@@ -217,6 +225,9 @@ impl<M: StateMachine> Clone for ClientPort<M> {
 impl<M: StateMachine> fmt::Debug for ClientPort<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, config) = (&self.machine.name, &self.port.config);
-        f.debug_struct("ClientPort").field("name", name).field("config", config).finish_non_exhaustive()
+        f.debug_struct("ClientPort")
+            .field("name", name)
+            .field("config", config)
+            .finish_non_exhaustive()
     }
 }

@@ -55,10 +55,12 @@ impl<M: StateMachine> Queries<M> {
         M: Query<Q>,
     {
         self.table.insert(M::NAME, std::any::type_name::<Q>(), |bytes| {
-            let query = Q::decode_named(bytes, 0..bytes.len()).map_err(|error| error.to_string())?;
+            let query =
+                Q::decode_named(bytes, 0..bytes.len()).map_err(|error| error.to_string())?;
             let may_end_process = M::may_end_process(&query);
             let run: Run = Box::new(|machine| {
-                let machine: &M = machine.downcast_ref().expect("a port knows replicas of its own type only");
+                let machine: &M =
+                    machine.downcast_ref().expect("a port knows replicas of its own type only");
                 machine.start_query(query).map(|answer| {
                     let mut bytes = Vec::new();
                     answer.encode_named(&mut bytes).map_err(|error| error.to_string())?;
@@ -74,7 +76,10 @@ impl<M: StateMachine> Queries<M> {
 impl QueryTable {
     fn insert(&mut self, name: &'static str, of: &'static str, decode: Decode) {
         if let Some((other, _)) = self.0.insert(name, (of, decode)) {
-            assert!(other == of, "the queries {other} and {of} are both named {name:?}: change one `NAME`");
+            assert!(
+                other == of,
+                "the queries {other} and {of} are both named {name:?}: change one `NAME`"
+            );
         }
     }
 
@@ -85,8 +90,11 @@ impl QueryTable {
     /// Decodes a query, or returns why it is rejected.
     pub(super) fn decode(&self, name: &str, bytes: &Bytes) -> Result<(Run, bool), String> {
         let Some((_, decode)) = self.0.get(name) else {
-            let (name, known): (String, Vec<_>) = (name.chars().take(100).collect(), self.0.keys().collect());
-            return Err(format!("the port has no query {name:?}, only {known:?}: add it with `query`"));
+            let (name, known): (String, Vec<_>) =
+                (name.chars().take(100).collect(), self.0.keys().collect());
+            return Err(format!(
+                "the port has no query {name:?}, only {known:?}: add it with `query`"
+            ));
         };
         caught(|| decode(bytes)).map_err(|panic| format!("decoding the query panicked: {panic}"))?
     }

@@ -71,7 +71,11 @@ pub(super) fn close(output: &FrameQueue, failure: CloseReason) {
 }
 
 impl<R> Relay<R> {
-    pub(super) fn new(output: Arc<FrameQueue>, encode: EncodeReply<R>, reply_bytes_max: usize) -> Self {
+    pub(super) fn new(
+        output: Arc<FrameQueue>,
+        encode: EncodeReply<R>,
+        reply_bytes_max: usize,
+    ) -> Self {
         let replies = ReplyWriter {
             output,
             encode,
@@ -154,9 +158,11 @@ impl<R: Send + 'static> Source for Relay<R> {
             (waiting.requests, waiting.bytes) = Default::default();
         }
         let first = waiting.requests.front().map(|(stamp, request)| (*stamp, session_of(request)));
-        let count = if first.is_some_and(|(_, session)| session.is_none()) { max.min(1) } else { max };
+        let count =
+            if first.is_some_and(|(_, session)| session.is_none()) { max.min(1) } else { max };
         for _ in 0..count {
-            let next = waiting.requests.front().map(|(stamp, request)| (*stamp, session_of(request)));
+            let next =
+                waiting.requests.front().map(|(stamp, request)| (*stamp, session_of(request)));
             let Some((_, request)) =
                 (next == first && *bytes > 0).then(|| waiting.requests.pop_front()).flatten()
             else {
@@ -201,7 +207,9 @@ impl<R: Send + 'static> Source for Relay<R> {
             *saw_all &= self.replies.unsent.load(Ordering::Acquire) == 0;
         }
         match report {
-            Report::Superseded => close(output, CloseReason::temporary("the client has a newer connection")),
+            Report::Superseded => {
+                close(output, CloseReason::temporary("the client has a newer connection"))
+            }
             report => {
                 let copies = report.copies();
                 self.replies.push(&ToClient::Report(stamp, report), payload, copies);

@@ -39,7 +39,10 @@ pub(super) struct StatusWatcher {
 }
 
 impl Replica {
-    pub(super) fn of<M: StateMachine>(handle: &Handle<M>, addresses: Addresses) -> Result<Self, CloseReason> {
+    pub(super) fn of<M: StateMachine>(
+        handle: &Handle<M>,
+        addresses: Addresses,
+    ) -> Result<Self, CloseReason> {
         let local = handle.local_client();
         let (requests, reads) = {
             let endpoint = &local.endpoints.borrow()[local.index];
@@ -85,7 +88,10 @@ impl StatusWatcher {
         move || {
             let logs_results = members.0.see(|members| members.now.logs_results());
             let own = &endpoints.borrow()[index];
-            Role { is_primary: own.started.is_some_and(|(_, primary)| primary == own.id), logs_results }
+            Role {
+                is_primary: own.started.is_some_and(|(_, primary)| primary == own.id),
+                logs_results,
+            }
         }
     }
 
@@ -99,7 +105,8 @@ impl StatusWatcher {
             let members = self.members.latest();
             let (asked, answer) = oneshot::channel();
             let ids = members.now.everybody().map(|member| member.id).collect();
-            let _ = self.control.send(Control::Members(MembersCommand::Addresses(ids, asked))).await;
+            let _ =
+                self.control.send(Control::Members(MembersCommand::Addresses(ids, asked))).await;
             let Ok(peers) = answer.await else { return };
             let status = self.status(&members, Some(&peers));
             if status != last {
@@ -123,7 +130,9 @@ impl StatusWatcher {
         let now = &members.now;
         let describe = |Member { id, incarnation }| {
             let place = now.place(id).cloned().unwrap_or_default();
-            let peer = Some(&place.replicas).filter(|it| !it.is_empty()).or_else(|| peers?.members.get(&id));
+            let peer = Some(&place.replicas)
+                .filter(|it| !it.is_empty())
+                .or_else(|| peers?.members.get(&id));
             let address = (!place.clients.is_empty())
                 .then(|| place.clients.clone())
                 .or_else(|| self.addresses.given.as_ref()?(id))

@@ -17,7 +17,8 @@ use std::sync::Arc;
 use vsr_core::GroupId;
 
 /// Starts to serve a connection. The second argument receives the reason for its end.
-pub(super) type Serve = Box<dyn FnOnce(Accepted, Box<dyn FnOnce(CloseReason) + Send>) -> Work + Send>;
+pub(super) type Serve =
+    Box<dyn FnOnce(Accepted, Box<dyn FnOnce(CloseReason) + Send>) -> Work + Send>;
 
 /// The groups of one state machine type.
 pub(super) trait Service: Send + Sync {
@@ -36,7 +37,8 @@ pub(super) struct Machine<M: StateMachine> {
 impl<M: StateMachine> Service for Machine<M> {
     fn open(&self, hello: &Hello, addresses: &Addresses) -> Option<Result<Serve, CloseReason>> {
         let handle = (self.find)(hello.group)?;
-        let is_asked_for = hello.group.is_none_or(|group| group == handle.local_client().config.group);
+        let is_asked_for =
+            hello.group.is_none_or(|group| group == handle.local_client().config.group);
         is_asked_for.then(|| self.open_replica(&handle, hello, addresses))
     }
 }
@@ -57,7 +59,8 @@ impl<M: StateMachine> Machine<M> {
         }
         let replica = Replica::of(handle, addresses.clone())?;
         let version = replica.welcome.status.version;
-        let agreement = Schema::of::<M>().agree(&hello.schema, version).map_err(CloseReason::refusal)?;
+        let agreement =
+            Schema::of::<M>().agree(&hello.schema, version).map_err(CloseReason::refusal)?;
         let target = Target {
             encode: if agreement.replies_are_named {
                 M::Reply::encode_named

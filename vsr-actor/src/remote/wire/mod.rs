@@ -9,8 +9,8 @@ use bincode::config::{self, Config};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use vsr_core::{
-    ClientId, ClusterId, GroupId, History, Incarnation, OpNumber, ReadKind, Refusal, ReplicaId, SessionId,
-    TraceContext, ViewNumber,
+    ClientId, ClusterId, GroupId, History, Incarnation, OpNumber, ReadKind, Refusal, ReplicaId,
+    SessionId, TraceContext, ViewNumber,
 };
 
 pub(super) const MAGIC: &[u8; 4] = b"vsrc";
@@ -183,8 +183,10 @@ impl GroupStatus {
     /// Returns whether both certainly describe the same log, and so the same sessions. A founded group has no
     /// id of its own, but the incarnations of its members are random.
     pub(super) fn is_same_group(&self, other: &Self) -> bool {
-        let is_shared = |one: &MemberInfo| other.members.iter().any(|it| it.incarnation == one.incarnation);
-        self.history == other.history && (self.history.is_some() || self.members.iter().any(is_shared))
+        let is_shared =
+            |one: &MemberInfo| other.members.iter().any(|it| it.incarnation == one.incarnation);
+        self.history == other.history
+            && (self.history.is_some() || self.members.iter().any(is_shared))
     }
 
     /// Returns whether this group was forced from the other one.
@@ -227,7 +229,8 @@ fn format() -> impl Config {
 pub(super) fn write_frame(message: &impl Serialize, payload: &[u8], into: &mut Vec<u8>) {
     let start = into.len();
     into.extend_from_slice(&[0; 4]);
-    bincode::serde::encode_into_std_write(message, into, format()).expect("every message can be encoded");
+    bincode::serde::encode_into_std_write(message, into, format())
+        .expect("every message can be encoded");
     into.extend_from_slice(payload);
     // The receiver refuses the largest length, like any other that exceeds its limit.
     let length = u32::try_from(into.len() - start - 4).unwrap_or(u32::MAX);
@@ -235,9 +238,13 @@ pub(super) fn write_frame(message: &impl Serialize, payload: &[u8], into: &mut V
 }
 
 /// Splits the body of a frame into its message and its payload.
-pub(super) fn read_message<T: DeserializeOwned>(mut body: Bytes) -> Result<(T, Bytes), CloseReason> {
-    let (message, length) = bincode::serde::decode_from_slice(&body, format())
-        .map_err(|error| CloseReason::refusal(format!("a frame is not a valid message: {error}")))?;
+pub(super) fn read_message<T: DeserializeOwned>(
+    mut body: Bytes,
+) -> Result<(T, Bytes), CloseReason> {
+    let (message, length) =
+        bincode::serde::decode_from_slice(&body, format()).map_err(|error| {
+            CloseReason::refusal(format!("a frame is not a valid message: {error}"))
+        })?;
     bytes::Buf::advance(&mut body, length);
     Ok((message, body))
 }

@@ -27,7 +27,13 @@ fn the_frames_of_this_version_have_not_changed() {
     let to_port = [
         ToPort::Hello(Box::new(hello)),
         ToPort::Register { stamp, client: ClientId(9) },
-        ToPort::Request { stamp, session, number, acked_below: 2, trace: TraceContext::new(10, 11, 1) },
+        ToPort::Request {
+            stamp,
+            session,
+            number,
+            acked_below: 2,
+            trace: TraceContext::new(10, 11, 1),
+        },
     ];
     let queries = consistencies.map(|consistency| ToPort::Query { id, consistency, name: text() });
 
@@ -36,7 +42,11 @@ fn the_frames_of_this_version_have_not_changed() {
         version: 14,
         history: serde_json::from_value("15".repeat(28).into()).unwrap(),
         epoch: 16,
-        members: vec![MemberInfo { id: ReplicaId(17), incarnation: Incarnation(18), address: Some(text()) }],
+        members: vec![MemberInfo {
+            id: ReplicaId(17),
+            incarnation: Incarnation(18),
+            address: Some(text()),
+        }],
     };
     let welcome = Welcome {
         cluster: ClusterId(19),
@@ -56,8 +66,11 @@ fn the_frames_of_this_version_have_not_changed() {
     ];
     let no_replies = [NoReply::Gone, NoReply::Conflict, NoReply::Unreadable(text())];
     to_client.extend(no_replies.map(|why| ToClient::NoReply { stamp, number, op, why }));
-    let no_answers =
-        [NoAnswer::Refused(Refusal::Behind), NoAnswer::Rejected(text()), NoAnswer::Panicked(text())];
+    let no_answers = [
+        NoAnswer::Refused(Refusal::Behind),
+        NoAnswer::Rejected(text()),
+        NoAnswer::Panicked(text()),
+    ];
     to_client.extend(no_answers.map(|why| ToClient::NoAnswer { id, why }));
     let reports = [
         Report::Registered(session),
@@ -74,11 +87,17 @@ fn the_frames_of_this_version_have_not_changed() {
     let upload = UploadId { generation: 28, number: 29 };
     let repeat = ToPort::Repeat { stamp, session, number, acked_below: 2, trace: None, upload };
 
-    let frames: String = to_port.iter().chain(&queries).map(line).chain(to_client.iter().map(line)).collect();
+    let frames: String =
+        to_port.iter().chain(&queries).map(line).chain(to_client.iter().map(line)).collect();
     let frames = frames + &line(&repeat);
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/remote/wire/version-{VERSION}.hex"));
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(format!("src/remote/wire/version-{VERSION}.hex"));
     if !file.exists() && std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&file, &frames).unwrap();
     }
-    assert_eq!(frames, fs::read_to_string(file).unwrap().replace('\r', ""), "a change needs a new VERSION");
+    assert_eq!(
+        frames,
+        fs::read_to_string(file).unwrap().replace('\r', ""),
+        "a change needs a new VERSION"
+    );
 }

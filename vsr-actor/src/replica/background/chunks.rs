@@ -27,7 +27,8 @@ impl ChunkReader {
         }
         self.asking.push(to);
         self.reading.spawn_blocking(move || {
-            let loaded = caught(|| message.load()).unwrap_or_else(|panic| Err(BlobError::new(panic)));
+            let loaded =
+                caught(|| message.load()).unwrap_or_else(|panic| Err(BlobError::new(panic)));
             (to, loaded.map(|()| message))
         });
     }

@@ -18,7 +18,8 @@ impl Replaced {
 
     /// Frees the snapshots that are no longer in use.
     pub(crate) fn free(&mut self) {
-        let unused: Vec<_> = self.0.extract_if(.., |snapshot| Arc::strong_count(snapshot) == 1).collect();
+        let unused: Vec<_> =
+            self.0.extract_if(.., |snapshot| Arc::strong_count(snapshot) == 1).collect();
         if !unused.is_empty() {
             drop(Job::start(move || drop(unused)));
         }

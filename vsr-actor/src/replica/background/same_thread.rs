@@ -16,7 +16,10 @@ pub(super) struct SameThread(Option<Sender<Box<dyn FnOnce() + Send>>>);
 
 impl SameThread {
     /// Starts a job once the earlier ones have ended.
-    pub(super) fn start<T: Send + 'static>(&mut self, work: impl FnOnce() -> T + Send + 'static) -> Job<T> {
+    pub(super) fn start<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Job<T> {
         let jobs = self.0.get_or_insert_with(|| {
             let (jobs, queue) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
             let run = move || queue.into_iter().for_each(|job| job());
@@ -24,7 +27,8 @@ impl SameThread {
             jobs
         });
         let (tell, result) = mpsc::channel();
-        let sent = jobs.send(Box::new(move || drop(tell.send(catch_unwind(AssertUnwindSafe(work))))));
+        let sent =
+            jobs.send(Box::new(move || drop(tell.send(catch_unwind(AssertUnwindSafe(work))))));
         // A paused clock and the runtime's shutdown wait only for threads of the pool. This one also stands in if
         // the thread could not be created.
         Job::start(move || {

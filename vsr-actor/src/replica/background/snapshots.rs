@@ -3,8 +3,8 @@
 
 use super::{job::Job, same_thread::SameThread};
 use crate::{
-    ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, replica::types::TypeCheck,
-    util::panics::called,
+    ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState,
+    replica::types::TypeCheck, util::panics::called,
 };
 use std::{
     future::pending,
@@ -62,8 +62,9 @@ impl Snapshots {
             let state = state.and_then(|state| {
                 described(state).map_err(|error| BlobError::new(ErrorChain(&error).to_string()))
             });
-            Ok(state
-                .map(|state| Arc::new(whole.into_iter().fold(part.with(state), Snapshot::with_whole_state))))
+            Ok(state.map(|state| {
+                Arc::new(whole.into_iter().fold(part.with(state), Snapshot::with_whole_state))
+            }))
         };
         let job = if has_records_on_disk { self.checkpoints.start(work) } else { Job::start(work) };
         self.writing = Some(Writing { op, job, _wanted: wanted });
@@ -94,7 +95,8 @@ impl Snapshots {
 /// Writes a state on the calling thread.
 pub(crate) fn write_state(frozen: Frozen, stage: Box<dyn Stage>) -> Result<State, ReplicaError> {
     let wanted = Arc::new(());
-    let written = write_out(frozen, Watched { stage, failed: None, is_wanted: Arc::downgrade(&wanted) })?;
+    let written =
+        write_out(frozen, Watched { stage, failed: None, is_wanted: Arc::downgrade(&wanted) })?;
     written.map_err(|error| StorageError::caused_by("cannot store the state", error).into())
 }
 

@@ -38,8 +38,9 @@ impl Checkpoints {
         now: Time,
     ) {
         if self.erasing.current.is_none() {
-            let wanted =
-                machine.erasure().filter(|erasure| Some(*erasure) != machine.disk_status().erased_through);
+            let wanted = machine
+                .erasure()
+                .filter(|erasure| Some(*erasure) != machine.disk_status().erased_through);
             let Some(erasure) = wanted else { return };
             core.forget_replies(machine.erased_replies());
             self.erasing.current = Some((erasure, Stage::Saving(core.last_applied())));

@@ -172,7 +172,13 @@ impl Checkpoints {
     }
 
     /// Notices a new durable snapshot, and new records.
-    fn follow(&mut self, core: &Replica, records: Option<&Arc<Records>>, now: Time, large_bytes: u64) {
+    fn follow(
+        &mut self,
+        core: &Replica,
+        records: Option<&Arc<Records>>,
+        now: Time,
+        large_bytes: u64,
+    ) {
         let snapshot = core.durable_snapshot();
         let is_replaced = records.map(Arc::as_ptr) != self.records.as_ref().map(Arc::as_ptr);
         let newer = snapshot.filter(|snapshot| snapshot.op() != self.seen);
@@ -184,13 +190,16 @@ impl Checkpoints {
             self.flushed = OpNumber(0);
         }
         if let Some(snapshot) = newer {
-            let is_large = checkpoint_of(snapshot).is_none() && snapshot.state().len() >= large_bytes;
+            let is_large =
+                checkpoint_of(snapshot).is_none() && snapshot.state().len() >= large_bytes;
             self.until_retired = if is_large { 2 } else { self.until_retired.saturating_sub(1) };
             (self.seen, self.flush.due) = (snapshot.op(), Some(now));
         }
         if is_replaced || newer.is_some() {
-            let names = records.into_iter().chain(snapshot.and_then(checkpoint_of).map(|it| it.records()));
-            *self.needed.lock().unwrap_or_else(PoisonError::into_inner) = names.map(|it| it.name()).collect();
+            let names =
+                records.into_iter().chain(snapshot.and_then(checkpoint_of).map(|it| it.records()));
+            *self.needed.lock().unwrap_or_else(PoisonError::into_inner) =
+                names.map(|it| it.name()).collect();
         }
     }
 
@@ -251,7 +260,8 @@ impl Checkpoints {
         if let Some(bytes) = engine_bytes.filter(|_| is_settled) {
             self.rewriting.consider(records, bytes, machine.disk_status());
         }
-        let bytes = (config.actor_memory_bytes / REWRITE_SHARE).clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX);
+        let bytes =
+            (config.actor_memory_bytes / REWRITE_SHARE).clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX);
         self.rewriting.start_job(records, bytes, machine.disk_status(), core, now);
     }
 
@@ -273,7 +283,8 @@ impl Checkpoints {
                 checkpoint.iter().for_each(Checkpoint::publish);
                 let needed = needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 engine_set.remove_others(&needed);
-                checkpoint.map_or(Ok(OpNumber(0)), |checkpoint| checkpoint.records().flush().map(|()| op))
+                checkpoint
+                    .map_or(Ok(OpNumber(0)), |checkpoint| checkpoint.records().flush().map(|()| op))
             });
         }
         if self.compaction.is_due(now) {

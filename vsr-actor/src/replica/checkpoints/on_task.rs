@@ -25,7 +25,8 @@ impl ReplicaTask {
         let previous = self.core.durable_snapshot().and_then(checkpoint_of).cloned();
         Some(Box::new(move || {
             previous.iter().for_each(Checkpoint::publish);
-            let checkpoint = plan().map_err(|error| BlobError::new(ErrorChain(&*error).to_string()))?;
+            let checkpoint =
+                plan().map_err(|error| BlobError::new(ErrorChain(&*error).to_string()))?;
             let whole = checkpoint.full_snapshot();
             Ok((Frozen::new(move |to| checkpoint.write(to)), Some(whole)))
         }))
@@ -69,7 +70,9 @@ impl ReplicaTask {
         checkpoints.start_jobs(core, time);
 
         let unsaved = machine.unsaved();
-        if unsaved.newest >= bytes_max || checkpoints.until_retired > 0 && machine.records().is_some() {
+        if unsaved.newest >= bytes_max
+            || checkpoints.until_retired > 0 && machine.records().is_some()
+        {
             core.request_snapshot();
         }
         let is_held = unsaved.layers >= LAYERS_MAX

@@ -28,9 +28,15 @@ pub(in crate::replica) async fn open(
         (records_config.clone(), membership.is_some_and(|it| it.members.len() > 1));
     let mut job = Job::start(move || {
         let open = || {
-            let checkpoint =
-                Checkpoint::open(&records_config, &mut StateReader::new(snapshot.state()), has_peers)?;
-            Ok((Snapshot::clone(&snapshot).with_whole_state(checkpoint.full_snapshot()), checkpoint))
+            let checkpoint = Checkpoint::open(
+                &records_config,
+                &mut StateReader::new(snapshot.state()),
+                has_peers,
+            )?;
+            Ok((
+                Snapshot::clone(&snapshot).with_whole_state(checkpoint.full_snapshot()),
+                checkpoint,
+            ))
         };
         if is_checkpoint(snapshot.state())? {
             return open().map(Some);
@@ -47,16 +53,23 @@ pub(in crate::replica) async fn open(
             Ok(Some(checkpoint))
         }
         Err(error @ EngineError::Damaged { .. }) if has_peers => {
-            persisted.note(format!("{error}. The replica will fetch the actors from the other replicas"));
-            *restored =
-                Restored { record: restored.record.take(), log: LogState::Lost, ..Restored::default() };
+            persisted.note(format!(
+                "{error}. The replica will fetch the actors from the other replicas"
+            ));
+            *restored = Restored {
+                record: restored.record.take(),
+                log: LogState::Lost,
+                ..Restored::default()
+            };
             Ok(None)
         }
         Err(error @ EngineError::Damaged { .. }) => Err(StorageError::new(format!(
             "{error}. This group has no other voter: restore it from a backup"
         ))
         .for_a_person()),
-        Err(error @ EngineError::Unreadable(_)) => Err(StorageError::new(error.to_string()).for_a_person()),
+        Err(error @ EngineError::Unreadable(_)) => {
+            Err(StorageError::new(error.to_string()).for_a_person())
+        }
         Err(error) => Err(StorageError::caused_by("cannot open the actors on disk", error)),
     }
 }

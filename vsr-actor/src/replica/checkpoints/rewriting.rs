@@ -113,7 +113,10 @@ impl Rewriting {
         core: &Replica,
         now: Now,
     ) {
-        if self.is_idle() || self.job.is_running() || self.job.due.is_some_and(|due| due > now.monotonic) {
+        if self.is_idle()
+            || self.job.is_running()
+            || self.job.due.is_some_and(|due| due > now.monotonic)
+        {
             return;
         }
 
@@ -130,7 +133,9 @@ impl Rewriting {
             bytes,
             // The rewrite itself must not take the volume below its reserve.
             is_short_of_space: status.free_bytes / 2 < status.reserve_bytes,
-            ends_scans: self.awaits_scans.is_some_and(|since| since.after(patience) <= now.monotonic),
+            ends_scans: self
+                .awaits_scans
+                .is_some_and(|since| since.after(patience) <= now.monotonic),
         };
 
         let records = records.clone();
@@ -155,12 +160,17 @@ mod tests {
     fn it_is_always_the_turn_of_exactly_one_replica() {
         for replicas in 1..=5 {
             for unix in (0..100).map(|step| step * 333_333_333) {
-                let waits: Vec<_> = (0..replicas).map(|rank| until_turn(rank, replicas, unix)).collect();
+                let waits: Vec<_> =
+                    (0..replicas).map(|rank| until_turn(rank, replicas, unix)).collect();
                 assert_eq!(waits.iter().filter(|wait| wait.is_none()).count(), 1);
 
                 for (rank, wait) in (0..).zip(waits) {
                     assert_eq!(
-                        until_turn(rank, replicas, unix + wait.unwrap_or_default().as_nanos() as u64),
+                        until_turn(
+                            rank,
+                            replicas,
+                            unix + wait.unwrap_or_default().as_nanos() as u64
+                        ),
                         None
                     );
                 }

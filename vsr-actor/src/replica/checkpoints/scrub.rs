@@ -67,7 +67,8 @@ impl Scrub {
                         records.note_unreadable(error);
                     }
                 }
-                self.job.due = Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
+                self.job.due =
+                    Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
             }
             None => {}
         }
@@ -109,8 +110,10 @@ mod tests {
         );
         let mut scrub = Scrub::new(true);
         for _ in 0..5 {
-            let error =
-                EngineError::Io { directory: "memory".into(), source: io::Error::other("bad sector") };
+            let error = EngineError::Io {
+                directory: "memory".into(),
+                source: io::Error::other("bad sector"),
+            };
             scrub.scan = Some(Box::new(iter::once(Err(Arc::new(error)))));
             let now = scrub.job.due.unwrap();
             scrub.advance(&records, now);

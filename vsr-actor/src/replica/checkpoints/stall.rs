@@ -29,13 +29,16 @@ impl Stall {
     }
 
     pub(super) fn note_commit(&mut self, error: Option<EngineError>) {
-        let error =
-            error.map(|error| StorageError::caused_by("cannot commit a checkpoint of the actors", error));
+        let error = error.map(|error| {
+            StorageError::caused_by("cannot commit a checkpoint of the actors", error)
+        });
         match (&self.commit, &error) {
             (None, Some(error)) => {
                 tracing::error!(target: "vsr::actors", error = %ErrorChain(error), "writes will wait for the disk");
             }
-            (Some(_), None) => tracing::info!(target: "vsr::actors", "checkpoints are written again"),
+            (Some(_), None) => {
+                tracing::info!(target: "vsr::actors", "checkpoints are written again")
+            }
             _ => {}
         }
         self.commit = error;
@@ -43,7 +46,8 @@ impl Stall {
 
     pub(super) fn watch_reads(&mut self, records: Option<&Arc<Records>>, now: Time) {
         self.probe.take();
-        let Some((records, error)) = records.and_then(|records| Some((records, records.stall()?))) else {
+        let Some((records, error)) = records.and_then(|records| Some((records, records.stall()?)))
+        else {
             if self.read.take().is_some() {
                 tracing::info!(target: "vsr::actors", "the actors on disk can be read again");
             }

@@ -24,7 +24,11 @@ pub(super) struct CrashReports {
 
 impl CrashReports {
     /// Keeps the guard's file beside `types_file`, until this is dropped.
-    pub(super) async fn open(guard: &Guard, types_file: Option<PathBuf>, machine: &'static str) -> Self {
+    pub(super) async fn open(
+        guard: &Guard,
+        types_file: Option<PathBuf>,
+        machine: &'static str,
+    ) -> Self {
         let reports = Self { culprits: guard.culprits.clone(), due: BTreeMap::new() };
         let Some(types_file) = types_file.filter(|_| !is_paused()) else { return reports };
 

@@ -18,8 +18,10 @@ impl ReplicaTask {
         }
 
         let now = self.clock.now().monotonic;
-        let is_view_change =
-            matches!(message.body, Body::StartViewChange | Body::DoViewChange(_) | Body::StartView(_));
+        let is_view_change = matches!(
+            message.body,
+            Body::StartViewChange | Body::DoViewChange(_) | Body::StartView(_)
+        );
         if !is_view_change && due.get(&to).is_some_and(|due| now < *due) {
             return Ok(());
         }

@@ -2,7 +2,8 @@
 
 use super::{Source, found};
 use crate::{
-    Config, FileLog, ReplicaError, StateMachine, StorageError, replica::machine::Machine, storage::failed_at,
+    Config, FileLog, ReplicaError, StateMachine, StorageError, replica::machine::Machine,
+    storage::failed_at,
 };
 use std::{fs, ops::ControlFlow, path::Path};
 use vsr_core::{ClusterId, Record, ReplicaId};
@@ -145,8 +146,12 @@ impl FileLog {
     ) -> Result<Record, ReplicaError> {
         let mut core = config.core(replica, Vec::new(), 0);
         (core.version, core.can_log_results) = (M::VERSION, M::RESULT_HOOKS.is_some());
-        self.create_group(|_| Ok((Source::empty(&core), config.cluster)), replica, Machine::new(machine))
-            .await
+        self.create_group(
+            |_| Ok((Source::empty(&core), config.cluster)),
+            replica,
+            Machine::new(machine),
+        )
+        .await
     }
 
     /// Creates a group in a directory that holds no replica. `read` gets a directory for temporary files.

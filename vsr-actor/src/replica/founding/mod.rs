@@ -15,7 +15,8 @@ use crate::{
 use std::{future::pending, path::Path, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use vsr_core::{
-    ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored, StartError,
+    ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored,
+    StartError,
 };
 use vsr_disk::EngineSet;
 
@@ -39,7 +40,11 @@ struct Source {
 }
 
 impl Source {
-    fn new(restored: Restored, description: Description, from: &Path) -> Result<Self, RemainsError> {
+    fn new(
+        restored: Restored,
+        description: Description,
+        from: &Path,
+    ) -> Result<Self, RemainsError> {
         Ok(Self {
             entries: restored.entries.clone(),
             remains: Remains::new(restored)?,
@@ -60,7 +65,10 @@ impl Source {
 }
 
 /// Refuses a state machine whose `VERSION` is below the active version of the data (rule R14).
-pub(crate) fn check_version(own: &MachineType, membership: Option<&Membership>) -> Result<(), ReplicaError> {
+pub(crate) fn check_version(
+    own: &MachineType,
+    membership: Option<&Membership>,
+) -> Result<(), ReplicaError> {
     let (version, known) = (membership.map_or(0, |it| it.version), own.version);
     if version > known {
         return Err(StartError::OldBuild { version, known }.into());
@@ -85,7 +93,8 @@ async fn found(
     let mut config = Config::new(replica, Vec::new());
     (config.cluster, config.group) = (cluster, remains.record().group);
     config.identity_seed = Some(entropy());
-    let (stage, types_file, scratch) = (storage.stage(), storage.types_file(), storage.engine_set());
+    let (stage, types_file, scratch) =
+        (storage.stage(), storage.types_file(), storage.engine_set());
     let mut job = Job::start(move || {
         let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
         let version = remains.record().membership.as_ref().map(|it| it.version);
@@ -124,8 +133,11 @@ async fn found(
         return pending().await;
     };
     let write = write?;
-    let record =
-        write.record.as_deref().cloned().ok_or_else(|| StorageError::new("a group needs a record"))?;
+    let record = write
+        .record
+        .as_deref()
+        .cloned()
+        .ok_or_else(|| StorageError::new("a group needs a record"))?;
     // The old primary may serve reads until its lease expires.
     let lease = record.membership.as_ref().map_or(0, |members| members.limits.lease_ms);
     sleep(Duration::from_millis(lease.into())).await;

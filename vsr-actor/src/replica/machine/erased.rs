@@ -221,7 +221,8 @@ impl<M: StateMachine> Erased<M> {
         commit: &Commit,
     ) -> Result<Option<M::Reply>, String> {
         let (Self { machine, ahead, .. }, run, index) = (self, entry.run(), range.start);
-        let decoded = if const { M::PREFETCH > 1 } { next_ahead(machine, entry, range, ahead) } else { None };
+        let decoded =
+            if const { M::PREFETCH > 1 } { next_ahead(machine, entry, range, ahead) } else { None };
         if commit.request.is_none() {
             machine.handle_tick(commit);
             return Ok(None);
@@ -243,8 +244,10 @@ impl<M: StateMachine> Erased<M> {
         commit: &Commit,
         applied: &mut Applied,
     ) -> Result<Option<M::Reply>, String> {
-        let (hooks, result) = (M::RESULT_HOOKS.expect(NO_RESULTS), |index| &run.body()[run.part(index)]);
-        if (index - range.start).is_multiple_of(results::PREFETCH_RESULTS) && range.end - index > 1 {
+        let (hooks, result) =
+            (M::RESULT_HOOKS.expect(NO_RESULTS), |index| &run.body()[run.part(index)]);
+        if (index - range.start).is_multiple_of(results::PREFETCH_RESULTS) && range.end - index > 1
+        {
             (hooks.prefetch)(&self.machine, &mut (index..range.end).map(result));
         }
         let outcome = (hooks.apply)(&mut self.machine, commit, result(index))?;

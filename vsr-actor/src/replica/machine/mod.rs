@@ -126,8 +126,10 @@ impl Machine {
         if let Some(digest) = &mut self.unordered_replies {
             digest.add(entry.op(start), &applied.bytes, &applied.ends);
         }
-        done.and_then(|done| done)
-            .map_err(|reason| ReplicaError::Poisoned { op: entry.op(start + applied.ends.len()), reason })
+        done.and_then(|done| done).map_err(|reason| ReplicaError::Poisoned {
+            op: entry.op(start + applied.ends.len()),
+            reason,
+        })
     }
 
     /// Sets the active version. A state machine with results also needs it for reads.
@@ -175,7 +177,8 @@ impl Machine {
     }
 
     pub(crate) fn check_names(&self, frozen: &Frozen) {
-        if frozen.stored_type.is_some() && self.of_type.named_since.is_some_and(|since| self.version >= since)
+        if frozen.stored_type.is_some()
+            && self.of_type.named_since.is_some_and(|since| self.version >= since)
         {
             self.types.warn(format!(
                 "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
@@ -209,7 +212,8 @@ pub(crate) fn restore(
     mut reader: StateReader<'_>,
 ) -> Result<(), ReplicaError> {
     types.check_state(reader.state)?;
-    let (restored, read) = StoredType::restored_in(|| called("restore", || machine.restore(&mut reader)));
+    let (restored, read) =
+        StoredType::restored_in(|| called("restore", || machine.restore(&mut reader)));
     let (restored, consumed) = (restored?, reader.consumed());
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");

@@ -34,8 +34,10 @@ impl Replies {
     fn named_schema<M: StateMachine>() -> u32 {
         let layout = M::Reply::operation_type().map(|reply| reply.layout());
         // A change in a part that has no layout cannot be seen, so the version stands in for it.
-        let version = if layout.as_ref().is_some_and(|layout| !layout.is_exact()) { M::VERSION } else { 0 };
-        let encoded = rmp_serde::to_vec(&(layout, M::Reply::named_schema(), version)).unwrap_or_default();
+        let version =
+            if layout.as_ref().is_some_and(|layout| !layout.is_exact()) { M::VERSION } else { 0 };
+        let encoded =
+            rmp_serde::to_vec(&(layout, M::Reply::named_schema(), version)).unwrap_or_default();
         checksum(&encoded) as u32
     }
 
@@ -45,7 +47,8 @@ impl Replies {
         let starts = [0].iter().chain(ends);
         let add = |digest, (start, end): (&usize, &usize)| {
             let reply = &bytes[*start..][..(end - start).min(compared_bytes)];
-            mix(digest ^ if self.ignores_order { unordered_checksum(reply) } else { checksum(reply) })
+            mix(digest
+                ^ if self.ignores_order { unordered_checksum(reply) } else { checksum(reply) })
         };
         self.digest = self.digest.map(|digest| starts.zip(ends).fold(digest, add));
     }

@@ -77,9 +77,16 @@ impl<M: StateMachine> Handle<M> {
                 return Ok(members.now);
             }
             // In a later epoch the change may have been made and then undone.
-            Err(if members.now.epoch == epoch { ChangeError::Dropped } else { ChangeError::Unknown })
+            Err(if members.now.epoch == epoch {
+                ChangeError::Dropped
+            } else {
+                ChangeError::Unknown
+            })
         };
-        self.timers().timeout(timeout * PATIENCE_TIMEOUTS, arrived).await.unwrap_or(Err(ChangeError::Unknown))
+        self.timers()
+            .timeout(timeout * PATIENCE_TIMEOUTS, arrived)
+            .await
+            .unwrap_or(Err(ChangeError::Unknown))
     }
 
     /// Proposes a change, and retries refusals that may be temporary, such as a member that has not answered
@@ -91,7 +98,9 @@ impl<M: StateMachine> Handle<M> {
             let (tell, told) = oneshot::channel();
             self.tell(Control::Members(MembersCommand::Change(change.clone(), tell))).await;
             // A stopped replica knows no primary.
-            let Ok(answer) = told.await else { return Err(ChangeError::NotPrimary { primary: None }) };
+            let Ok(answer) = told.await else {
+                return Err(ChangeError::NotPrimary { primary: None });
+            };
             let may_pass = matches!(
                 answer,
                 Err(ChangeError::OldVersion { .. }

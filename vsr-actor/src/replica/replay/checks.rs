@@ -42,12 +42,14 @@ impl ReplicaTask {
     /// Runs the checks of a start.
     pub(crate) async fn check_replay(&mut self) -> Result<(), ReplicaError> {
         // A log that is lost or was rolled back is not replayed.
-        let is_kept = |(snapshot, _): &(Arc<Snapshot>, u32)| self.core.hash_at(snapshot.op()).is_some();
+        let is_kept =
+            |(snapshot, _): &(Arc<Snapshot>, u32)| self.core.hash_at(snapshot.op()).is_some();
         if let Some((snapshot, version)) = self.replay.newer_snapshot.clone().filter(is_kept) {
             self.replay_through(snapshot.op()).await?;
             check_fields(&self.user.machine, &snapshot, version)?;
         }
-        let expected = self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
+        let expected =
+            self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
         if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
             self.replay_through(mark.op).await?;
             if !self.agrees_with(&mark)? {
@@ -69,12 +71,14 @@ impl ReplicaTask {
         let is_random = (machine.of_type.reply_order)() == ReplyOrder::Random;
 
         let warning = match (replayed.agree(mark.digests), &machine.unordered_replies) {
-            (Some(false), Some(replies)) if only_replies_differ => match replies.agree(&mark.unordered) {
-                // A changed program may have swapped two values.
-                Some(true) if is_random || mark.program == self.replay.program => OTHER_ORDER,
-                None if is_random => OTHER_BYTES,
-                _ => return Ok(false),
-            },
+            (Some(false), Some(replies)) if only_replies_differ => {
+                match replies.agree(&mark.unordered) {
+                    // A changed program may have swapped two values.
+                    Some(true) if is_random || mark.program == self.replay.program => OTHER_ORDER,
+                    None if is_random => OTHER_BYTES,
+                    _ => return Ok(false),
+                }
+            }
             (Some(agrees), _) => return Ok(agrees),
             (None, _) => OTHER_TYPE,
         };
@@ -105,8 +109,12 @@ impl ReplicaTask {
         self.replay.next_at = now.after(NOTE_INTERVAL);
         match self.replay.writing.as_mut().map(Job::take) {
             Some(None) => return Ok(()),
-            Some(Some(Some(Err(error)))) if !std::mem::replace(&mut self.replay.has_warned, true) => {
-                self.writes.persisted.note(format!("cannot note the digests for the next start: {error}"));
+            Some(Some(Some(Err(error))))
+                if !std::mem::replace(&mut self.replay.has_warned, true) =>
+            {
+                self.writes
+                    .persisted
+                    .note(format!("cannot note the digests for the next start: {error}"));
             }
             _ => {}
         }
@@ -125,8 +133,13 @@ impl ReplicaTask {
         };
         let op = noted_op(&self.core);
         let digests = self.user.machine.digests(self.core.reply_digest())?;
-        let unordered =
-            self.user.machine.unordered_replies.as_ref().map(UnorderedReplies::digests).unwrap_or_default();
+        let unordered = self
+            .user
+            .machine
+            .unordered_replies
+            .as_ref()
+            .map(UnorderedReplies::digests)
+            .unwrap_or_default();
         let mark = Mark {
             op,
             hash: self.core.hash_at(op).unwrap_or_default(),
@@ -139,7 +152,8 @@ impl ReplicaTask {
         // At the switch, the earlier note must stay until a snapshot covers the requests.
         if op > OpNumber(0) || !self.core.logs_results() {
             let directory = self.replay.directory.clone();
-            let write = move || directory.map_or(Ok(()), |it| it.check()).and_then(|()| mark.write(&file));
+            let write =
+                move || directory.map_or(Ok(()), |it| it.check()).and_then(|()| mark.write(&file));
             self.replay.writing = Some(Job::start(write));
         }
         Ok(())
@@ -163,7 +177,10 @@ impl ReplicaTask {
 /// has just restored it, so that field has its default now.
 fn check_fields(machine: &Machine, snapshot: &Snapshot, version: u32) -> Result<(), ReplicaError> {
     let read = |bytes| {
-        snapshot.state().read(0, bytes).map_err(|it| StorageError::caused_by("cannot read a snapshot", it))
+        snapshot
+            .state()
+            .read(0, bytes)
+            .map_err(|it| StorageError::caused_by("cannot read a snapshot", it))
     };
     if !is_named(&read(MARK_BYTES)?) {
         return Ok(());

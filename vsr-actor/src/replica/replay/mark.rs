@@ -63,13 +63,16 @@ impl Mark {
     pub(crate) fn read(file: &Path) -> Result<Option<Self>, StorageError> {
         let bytes = match fs::read(file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            read => read
-                .map_err(|error| StorageError::caused_by(format!("cannot read {}", file.display()), error))?,
+            read => read.map_err(|error| {
+                StorageError::caused_by(format!("cannot read {}", file.display()), error)
+            })?,
         };
-        let whole =
-            bytes.split_last_chunk().filter(|(bytes, sum)| checksum(bytes) == u64::from_le_bytes(**sum));
+        let whole = bytes
+            .split_last_chunk()
+            .filter(|(bytes, sum)| checksum(bytes) == u64::from_le_bytes(**sum));
         let encoded = whole.and_then(|(bytes, _)| bytes.strip_prefix(MAGIC));
-        let decode = |bytes| bincode::serde::decode_from_slice(bytes, bincode::config::standard()).ok();
+        let decode =
+            |bytes| bincode::serde::decode_from_slice(bytes, bincode::config::standard()).ok();
         Ok(encoded.and_then(decode).map(|(mark, _)| mark))
     }
 

@@ -41,16 +41,26 @@ pub(super) struct Replay {
 
 impl Replay {
     /// Plans the checks of a start. The stored commit-number lags, so it is raised to the noted operation.
-    pub(super) fn new(own: &MachineType, file: PathBuf, mark: Option<Mark>, restored: &mut Restored) -> Self {
+    pub(super) fn new(
+        own: &MachineType,
+        file: PathBuf,
+        mark: Option<Mark>,
+        restored: &mut Restored,
+    ) -> Self {
         let base = restored.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
-        let expected = mark.and_then(|mark| in_log(mark, &restored.entries)).filter(|mark| mark.op > base);
+        let expected =
+            mark.and_then(|mark| in_log(mark, &restored.entries)).filter(|mark| mark.op > base);
         restored.commit = expected.map_or(restored.commit, |mark| mark.op.max(restored.commit));
         let before = mark.map_or((own.version, base), |mark| mark.binary);
         let is_rolled_back = before.0 > own.version && base > before.1 && own.has_serde_state;
         Self {
             file: Some(file),
             expected,
-            newer_snapshot: restored.snapshot.clone().filter(|_| is_rolled_back).map(|it| (it, before.0)),
+            newer_snapshot: restored
+                .snapshot
+                .clone()
+                .filter(|_| is_rolled_back)
+                .map(|it| (it, before.0)),
             binary: if before.0 == own.version { before } else { (own.version, base) },
             ..Self::default()
         }
@@ -101,7 +111,8 @@ fn noted_op(core: &Replica) -> OpNumber {
 
 /// Returns the mark if it is about these entries.
 pub(crate) fn in_log(mark: Mark, entries: &[Entry]) -> Option<Mark> {
-    let entry = entries.iter().rev().find(|entry| entry.last() == mark.op && entry.hash() == mark.hash)?;
+    let entry =
+        entries.iter().rev().find(|entry| entry.last() == mark.op && entry.hash() == mark.hash)?;
     // A reconfiguration changes no digest, and the protocol must commit it itself.
     Some(if entry.is_boundary() {
         Mark { op: OpNumber(mark.op.0 - 1), hash: entry.parent(), ..mark }

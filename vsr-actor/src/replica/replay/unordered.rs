@@ -11,7 +11,8 @@ use vsr_core::OpNumber;
 /// The note has room for this many digests.
 pub(super) const DIGESTS_MAX: usize = 3;
 
-static BYTE_HASHES: LazyLock<[u64; 256]> = LazyLock::new(|| std::array::from_fn(|byte| mix(byte as u64 + 1)));
+static BYTE_HASHES: LazyLock<[u64; 256]> =
+    LazyLock::new(|| std::array::from_fn(|byte| mix(byte as u64 + 1)));
 
 /// What decides the order of the parts of a reply.
 #[derive(Clone, Copy, PartialEq)]
@@ -92,7 +93,8 @@ impl UnorderedReplies {
     /// Returns whether an earlier run had the same replies, or `None` if it has noted no digest to compare with.
     pub(super) fn agree(&self, noted: &[Option<SinceSnapshot>]) -> Option<bool> {
         self.digests().iter().flatten().find_map(|own| {
-            let earlier = noted.iter().flatten().find(|earlier| earlier.snapshot == own.snapshot)?;
+            let earlier =
+                noted.iter().flatten().find(|earlier| earlier.snapshot == own.snapshot)?;
             Some(earlier == own)
         })
     }

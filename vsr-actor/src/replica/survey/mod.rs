@@ -103,7 +103,9 @@ impl Survey {
                 if is_clean { INTERVAL } else { rest(self.survey_began).max(RETRY) }
             }
             // The guard refuses a value that has timed out, and a new job reads the latest checkpoint.
-            Some(Err(Stopped::At(..)) | Ok(Err(ReadError::Outdated))) => rest(self.job_began).min(RETRY),
+            Some(Err(Stopped::At(..)) | Ok(Err(ReadError::Outdated))) => {
+                rest(self.job_began).min(RETRY)
+            }
             Some(Err(_) | Ok(Err(_))) => RETRY,
         };
         self.rests_until = Some(now.after(pause));

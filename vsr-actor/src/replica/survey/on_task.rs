@@ -17,14 +17,18 @@ impl ReplicaTask {
     /// whether it has.
     pub(in crate::replica) async fn check_sample(&mut self) -> Result<bool, ReplicaError> {
         let status = self.core.status();
-        let is_replayed = self.survey.sample_at.is_some_and(|end| end > OpNumber(0) && status.applied >= end);
+        let is_replayed =
+            self.survey.sample_at.is_some_and(|end| end > OpNumber(0) && status.applied >= end);
         if !is_replayed && status.unready.is_some() {
             return Ok(false);
         }
         self.survey.sample_at = None;
 
-        let is_newer = self.user.machine.of_type.version > status.version && status.applied > OpNumber(0);
-        let Some(machine) = self.user.machine.guarded().filter(|_| is_newer) else { return Ok(true) };
+        let is_newer =
+            self.user.machine.of_type.version > status.version && status.applied > OpNumber(0);
+        let Some(machine) = self.user.machine.guarded().filter(|_| is_newer) else {
+            return Ok(true);
+        };
         let sample = self.survey.guard.spawn(SURVEYS, machine.sample());
         // If the disk fails or the code hangs, the survey decides.
         let Ok(Ok(findings)) = sample.await else { return Ok(true) };
@@ -77,7 +81,8 @@ impl ReplicaTask {
         survey.take_outcome(machine, now, is_newer && survey.last.is_none());
 
         // A replica that has not caught up would miss what an older binary has written meanwhile.
-        let is_due = survey.running.is_none() && survey.rests_until.is_none() && !survey.owes_sample();
+        let is_due =
+            survey.running.is_none() && survey.rests_until.is_none() && !survey.owes_sample();
         if is_due && !is_migrating && core.status().unready.is_none() {
             // The handlers may be about to find a culprit, which need not crash here as well.
             if !is_newer && survey.guard.culprits.is_stepwise() {

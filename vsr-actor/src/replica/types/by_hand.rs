@@ -42,10 +42,15 @@ impl TypeCheck {
 
     /// Checks a state after `restore` has read it as one value of the type `read`, and before the state
     /// machine is used.
-    pub(crate) fn check_restored(&self, state: &State, read: StoredType) -> Result<(), StorageError> {
+    pub(crate) fn check_restored(
+        &self,
+        state: &State,
+        read: StoredType,
+    ) -> Result<(), StorageError> {
         {
             let checked = &mut *self.lock();
-            if !checked.is_by_hand || checked.state.stored.as_ref().is_some_and(Layout::is_dynamic) {
+            if !checked.is_by_hand || checked.state.stored.as_ref().is_some_and(Layout::is_dynamic)
+            {
                 return Ok(());
             }
             if checked.state.stored.is_none() {
@@ -62,6 +67,7 @@ impl Checked {
     /// Treats the state as a custom encoding from now on.
     pub(super) fn give_up_state(&mut self) {
         self.has_custom_state = true;
-        (self.state.own, self.state.stored, self.state.conflict) = (None, Some(Layout::dynamic()), None);
+        (self.state.own, self.state.stored, self.state.conflict) =
+            (None, Some(Layout::dynamic()), None);
     }
 }

@@ -11,7 +11,8 @@ use super::TypeCheck;
 use crate::{ReplicaError, StorageError, codec::Description, replica::machine::Machine};
 use std::collections::BTreeMap;
 use vsr_core::{
-    Body, ClusterId, DescriptionMessage, Effect, GroupId, Message, Nonce, Replica, ReplicaId, ViewNumber,
+    Body, ClusterId, DescriptionMessage, Effect, GroupId, Message, Nonce, Replica, ReplicaId,
+    ViewNumber,
 };
 
 /// How many messages an unverified replica holds back. The protocol repeats those that are dropped.
@@ -31,13 +32,25 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     pub(crate) fn new(group: (ClusterId, GroupId), is_verified: bool) -> Self {
-        Self { group, transfers: BTreeMap::new(), announced: None, is_verified, waiting: Vec::new() }
+        Self {
+            group,
+            transfers: BTreeMap::new(),
+            announced: None,
+            is_verified,
+            waiting: Vec::new(),
+        }
     }
 
     /// Returns the message to send in place of `message`, which may be a request for data.
-    pub(crate) fn outgoing(&mut self, to: ReplicaId, message: Message, types: &TypeCheck) -> Message {
+    pub(crate) fn outgoing(
+        &mut self,
+        to: ReplicaId,
+        message: Message,
+        types: &TypeCheck,
+    ) -> Message {
         let Some((transfer, request)) = message.description_request() else { return message };
-        let is_checked = matches!(self.transfers.get(&to), Some((known, None)) if *known == transfer);
+        let is_checked =
+            matches!(self.transfers.get(&to), Some((known, None)) if *known == transfer);
         if is_checked || types.description().is_empty() {
             return message;
         }
@@ -63,7 +76,11 @@ impl Exchange {
         }
         let message = core.description_message(description.encode().into());
         let members = core.membership().into_iter().flat_map(|it| it.everybody());
-        members.map(|it| it.id).filter(|id| *id != message.from).map(|to| (to, message.clone())).collect()
+        members
+            .map(|it| it.id)
+            .filter(|id| *id != message.from)
+            .map(|to| (to, message.clone()))
+            .collect()
     }
 
     /// Handles the messages about descriptions in `messages`, and leaves the others to the protocol.
@@ -150,9 +167,9 @@ impl Exchange {
 
 fn is_member(message: &Message, core: &Replica, founders: &[ReplicaId]) -> bool {
     match core.membership() {
-        Some(members) => {
-            members.everybody().any(|it| (it.id, it.incarnation) == (message.from, message.incarnation))
-        }
+        Some(members) => members
+            .everybody()
+            .any(|it| (it.id, it.incarnation) == (message.from, message.incarnation)),
         None => founders.contains(&message.from),
     }
 }

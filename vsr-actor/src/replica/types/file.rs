@@ -24,7 +24,8 @@ pub(super) struct TypesFile {
 impl TypeCheck {
     /// Keeps the description in `path` from now on. Blocks.
     pub(crate) fn keep_in(&self, path: PathBuf) -> Result<(), StorageError> {
-        let directory = Pinned::around(&path).map_err(|error| failed_at(&path.display(), "write", error))?;
+        let directory =
+            Pinned::around(&path).map_err(|error| failed_at(&path.display(), "write", error))?;
         let file = TypesFile { content: fs::read(&path).unwrap_or_default(), path, directory };
         *self.0.file.lock().unwrap_or_else(PoisonError::into_inner) = Some(file);
         self.lock().has_file = true;
@@ -38,7 +39,9 @@ impl TypeCheck {
         let Some(file) = file.as_mut().filter(|_| !description.is_empty()) else { return Ok(()) };
         let encoded = description.encode();
         if file.content != encoded {
-            file.directory.check().map_err(|error| failed_at(&file.path.display(), "write", error))?;
+            file.directory
+                .check()
+                .map_err(|error| failed_at(&file.path.display(), "write", error))?;
             types_file::write(&file.path, &encoded)?;
             file.content = encoded;
         }

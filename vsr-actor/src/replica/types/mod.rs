@@ -69,8 +69,12 @@ impl Tracked {
     /// fails to decode shows a change.
     fn needs_values(&self) -> Option<(StoredType, Layout, bool)> {
         let (own, layout) = self.own.as_ref()?;
-        let compared =
-            self.stored.as_ref().map(|stored| layout.compare(stored, self.name)).transpose().ok()?;
+        let compared = self
+            .stored
+            .as_ref()
+            .map(|stored| layout.compare(stored, self.name))
+            .transpose()
+            .ok()?;
         let is_in_doubt = compared.is_some_and(|it| it.has_unmatched || it.undescribed.is_some());
         (is_in_doubt || !layout.is_complete()).then(|| (*own, layout.clone(), is_in_doubt))
     }
@@ -83,7 +87,8 @@ impl Tracked {
             self.stored = Some(own.clone());
             return Some(self.name.to_owned());
         };
-        let compared = own.compare(stored, self.name).map_err(|why| self.conflict = Some(why)).ok()?;
+        let compared =
+            own.compare(stored, self.name).map_err(|why| self.conflict = Some(why)).ok()?;
         self.stored = Some(own.completed(stored, &compared));
         compared.undescribed
     }
@@ -161,8 +166,10 @@ impl TypeCheck {
         }
         let mut checked = self.lock();
         checked.state.reconcile();
-        let writes_unnamed = named_since.is_none_or(|since| version.is_some_and(|version| version < since));
-        let operation = checked.operation.conflict.as_ref().filter(|_| has_operations || writes_unnamed);
+        let writes_unnamed =
+            named_since.is_none_or(|since| version.is_some_and(|version| version < since));
+        let operation =
+            checked.operation.conflict.as_ref().filter(|_| has_operations || writes_unnamed);
         operation
             .or(checked.state.conflict.as_ref().filter(|_| writes_unnamed))
             .map_or(Ok(()), |why| Err(changed(why)))
@@ -180,14 +187,17 @@ impl TypeCheck {
         if let Some((own, mut layout, is_in_doubt)) = needed {
             let mut failure = None;
             for value in values {
-                failure = failure.or(own.record(&value?, &mut layout).err().filter(|_| is_in_doubt));
+                failure =
+                    failure.or(own.record(&value?, &mut layout).err().filter(|_| is_in_doubt));
             }
             let mut checked = self.lock();
             let tracked = which(&mut checked);
             tracked.own = Some((own, layout));
             let moved = tracked.own.as_ref().zip(tracked.stored.as_ref());
-            let moved = moved.and_then(|((_, own), stored)| own.compare(stored, tracked.name).err());
-            let failure = failure.map(|why| format!("a stored `{}` cannot be decoded ({why})", tracked.name));
+            let moved =
+                moved.and_then(|((_, own), stored)| own.compare(stored, tracked.name).err());
+            let failure =
+                failure.map(|why| format!("a stored `{}` cannot be decoded ({why})", tracked.name));
             tracked.conflict = tracked.conflict.take().or(moved).or(failure);
         }
         Ok(which(&mut self.lock()).reconcile())
@@ -200,7 +210,11 @@ impl TypeCheck {
     }
 
     /// Checks operations before they are applied. Returns whether the description has grown.
-    pub(crate) fn check_operations(&self, entry: &Entry, range: Range<usize>) -> Result<bool, StorageError> {
+    pub(crate) fn check_operations(
+        &self,
+        entry: &Entry,
+        range: Range<usize>,
+    ) -> Result<bool, StorageError> {
         let mut guard = self.lock();
         let checked = &mut *guard;
         let (may_be_named, mut has_grown) = (checked.named_since.is_some(), false);
@@ -325,7 +339,8 @@ impl TypeCheck {
         written: Option<StoredType>,
     ) -> Result<Vec<u8>, StorageError> {
         self.check_written(state, written)?;
-        let state = self.description().state.filter(|layout| written.is_some() && !layout.is_dynamic());
+        let state =
+            self.description().state.filter(|layout| written.is_some() && !layout.is_dynamic());
         Ok(state
             .map(|state| Description { operation: None, state: Some(state) }.encode())
             .unwrap_or_default())

@@ -34,8 +34,13 @@ pub(crate) fn write_alone(
     let name = name.ok_or_else(|| failed(io::ErrorKind::InvalidFilename.into()))?;
     let directory = to.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let files: Arc<dyn Files> = Arc::new(Directory(directory.into()));
-    let stage =
-        Counted { stage: FileStage::new(files), bytes: 0, progress, is_wanted, rested: Instant::now() };
+    let stage = Counted {
+        stage: FileStage::new(files),
+        bytes: 0,
+        progress,
+        is_wanted,
+        rested: Instant::now(),
+    };
     let (state, description) = write(Box::new(stage))?;
     let snapshot = part.with(state);
     let blob: &dyn Any = &**snapshot.state().blob();
@@ -63,7 +68,10 @@ impl BackupReader {
         state.blob().will_be_read();
         // The digests of the small parts are not used.
         let part = |bytes: Bytes| State::new(Arc::new(bytes), 0);
-        Self { parts: vec![part(snapshot.protocol().clone()), state, part(header.into())], offset: 0 }
+        Self {
+            parts: vec![part(snapshot.protocol().clone()), state, part(header.into())],
+            offset: 0,
+        }
     }
 
     /// Returns how many bytes are left.
@@ -80,7 +88,9 @@ impl BackupReader {
         while self.parts.pop_if(|part| part.len() == self.offset).is_some() {
             self.offset = 0;
         }
-        let (Some(part), began) = (self.parts.last(), Instant::now()) else { return Ok(Bytes::new()) };
+        let (Some(part), began) = (self.parts.last(), Instant::now()) else {
+            return Ok(Bytes::new());
+        };
         let chunk = part.read(self.offset, bytes_max).map_err(io::Error::other)?;
         self.offset += chunk.len() as u64;
         sleep(began.elapsed().min(REST_MAX));

@@ -61,7 +61,8 @@ pub(super) fn take_all(payload: Vec<u8>) -> Result<Vec<DecodedWrite>, DecodeErro
 }
 
 fn take(bytes: &mut Bytes) -> Result<DecodedWrite, DecodeError> {
-    let short = |missing: bytes::TryGetError| DecodeError::Short { missing: missing.requested as u64 };
+    let short =
+        |missing: bytes::TryGetError| DecodeError::Short { missing: missing.requested as u64 };
     let flags = bytes.try_get_u8().map_err(short)?;
     let record = if flags & RECORD != 0 {
         let length = bytes.try_get_u32_le().map_err(short)? as usize;
@@ -109,7 +110,8 @@ impl Contents {
                 self.record_sequence = header.sequence;
             }
             // Entries that end before the snapshot would leave a gap.
-            let ends_before = |snapshot| self.entries.back().is_some_and(|entry| entry.last() < snapshot);
+            let ends_before =
+                |snapshot| self.entries.back().is_some_and(|entry| entry.last() < snapshot);
             if write.snapshot.is_some_and(ends_before) {
                 self.entries.clear();
             }

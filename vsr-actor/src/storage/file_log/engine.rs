@@ -179,9 +179,11 @@ impl NextSegment {
         match mem::replace(self, Self::None) {
             Self::None => None,
             Self::Ready(segment) => Some(Ok(segment)),
-            Self::UnderWay(thread) => {
-                Some(thread.join().unwrap_or_else(|_| Err(io::Error::other("preparing a segment panicked"))))
-            }
+            Self::UnderWay(thread) => Some(
+                thread
+                    .join()
+                    .unwrap_or_else(|_| Err(io::Error::other("preparing a segment panicked"))),
+            ),
         }
     }
 }
@@ -208,7 +210,9 @@ impl Engine {
             return Err(Fault::Failed(StorageError::new(what)));
         };
         let identity = Identity::of(known);
-        if matches!(self.journal, Journal::None { lost: true }) && !batch.iter().any(|write| write.reset) {
+        if matches!(self.journal, Journal::None { lost: true })
+            && !batch.iter().any(|write| write.reset)
+        {
             // A replica without a log stores only its record.
             return record.map_or(Ok(()), |record| {
                 self.sequence += 1;
@@ -263,8 +267,9 @@ impl Engine {
                     && (holds || next.is_removed())
             });
             if !grows {
-                let what =
-                    format!("the record must not go back from {last:?} to {next:?}: please report this bug");
+                let what = format!(
+                    "the record must not go back from {last:?} to {next:?}: please report this bug"
+                );
                 return Err(Fault::Failed(StorageError::new(what)));
             }
             last = Some(next);
@@ -283,11 +288,14 @@ impl Engine {
         self.flush()?;
         let segment = self.next_segment(SECTOR as u64 + bytes as u64, identity)?;
         self.next_bytes = segment.bytes.saturating_mul(GROWTH);
-        let is_busy =
-            segment.bytes > self.options.small_segment_bytes || segment.bytes >= self.options.segment_bytes;
+        let is_busy = segment.bytes > self.options.small_segment_bytes
+            || segment.bytes >= self.options.segment_bytes;
         let (offset, flushed) = (SECTOR as u64, SECTOR as u64);
-        let mut tail = Tail { segment, offset, flushed, op: OpNumber(0), chain: 0, older: VecDeque::new() };
-        if let Journal::Open(before) = mem::replace(&mut self.journal, Journal::None { lost: false }) {
+        let mut tail =
+            Tail { segment, offset, flushed, op: OpNumber(0), chain: 0, older: VecDeque::new() };
+        if let Journal::Open(before) =
+            mem::replace(&mut self.journal, Journal::None { lost: false })
+        {
             tail.chain = before.chain;
             tail.older = before.older;
             tail.older.push_back((before.segment.number, before.op));
@@ -349,7 +357,13 @@ impl Engine {
         let bytes = self.next_bytes.min(self.options.segment_bytes);
         let bytes = bytes.next_multiple_of(SECTOR as u64).max(2 * SECTOR as u64);
         let is_sparse = self.mean_frame_bytes >= self.options.large_frame_bytes;
-        SegmentPlan { identity, number: self.next_number, bytes, is_sparse, retired: self.retired.clone() }
+        SegmentPlan {
+            identity,
+            number: self.next_number,
+            bytes,
+            is_sparse,
+            retired: self.retired.clone(),
+        }
     }
 
     /// Moves the obsolete segments to `retired`.
@@ -443,15 +457,19 @@ impl Engine {
         let mut remove = || -> io::Result<()> {
             if let (true, Journal::Open(tail)) = (self.stale, &self.journal) {
                 for name in self.files.list()? {
-                    let is_old =
-                        names::segment_number(&name).is_some_and(|number| number < tail.segment.number);
+                    let is_old = names::segment_number(&name)
+                        .is_some_and(|number| number < tail.segment.number);
                     if is_old || names::is_snapshot(&name) && !self.snapshots.holds(&name) {
                         ignore_not_found(self.files.remove(&name))?;
                     }
                 }
                 self.stale = false;
             }
-            if self.now.snapshot.op.0 > 0 { self.snapshots.retire(self.now.snapshot) } else { Ok(()) }
+            if self.now.snapshot.op.0 > 0 {
+                self.snapshots.retire(self.now.snapshot)
+            } else {
+                Ok(())
+            }
         };
         remove().map_err(|error| self.fault("remove old files from", "", error))
     }
@@ -489,7 +507,9 @@ impl Tail {
         let mut frames = vec![0; (self.offset - self.flushed) as usize];
         self.segment.file.read_at(self.flushed, &mut frames)?;
         if last_of(&frames) != Some(self.chain) {
-            return Err(io::Error::other("an earlier fsync failed, and its data cannot be read back"));
+            return Err(io::Error::other(
+                "an earlier fsync failed, and its data cannot be read back",
+            ));
         }
         self.segment.file.write_at(self.flushed, &frames)
     }

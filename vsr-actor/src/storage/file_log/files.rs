@@ -63,7 +63,8 @@ pub(super) fn failed(files: &dyn Files, what: &str, name: &str, error: io::Error
 /// Like [`failed`], for any path.
 pub(crate) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -> StorageError {
     use io::ErrorKind::{
-        IsADirectory, NotADirectory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull,
+        IsADirectory, NotADirectory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem,
+        StorageFull,
     };
     const EIO: i32 = 5;
     let advice = match error.kind() {
@@ -78,7 +79,8 @@ pub(crate) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -
         _ => "",
     };
     // Wrong permissions and file types persist until an operator fixes them.
-    let lasts = [IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem].contains(&error.kind());
+    let lasts =
+        [IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem].contains(&error.kind());
     let failed = StorageError::caused_by(format!("cannot {what} {path}{advice}"), error);
     if lasts { failed.for_a_person() } else { failed }
 }
@@ -86,7 +88,9 @@ pub(crate) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -
 /// Returns whether the error is a temporary shortage of space, descriptors or memory. Any other error may
 /// mean that data is lost.
 pub(super) fn is_lack(error: &io::Error) -> bool {
-    use io::ErrorKind::{Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock};
+    use io::ErrorKind::{
+        Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock,
+    };
     let kinds = [Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock];
     kinds.contains(&error.kind()) || lacks_descriptors(error)
 }
@@ -195,8 +199,10 @@ impl Files for Directory {
         use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
         // Direct I/O needs an aligned offset, length and buffer.
         const BLOCK: usize = 64 << 10;
-        let file =
-            fs::File::options().read(true).custom_flags(nix::libc::O_DIRECT).open(self.0.join(name))?;
+        let file = fs::File::options()
+            .read(true)
+            .custom_flags(nix::libc::O_DIRECT)
+            .open(self.0.join(name))?;
         let skipped = (offset % BLOCK as u64) as usize;
         let length = (skipped + bytes).next_multiple_of(BLOCK);
         let mut buffer = vec![0; length + BLOCK];
@@ -420,12 +426,16 @@ mod tests {
     #[test]
     fn the_error_for_too_many_open_files_names_the_limit() {
         let error = failed_at(&"data/lock", "open", io::Error::from_raw_os_error(24));
-        assert!(error.to_string().starts_with("cannot open data/lock (raise `ulimit -n`"), "{error}");
+        assert!(
+            error.to_string().starts_with("cannot open data/lock (raise `ulimit -n`"),
+            "{error}"
+        );
     }
 
     #[test]
     fn any_range_can_be_read_past_the_cache() {
-        let (files, name) = (Directory(std::env::temp_dir()), format!("vsr-direct-{}", std::process::id()));
+        let (files, name) =
+            (Directory(std::env::temp_dir()), format!("vsr-direct-{}", std::process::id()));
         let bytes: Vec<_> = (0..200 * SECTOR).map(|at| (at % 251) as u8).collect();
         fs::write(files.path(&name), &bytes).expect("there is room");
         for range in [0..SECTOR, 3 * SECTOR..130 * SECTOR, 199 * SECTOR..bytes.len()] {

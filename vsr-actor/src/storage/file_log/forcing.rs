@@ -37,12 +37,18 @@ impl FileLog {
             }
         }
         let (restored, description) = self.described(self.look()?)?;
-        Ok(ControlFlow::Continue((read(restored, description)?, Replacement::begin(&self.directory, lock)?)))
+        Ok(ControlFlow::Continue((
+            read(restored, description)?,
+            Replacement::begin(&self.directory, lock)?,
+        )))
     }
 
     pub(crate) fn begin_in_empty_directory(&self) -> Result<Replacement, StorageError> {
-        let (directory, shown) = (Arc::new(Directory(self.directory.clone())), self.directory.display());
-        directory.create_durably().map_err(|error| failed_at(&shown, "create the directory", error))?;
+        let (directory, shown) =
+            (Arc::new(Directory(self.directory.clone())), self.directory.display());
+        directory
+            .create_durably()
+            .map_err(|error| failed_at(&shown, "create the directory", error))?;
         let lock = lock::take(&self.directory)?;
         let in_use = || {
             let what = format!("{shown} is already in use: give the new group an empty directory");
@@ -57,7 +63,9 @@ impl FileLog {
         // Opening refuses a log whose record is missing, so only leftovers of a first start are removed
         // below.
         let opened = opening::open(directory.clone(), self.options());
-        if let Err(error) = opened.and_then(|it| it.restored.record.map_or(Ok(()), |_| Err(in_use()))) {
+        if let Err(error) =
+            opened.and_then(|it| it.restored.record.map_or(Ok(()), |_| Err(in_use())))
+        {
             if !was_interrupted {
                 replacement.abandon();
             }
@@ -68,12 +76,16 @@ impl FileLog {
     }
 
     /// Reads a backup, a snapshot file or a replica's directory. A pipe is copied into `scratch` first.
-    pub(crate) fn read_copy(from: &Path, scratch: &Path) -> Result<(Restored, Description), StorageError> {
+    pub(crate) fn read_copy(
+        from: &Path,
+        scratch: &Path,
+    ) -> Result<(Restored, Description), StorageError> {
         if from.is_dir() {
             let copy = Self::new(from);
             return copy.described(copy.inspect()?);
         }
-        Self::inspect_snapshot(from, scratch).map(|(copy, description)| (copy.into_restored(), description))
+        Self::inspect_snapshot(from, scratch)
+            .map(|(copy, description)| (copy.into_restored(), description))
     }
 
     /// Returns the records of actors that belong to a replica's directory, or to a snapshot file in one.
@@ -82,7 +94,10 @@ impl FileLog {
         super::engine_set_at(replacement::current_path(directory, ACTOR_RECORDS))
     }
 
-    fn described(&self, found: Option<Inspection>) -> Result<(Restored, Description), StorageError> {
+    fn described(
+        &self,
+        found: Option<Inspection>,
+    ) -> Result<(Restored, Description), StorageError> {
         let description = types_file::read(&replacement::current_path(&self.directory, TYPES))?;
         Ok((found.map(Inspection::into_restored).unwrap_or_default(), description))
     }

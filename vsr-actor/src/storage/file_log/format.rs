@@ -7,7 +7,9 @@
 use crate::StorageError;
 use bytes::{Buf, BufMut};
 use std::iter;
-use vsr_core::{ClusterId, EpochNumber, GroupId, Incarnation, OpNumber, Record, ReplicaId, checksum};
+use vsr_core::{
+    ClusterId, EpochNumber, GroupId, Incarnation, OpNumber, Record, ReplicaId, checksum,
+};
 
 /// The newest version that is read.
 pub(super) const VERSION: u32 = 4;
@@ -82,8 +84,13 @@ impl SectorHeader {
     }
 
     /// Like [`decode`](Self::decode), for a kind of file whose newest version is `newest`.
-    pub(super) fn decode_up_to(newest: u32, magic: [u8; 8], block: &[u8]) -> Result<&[u8], HeaderError> {
-        let (fields, mut sum) = block.split_at_checked(block.len() - 8).ok_or(HeaderError::Damaged)?;
+    pub(super) fn decode_up_to(
+        newest: u32,
+        magic: [u8; 8],
+        block: &[u8],
+    ) -> Result<&[u8], HeaderError> {
+        let (fields, mut sum) =
+            block.split_at_checked(block.len() - 8).ok_or(HeaderError::Damaged)?;
         if sum.get_u64_le() != checksum(fields) || fields[..8] != magic {
             return Err(HeaderError::Damaged);
         }
@@ -110,7 +117,8 @@ pub(super) struct Identity {
 
 impl Identity {
     pub(super) fn of(record: &Record) -> Self {
-        let epoch = record.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch);
+        let epoch =
+            record.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch);
         let Record { cluster, group, replica, incarnation, .. } = *record;
         let has_history = record.membership.as_ref().is_some_and(|it| it.history().is_some());
         Self { cluster, group, replica, incarnation, epoch, has_history }
@@ -246,7 +254,8 @@ impl FrameHeader {
         }
         fields.advance(4);
         let version = fields.get_u32_le();
-        let payload_bytes = u32::try_from(fields.get_u64_le()).ok().filter(|_| version == FRAME_VERSION)?;
+        let payload_bytes =
+            u32::try_from(fields.get_u64_le()).ok().filter(|_| version == FRAME_VERSION)?;
         let header = Self {
             payload_bytes,
             sequence: fields.get_u64_le(),
@@ -255,7 +264,10 @@ impl FrameHeader {
             payload_sum: fields.get_u64_le(),
             commit: OpNumber(fields.get_u64_le()),
             trim: OpNumber(fields.get_u64_le()),
-            snapshot: SnapshotName { op: OpNumber(fields.get_u64_le()), digest: fields.get_u128_le() },
+            snapshot: SnapshotName {
+                op: OpNumber(fields.get_u64_le()),
+                digest: fields.get_u128_le(),
+            },
         };
         Some((header, sum))
     }

@@ -12,7 +12,9 @@ use super::{
 };
 use crate::{StorageError, codec::Description};
 use std::{path::Path, sync::Arc};
-use vsr_core::{Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber};
+use vsr_core::{
+    Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber,
+};
 
 /// The contents of a stopped replica's directory, as returned by [`FileLog::inspect`].
 #[derive(Clone, Debug)]
@@ -37,7 +39,12 @@ impl Inspection {
     #[must_use]
     pub fn later_memberships(&self) -> Vec<Membership> {
         let epoch = self.record.membership.as_ref().map(|it| it.epoch);
-        self.restored.entries.iter().filter_map(Entry::decides).filter(|it| Some(it.epoch) > epoch).collect()
+        self.restored
+            .entries
+            .iter()
+            .filter_map(Entry::decides)
+            .filter(|it| Some(it.epoch) > epoch)
+            .collect()
     }
 
     pub(super) fn into_restored(self) -> Restored {
@@ -85,13 +92,17 @@ impl FileLog {
             commit: op,
             ..Restored::default()
         };
-        Ok((Inspection { record, op, commit: op, snapshot: op, damage: None, restored }, description))
+        Ok((
+            Inspection { record, op, commit: op, snapshot: op, damage: None, restored },
+            description,
+        ))
     }
 
     /// Like [`inspect`](Self::inspect), for a caller that holds the lock.
     pub(super) fn look(&self) -> Result<Option<Inspection>, StorageError> {
         let files: Arc<dyn Files> = Arc::new(replacement::current_files(&self.directory));
-        let names = files.list().map_err(|error| failed_at(&self.directory.display(), "read", error))?;
+        let names =
+            files.list().map_err(|error| failed_at(&self.directory.display(), "read", error))?;
         if !names.iter().any(|name| name == names::RECORD) {
             return Ok(None);
         }
@@ -104,7 +115,8 @@ impl FileLog {
             (log, damage) = scan::prefix(&*files, &names, 0)?;
         }
         let contents = &log.contents;
-        let record = contents.record.clone().filter(|_| contents.record_sequence > newest.slot.sequence);
+        let record =
+            contents.record.clone().filter(|_| contents.record_sequence > newest.slot.sequence);
         let mut snapshots = Snapshots::new(files.clone(), &names);
         let (mut ground, mut newest_snapshot) = (None, None);
         for name in snapshots.kept().to_vec().into_iter().rev() {
@@ -130,7 +142,8 @@ impl FileLog {
         let op = entries.last().map_or(at, |entry| entry.last().max(at));
         let record = record.unwrap_or(newest.slot.record);
         let commit = contents.commit.min(op).max(at);
-        let (boot, mount) = (marker::boot(), super::mount::identify(&self.directory).ok().flatten());
+        let (boot, mount) =
+            (marker::boot(), super::mount::identify(&self.directory).ok().flatten());
         let is_trusted =
             marker::is_trusted(&*files, &names, marker::Cache(boot.as_deref(), mount.as_deref()));
         let doubts = [
@@ -144,7 +157,8 @@ impl FileLog {
         // Any part of a log is better than none. A log without operations counts only if the group never had
         // any.
         let is_whole = damage.is_none() && record.start_op.0 == 0;
-        let log = if op.0 == 0 && record.formed && !is_whole { LogState::Lost } else { LogState::Intact };
+        let log =
+            if op.0 == 0 && record.formed && !is_whole { LogState::Lost } else { LogState::Intact };
         let restored = Restored { record: Some(record.clone()), snapshot, entries, commit, log };
         Ok(Some(Inspection { record, op, commit, snapshot: at, damage, restored }))
     }

@@ -38,7 +38,9 @@ pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
 pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
     let path = directory.join(NAME);
     match File::open(&path) {
-        Ok(file) => wait(&|| file.try_lock_shared(), directory, "stop it first").map(|()| Some(Lock(file))),
+        Ok(file) => {
+            wait(&|| file.try_lock_shared(), directory, "stop it first").map(|()| Some(Lock(file)))
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed_at(&path.display(), "open", error)),
     }
@@ -62,8 +64,10 @@ fn wait(
             Ok(()) => return Ok(()),
             Err(TryLockError::WouldBlock) if Instant::now() < until => thread::sleep(PAUSE),
             Err(TryLockError::WouldBlock) => {
-                let what =
-                    format!("{} is in use by another replica or process: {advice}", directory.display());
+                let what = format!(
+                    "{} is in use by another replica or process: {advice}",
+                    directory.display()
+                );
                 return Err(StorageError::new(what));
             }
             Err(TryLockError::Error(error)) => {

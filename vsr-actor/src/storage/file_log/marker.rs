@@ -20,14 +20,21 @@ impl Cache<'_> {
 }
 
 /// Returns whether the log is complete: all writes were fsynced, or the page cache still has them.
-pub(super) fn is_trusted(files: &dyn Files, names: &[String], cache: Cache<'_>) -> io::Result<bool> {
+pub(super) fn is_trusted(
+    files: &dyn Files,
+    names: &[String],
+    cache: Cache<'_>,
+) -> io::Result<bool> {
     if !names.iter().any(|name| name == UNFLUSHED) {
         return Ok(true);
     }
     let file = files.open(UNFLUSHED)?;
     let mut found = vec![0; file.len()?.min(256) as usize];
     file.read_at(0, &mut found)?;
-    Ok([cache.0, cache.text().as_deref()].into_iter().flatten().any(|text| text.as_bytes() == found))
+    Ok([cache.0, cache.text().as_deref()]
+        .into_iter()
+        .flatten()
+        .any(|text| text.as_bytes() == found))
 }
 
 /// Creates the marker. Only its name must be durable: after a crash, no contents can match the new cache.

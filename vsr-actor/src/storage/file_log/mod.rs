@@ -165,7 +165,9 @@ impl FileLog {
         match self.record()? {
             Some(record) if record.membership.is_some() => Ok(Some(record)),
             Some(_) => Ok(self.look()?.map(|found| found.record)),
-            None => opening::check_unused(&replacement::current_files(&self.directory)).map(|()| None),
+            None => {
+                opening::check_unused(&replacement::current_files(&self.directory)).map(|()| None)
+            }
         }
     }
 
@@ -237,14 +239,16 @@ impl LogStorage for FileLog {
         let (directory, options) = (self.directory.clone(), self.options());
         let opening = move || open(directory, options, persisted);
         let opened = tokio::task::spawn_blocking(opening).await;
-        let (open, restored) =
-            opened.map_err(|error| StorageError::caused_by("opening the log was interrupted", error))??;
+        let (open, restored) = opened
+            .map_err(|error| StorageError::caused_by("opening the log was interrupted", error))??;
         self.open = Some(open);
         Ok(restored)
     }
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let Some(open) = &mut self.open else { return Err(StorageError::new("the log is not open")) };
+        let Some(open) = &mut self.open else {
+            return Err(StorageError::new("the log is not open"));
+        };
         if let Some(hold) = &open.hold {
             hold.until(write.id);
         }
@@ -308,14 +312,17 @@ fn open(
     persisted: Persisted,
 ) -> Result<(Open, Restored), StorageError> {
     let failed = |what: &str, error| files::failed_at(&directory.display(), what, error);
-    Directory(directory.clone()).create_durably().map_err(|error| failed("create the directory", error))?;
+    Directory(directory.clone())
+        .create_durably()
+        .map_err(|error| failed("create the directory", error))?;
     let pinned = Pinned::new(directory.clone()).map_err(|error| failed("open", error))?;
     let lock = lock::take(&directory)?;
     replacement::recover(&directory)?;
     #[cfg(unix)]
     Directory(directory.clone()).hide_from_others();
     let files: Arc<dyn Files> = Arc::new(pinned);
-    let mount = mount::identify(&directory).map_err(|error| failed("identify the mount of", error))?;
+    let mount =
+        mount::identify(&directory).map_err(|error| failed("identify the mount of", error))?;
     let options = Options { mount, ..options };
     if options.durability != Durability::Sync && options.cache().text().is_none() {
         persisted.note(format!(
@@ -338,8 +345,11 @@ fn open(
         used_engine_set.inspect(|engine_set| engine_set.close());
         drop(lock);
     };
-    let writer =
-        Writer::start(&pool::POOL, Work::new(opened.engine, persisted.clone(), hold.clone()), release);
+    let writer = Writer::start(
+        &pool::POOL,
+        Work::new(opened.engine, persisted.clone(), hold.clone()),
+        release,
+    );
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
     Ok((Open { writer, hold, stages, erasures, engine_set, persisted }, opened.restored))
 }

@@ -30,7 +30,11 @@ fn find_line(directory: &Path) -> io::Result<String> {
     let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:")).ok_or_else(unknown)?.trim();
     let mounts = fs::read("/proc/self/mountinfo")?;
     let mounts = String::from_utf8_lossy(&mounts);
-    mounts.lines().find(|line| line.split(' ').next() == Some(id)).map(Into::into).ok_or_else(unknown)
+    mounts
+        .lines()
+        .find(|line| line.split(' ').next() == Some(id))
+        .map(Into::into)
+        .ok_or_else(unknown)
 }
 
 #[cfg(not(unix))]
@@ -104,7 +108,8 @@ mod tests {
         let sysfs = vsr_test_support::Directory::default();
         let create = |path: &str| fs::create_dir_all(sysfs.join(path)).expect("there is room");
         ["dev/block", "fs/btrfs/features"].into_iter().for_each(create);
-        std::os::unix::fs::symlink("../../devices/sdb1", sysfs.join("dev/block/8:17")).expect("it is new");
+        std::os::unix::fs::symlink("../../devices/sdb1", sysfs.join("dev/block/8:17"))
+            .expect("it is new");
         let volumes = [
             ("8:17", "ext4 /dev/sdb1", "fs/ext4/sdb1", ""),
             ("8:17", "xfs /dev/disk/by-id/data", "fs/xfs/sdb1", ""),

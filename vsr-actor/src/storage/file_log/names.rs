@@ -58,7 +58,9 @@ pub(super) fn spare(number: u64) -> String {
 /// Returns whether the file is an unfinished segment.
 pub(super) fn is_spare(name: &str) -> bool {
     name == ERASING
-        || name.strip_prefix(SPARE_PREFIX).is_some_and(|number| number.len() == 16 && is_hex(number))
+        || name
+            .strip_prefix(SPARE_PREFIX)
+            .is_some_and(|number| number.len() == 16 && is_hex(number))
 }
 
 pub(super) fn snapshot(snapshot: SnapshotName) -> String {
@@ -86,7 +88,8 @@ pub(super) fn stage_prefix(run: u64) -> String {
 /// Returns whether the file is a temporary one.
 pub(super) fn is_stage(name: &str) -> bool {
     // A server writes the backups that it hands out to `stage-backup-<n>`, so that a start removes them.
-    name.strip_prefix(STAGE_PREFIX).is_some_and(|rest| is_hex(rest.strip_prefix("backup-").unwrap_or(rest)))
+    name.strip_prefix(STAGE_PREFIX)
+        .is_some_and(|rest| is_hex(rest.strip_prefix("backup-").unwrap_or(rest)))
 }
 
 fn is_hex(text: &str) -> bool {

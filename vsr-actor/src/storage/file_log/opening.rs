@@ -59,15 +59,18 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
     let names = files.list().map_err(io("list"))?;
     let unfinished = |name: &&String| names::is_spare(name) || names::is_stage(name);
     for name in names.iter().filter(unfinished).filter(|name| **name != ERASING) {
-        ignore_not_found(files.remove(name)).map_err(|error| failed(&*files, "remove", name, error))?;
+        ignore_not_found(files.remove(name))
+            .map_err(|error| failed(&*files, "remove", name, error))?;
     }
     for number in names.iter().filter_map(|name| names::segment_number(name)) {
         check_counter(&files.path(&names::segment(number)), "a segment", number)?;
     }
     let reading = read(&files, &names, &options)?;
     let from = reading.slot().map_or(1, |slot| slot.log_from.max(1));
-    let next_number =
-        names.iter().filter_map(|name| names::segment_number(name)).fold(from, |next, it| next.max(it + 1));
+    let next_number = names
+        .iter()
+        .filter_map(|name| names::segment_number(name))
+        .fold(from, |next, it| next.max(it + 1));
     let mut opened = match reading.newest.is_some() || has_frames(&reading) {
         true => reading.take(files.clone(), options, next_number)?,
         false => reading.unused(files.clone(), options)?,
@@ -84,12 +87,17 @@ fn has_frames(reading: &Reading) -> bool {
     reading.log.as_ref().map_or(true, |log| log.sequence > 0)
 }
 
-fn read(files: &Arc<dyn Files>, names: &[String], options: &Options) -> Result<Reading, StorageError> {
+fn read(
+    files: &Arc<dyn Files>,
+    names: &[String],
+    options: &Options,
+) -> Result<Reading, StorageError> {
     let Found { record_file, newest, agree } = RecordFile::open(&**files, names)?;
     let slot = newest.as_ref().map(|newest| &newest.slot);
     let from = slot.map_or(0, |slot| slot.log_from);
     let trusted = marker::is_trusted(&**files, names, options.cache());
-    let trusted = trusted.map_err(|error| failed(&**files, "read the file `unflushed` in", "", error))?;
+    let trusted =
+        trusted.map_err(|error| failed(&**files, "read the file `unflushed` in", "", error))?;
     let log = match scan::scan(&**files, names, from)? {
         Scan::Suspect(what) => Err(what),
         // Without a record, no write was ever reported as complete.
@@ -130,7 +138,8 @@ impl Reading {
     }
 
     fn engine(self, files: Arc<dyn Files>, options: Options, next_number: u64) -> Engine {
-        let (log_from, sequence) = self.slot().map_or((0, 0), |slot| (slot.log_from, slot.sequence));
+        let (log_from, sequence) =
+            self.slot().map_or((0, 0), |slot| (slot.log_from, slot.sequence));
         Engine {
             files,
             next_bytes: options.first_segment_bytes,
@@ -174,14 +183,16 @@ impl Reading {
                 find_ground(&*files, log, &mut self.snapshots, &identity, &mut self.notes)?
             }
         };
-        let (mut notes, agree, newest) = (std::mem::take(&mut self.notes), self.agree, self.newest.clone());
+        let (mut notes, agree, newest) =
+            (std::mem::take(&mut self.notes), self.agree, self.newest.clone());
         let log = std::mem::replace(&mut self.log, Err(String::new()));
         let mut engine = self.engine(files, options, next_number);
         if let Some(newest) = &newest {
             let written = engine.record_file.write_again(&*engine.files, newest, agree);
             written.map_err(|error| failed(&*engine.files, "write", "record", error))?;
             if !agree {
-                notes.push("the two copies in the file `record` differed, and were repaired".into());
+                notes
+                    .push("the two copies in the file `record` differed, and were repaired".into());
             }
         }
         let mut restored = Restored { record: Some(record.clone()), ..Restored::default() };
@@ -189,7 +200,9 @@ impl Reading {
             (Ok(log), Ok(ground)) => {
                 (restored.snapshot, restored.entries) = (ground.snapshot, ground.entries);
                 restored.commit = log.contents.commit;
-                notes.extend(log.torn.map(|_| "discarded an incomplete write at the end of the log".into()));
+                notes.extend(
+                    log.torn.map(|_| "discarded an incomplete write at the end of the log".into()),
+                );
                 engine.continue_on(
                     *log,
                     restored.snapshot.as_ref().map(|snapshot| snapshots::name_of(snapshot)),
@@ -207,13 +220,19 @@ impl Reading {
         }
         let stored = newest.map(|newest| newest.slot).filter(|slot| slot.record == record);
         if stored.as_ref().is_none_or(|slot| slot.log_from != engine.log_from) {
-            let slot = Slot { sequence: engine.sequence, log_from: engine.log_from, record: record.clone() };
+            let slot = Slot {
+                sequence: engine.sequence,
+                log_from: engine.log_from,
+                record: record.clone(),
+            };
             // Excluding the removed segments of an intact log can wait for the next record. If one of them
             // reappears after a crash, the log is at worst lost.
             let can_wait = stored.is_some() && matches!(engine.journal, Journal::Open(_));
             match engine.record_file.write(&*engine.files, &slot) {
                 Err(error) if can_wait && is_lack(&error) => {}
-                written => written.map_err(|error| failed(&*engine.files, "write", "record", error))?,
+                written => {
+                    written.map_err(|error| failed(&*engine.files, "write", "record", error))?
+                }
             }
         }
         engine.record = Some(record);
@@ -224,7 +243,8 @@ impl Reading {
     /// precedes the file.
     fn record(&self, files: &dyn Files) -> Result<Record, StorageError> {
         let in_log = self.log.as_ref().ok().filter(|log| log.contents.record.is_some());
-        let in_log = in_log.map(|log| (log.contents.record_sequence, &log.contents.record, log.sequence));
+        let in_log =
+            in_log.map(|log| (log.contents.record_sequence, &log.contents.record, log.sequence));
         let found = match (self.slot(), in_log) {
             (Some(slot), Some((sequence, record, _))) if sequence > slot.sequence => record.clone(),
             (Some(slot), _) => Some(slot.record.clone()),
@@ -242,7 +262,8 @@ pub(super) fn check_unused(files: &dyn Files) -> Result<(), StorageError> {
     // A replica that is starting may have created the file since the caller looked.
     let has_record = names.iter().any(|name| name == names::RECORD);
     if has_record
-        || !names.iter().any(|name| names::is_snapshot(name)) && is_new(scan::scan(files, &names, 0)?)
+        || !names.iter().any(|name| names::is_snapshot(name))
+            && is_new(scan::scan(files, &names, 0)?)
     {
         Ok(())
     } else {
@@ -284,8 +305,9 @@ fn find_ground(
     notes: &mut Vec<String>,
 ) -> Result<Result<LogBase, String>, StorageError> {
     let contents = &log.contents;
-    let follow =
-        |pair: (&Entry, &Entry)| pair.1.first() == pair.0.last().next() && pair.1.parent() == pair.0.hash();
+    let follow = |pair: (&Entry, &Entry)| {
+        pair.1.first() == pair.0.last().next() && pair.1.parent() == pair.0.hash()
+    };
     if !contents.entries.iter().zip(contents.entries.iter().skip(1)).all(follow) {
         return Ok(Err("its entries are not consecutive".into()));
     }
@@ -296,7 +318,12 @@ fn find_ground(
     let mut found = snapshots.get(named, identity)?;
     if let Err(what) = &found {
         // In a frame's header, op 0 means that there is no snapshot.
-        let older = snapshots.kept().iter().rev().find(|kept| (1..named.op.0).contains(&kept.op.0)).copied();
+        let older = snapshots
+            .kept()
+            .iter()
+            .rev()
+            .find(|kept| (1..named.op.0).contains(&kept.op.0))
+            .copied();
         let Some(older) = older else { return Ok(Err(what.clone())) };
         notes.push(format!("{what}: using the previous snapshot and the log after it"));
         if snapshots.kept().contains(&named) {
@@ -310,7 +337,8 @@ fn find_ground(
         Ok(snapshot) => Arc::new(snapshot),
         Err(what) => return Ok(Err(what)),
     };
-    Ok(stand_on(log, Some(snapshot)).ok_or_else(|| "it does not continue from any readable snapshot".into()))
+    Ok(stand_on(log, Some(snapshot))
+        .ok_or_else(|| "it does not continue from any readable snapshot".into()))
 }
 
 /// Returns the entries that follow `snapshot`, or `None` if there is a gap.
@@ -322,24 +350,39 @@ pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<Log
         Some(next) => (next.first(), next.parent()) == (at.next(), hash),
         None => {
             at >= contents.snapshot.op
-                && contents.entries.back().is_none_or(|last| last.last() < at || last.hash() == hash)
+                && contents
+                    .entries
+                    .back()
+                    .is_none_or(|last| last.last() < at || last.hash() == hash)
         }
     };
     let unneeded = contents.trim.min(at);
-    let entries = contents.entries.iter().filter(|entry| entry.last() > unneeded).cloned().collect();
+    let entries =
+        contents.entries.iter().filter(|entry| entry.last() > unneeded).cloned().collect();
     meets.then_some(LogBase { snapshot, entries })
 }
 
 impl Engine {
     /// Continues at the end of an intact log.
-    fn continue_on(&mut self, log: Log, snapshot: Option<SnapshotName>) -> Result<(), StorageError> {
+    fn continue_on(
+        &mut self,
+        log: Log,
+        snapshot: Option<SnapshotName>,
+    ) -> Result<(), StorageError> {
         let open = |&Scanned { number, bytes, .. }| {
             let name = names::segment(number);
-            let file = self.files.open(&name).map_err(|error| failed(&*self.files, "open", &name, error))?;
+            let file = self
+                .files
+                .open(&name)
+                .map_err(|error| failed(&*self.files, "open", &name, error))?;
             Ok(Segment { number, bytes, file })
         };
-        let from_last =
-            log.segments.iter().skip(log.end.0).map(open).collect::<Result<Vec<_>, StorageError>>()?;
+        let from_last = log
+            .segments
+            .iter()
+            .skip(log.end.0)
+            .map(open)
+            .collect::<Result<Vec<_>, StorageError>>()?;
         self.write_again(&log, &from_last)?;
         let Log { segments, contents, sequence, chain, end: (last, offset), .. } = log;
         (self.sequence, self.flushed) = (sequence, sequence);
@@ -351,7 +394,8 @@ impl Engine {
         let mut from_last = from_last.into_iter();
         let tail = from_last.next().map(|segment| {
             // Each of these segments was fsynced before the next one was used.
-            let older = segments[..last].iter().map(|scanned| (scanned.number, scanned.op)).collect();
+            let older =
+                segments[..last].iter().map(|scanned| (scanned.number, scanned.op)).collect();
             Tail { segment, offset, flushed: offset, op: segments[last].op, chain, older }
         });
         if let Some(prepared) = from_last.next() {
@@ -365,12 +409,14 @@ impl Engine {
         }
         if let Some(tail) = tail {
             // The log may have been idle, however large its last segment is.
-            self.next_bytes = tail.segment.bytes.saturating_mul(GROWTH).min(self.options.small_segment_bytes);
+            self.next_bytes =
+                tail.segment.bytes.saturating_mul(GROWTH).min(self.options.small_segment_bytes);
             self.log_from = self.log_from.max(tail.first());
             self.journal = Journal::Open(tail);
             self.stale = false;
             // A snapshot that no frame names is unfinished: its name may not be durable.
-            let retired = self.snapshots.retire(self.now.snapshot).and_then(|()| self.remove_given_up());
+            let retired =
+                self.snapshots.retire(self.now.snapshot).and_then(|()| self.remove_given_up());
             retired.map_err(|error| failed(&*self.files, "remove old files from", "", error))?;
         }
         Ok(())
@@ -399,7 +445,8 @@ impl Engine {
         }
         for (index, segment) in from_last.iter().enumerate() {
             let name = names::segment(segment.number);
-            let write_at = |offset, bytes: &[u8]| rewrite(&*self.files, &name, &*segment.file, offset, bytes);
+            let write_at =
+                |offset, bytes: &[u8]| rewrite(&*self.files, &name, &*segment.file, offset, bytes);
             let write = || {
                 if index == 0 {
                     write_at(log.unflushed.0, &log.unflushed.1)?;
@@ -407,7 +454,9 @@ impl Engine {
                 // Zeros in a sparse segment need space, and a full disk may be what tore the frame. But
                 // after a failed erasure, sectors that read as zeros may not be zeros on the disk.
                 let erased = match log.torn {
-                    _ if was_erasing => Some((if index == 0 { end } else { SECTOR as u64 }, segment.bytes)),
+                    _ if was_erasing => {
+                        Some((if index == 0 { end } else { SECTOR as u64 }, segment.bytes))
+                    }
                     Some((torn, from)) if torn == last + index => Some((from, log.torn_end)),
                     _ => None,
                 };

@@ -34,7 +34,9 @@ impl Pinned {
 
     /// Pins the directory that holds `file`.
     pub(crate) fn around(file: &Path) -> io::Result<Self> {
-        Self::new(file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new(".")).into())
+        Self::new(
+            file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new(".")).into(),
+        )
     }
 
     /// Fails if the path now leads elsewhere.

@@ -12,8 +12,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub(super) static POOL: Pool =
-    Pool::new(Limits { threads: 64, stuck_after: Duration::from_secs(1), linger: Duration::from_secs(2) });
+pub(super) static POOL: Pool = Pool::new(Limits {
+    threads: 64,
+    stuck_after: Duration::from_secs(1),
+    linger: Duration::from_secs(2),
+});
 
 /// How often the timer thread tries to find threads for queued tasks.
 const BACKLOG_CHECK: Duration = Duration::from_millis(50);
@@ -143,7 +146,10 @@ impl Pool {
     ///
     /// # Errors
     /// Returns an error if the timer thread cannot be started.
-    pub(super) fn task(&'static self, turn: impl FnMut() -> Next + Send + 'static) -> io::Result<Arc<Task>> {
+    pub(super) fn task(
+        &'static self,
+        turn: impl FnMut() -> Next + Send + 'static,
+    ) -> io::Result<Arc<Task>> {
         let mut state = lock(&self.state);
         if !state.has_timer_thread {
             thread::Builder::new().name("vsr-log-timer".into()).spawn(|| self.keep_time())?;
@@ -232,8 +238,11 @@ impl Pool {
             }
             let mut state = lock(&self.state);
             state.is_watched = !state.queue.is_empty();
-            let first =
-                state.timers.keys().next().map(|(at, _)| at.saturating_duration_since(Instant::now()));
+            let first = state
+                .timers
+                .keys()
+                .next()
+                .map(|(at, _)| at.saturating_duration_since(Instant::now()));
             match first.into_iter().chain(state.is_watched.then_some(BACKLOG_CHECK)).min() {
                 Some(time) => drop(self.alarm.wait_timeout(state, time)),
                 None => drop(self.alarm.wait(state)),

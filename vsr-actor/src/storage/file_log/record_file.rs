@@ -149,7 +149,12 @@ impl RecordFile {
 
     /// Rewrites both copies from the newest one, because an earlier process may have failed to fsync it. A
     /// copy is only overwritten with its own bytes, or after the other copy is durable.
-    pub(super) fn write_again(&self, files: &dyn Files, found: &Newest, agree: bool) -> io::Result<()> {
+    pub(super) fn write_again(
+        &self,
+        files: &dyn Files,
+        found: &Newest,
+        agree: bool,
+    ) -> io::Result<()> {
         let write = |copy| rewrite(files, RECORD, &*self.file, (copy * SLOT) as u64, &found.bytes);
         write(found.copy)?;
         if !agree {

@@ -112,7 +112,10 @@ pub(super) fn current_files(directory: &Path) -> ReadOnly {
 /// Returns the path of one of the [`current_files`].
 pub(super) fn current_path(directory: &Path, name: &str) -> PathBuf {
     let arriving = Some(directory.join(ARRIVING).join(name)).filter(|it| it.exists());
-    whole(directory).map(|whole| whole.join(name)).or(arriving).unwrap_or_else(|| directory.join(name))
+    whole(directory)
+        .map(|whole| whole.join(name))
+        .or(arriving)
+        .unwrap_or_else(|| directory.join(name))
 }
 
 /// Returns whether a new group is committed, and [`finish`] still has files to move.
@@ -124,7 +127,8 @@ pub(super) fn is_pending(directory: &Path) -> bool {
 pub(super) fn is_unfinished(directory: &Path) -> bool {
     // Earlier releases build the group in the directory itself. A replica never stages a state before it has
     // a record.
-    let has_stage = || Directory(directory.into()).list().iter().flatten().any(|name| names::is_stage(name));
+    let has_stage =
+        || Directory(directory.into()).list().iter().flatten().any(|name| names::is_stage(name));
     !directory.join(names::RECORD).exists()
         && !is_pending(directory)
         && (directory.join(UNFINISHED).exists() || has_stage())
@@ -170,7 +174,9 @@ pub(super) fn finish(directory: &Path) -> Result<(), StorageError> {
         fs::remove_dir_all(&arriving)?;
         Directory(directory.into()).sync_names()
     };
-    finish().map_err(|error| failed_at(&directory.display(), "move the files of the new group into", error))
+    finish().map_err(|error| {
+        failed_at(&directory.display(), "move the files of the new group into", error)
+    })
 }
 
 /// Returns `name`, with a number appended if it is taken.

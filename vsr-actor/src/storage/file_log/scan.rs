@@ -9,8 +9,8 @@ use super::{
     batch::{Contents, take_all},
     files::{DataFile, Files, failed},
     format::{
-        FrameHeader, HeaderError, Identity, SECTOR, SegmentHeader, VERSION, check_counter, is_stamped,
-        is_zero,
+        FrameHeader, HeaderError, Identity, SECTOR, SegmentHeader, VERSION, check_counter,
+        is_stamped, is_zero,
     },
     names,
 };
@@ -127,7 +127,10 @@ impl Log {
                 return Err(Stop::Suspect(format!("the header of {at} is damaged")));
             }
         };
-        if header.number != number || header.bytes != bytes.len() as u64 || bytes.len() % SECTOR != 0 {
+        if header.number != number
+            || header.bytes != bytes.len() as u64
+            || bytes.len() % SECTOR != 0
+        {
             let (found, expected) = (bytes.len(), header.bytes);
             let what = format!(
                 "{at} has {found} bytes, but its header describes segment {} with {expected} bytes",
@@ -162,11 +165,14 @@ impl Log {
         }
         // Only sectors of the next, torn frame may follow. A later frame would prove that this one had been
         // completed.
-        for (index, sector) in bytes[offset..].chunks(SECTOR).enumerate().filter(|(_, it)| !is_zero(it)) {
+        for (index, sector) in
+            bytes[offset..].chunks(SECTOR).enumerate().filter(|(_, it)| !is_zero(it))
+        {
             let at_byte = offset + index * SECTOR;
             let torn = *self.torn.get_or_insert((this, at_byte as u64));
             if torn.0 != this || !is_stamped(sector, self.sequence + 1) {
-                let what = format!("unexpected data after the end of the log, at byte {at_byte} of {at}");
+                let what =
+                    format!("unexpected data after the end of the log, at byte {at_byte} of {at}");
                 return Err(Stop::Suspect(what));
             }
             self.torn_end = (at_byte + SECTOR) as u64;
@@ -176,17 +182,25 @@ impl Log {
 
     /// Reads the frame at `offset`. Returns its end and the last frame that was fsynced before it, or `None`
     /// if it is torn.
-    fn read_frame(&mut self, at: &str, bytes: &[u8], offset: usize) -> Result<Option<(usize, u64)>, Stop> {
-        let damaged =
-            |part| Stop::Suspect(format!("the {part} of the frame at byte {offset} of {at} is damaged"));
+    fn read_frame(
+        &mut self,
+        at: &str,
+        bytes: &[u8],
+        offset: usize,
+    ) -> Result<Option<(usize, u64)>, Stop> {
+        let damaged = |part| {
+            Stop::Suspect(format!("the {part} of the frame at byte {offset} of {at} is damaged"))
+        };
         let is_first = self.sequence == 0;
         let Some((header, sum)) = FrameHeader::decode(&bytes[offset..]) else {
             return Err(damaged("header"));
         };
         check_counter(at, "a frame", header.sequence)?;
-        let follows = is_first || (header.sequence, header.previous) == (self.sequence + 1, self.chain);
+        let follows =
+            is_first || (header.sequence, header.previous) == (self.sequence + 1, self.chain);
         if !follows || self.torn.is_some() {
-            let what = format!("the frame at byte {offset} of {at} does not follow the one before it");
+            let what =
+                format!("the frame at byte {offset} of {at} does not follow the one before it");
             return Err(Stop::Suspect(what));
         }
         let end = offset + header.frame_bytes();

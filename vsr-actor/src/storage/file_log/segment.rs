@@ -55,7 +55,8 @@ impl SegmentPlan {
         }
         let Self { identity, number, bytes, is_sparse, .. } = *self;
         let file = if reused && !is_sparse { files.open(spare)? } else { files.create(spare)? };
-        let file = if reused && ![0, bytes].contains(&file.len()?) { files.create(spare)? } else { file };
+        let file =
+            if reused && ![0, bytes].contains(&file.len()?) { files.create(spare)? } else { file };
         write_zeros(&*file, if is_sparse { bytes - SECTOR as u64 } else { 0 }, bytes)?;
         file.write_at(0, &SegmentHeader { identity, number, bytes }.encode())?;
         file.sync()?;

@@ -44,7 +44,9 @@ impl Engine {
 
     fn remove_obsolete(&mut self) -> Result<(), Fault> {
         self.retire_obsolete();
-        let Some(record) = self.record.clone().filter(|_| !self.retired.is_empty()) else { return Ok(()) };
+        let Some(record) = self.record.clone().filter(|_| !self.retired.is_empty()) else {
+            return Ok(());
+        };
         // Once the record excludes them, it does no harm if some of the segments reappear after a crash.
         self.exclude_retired();
         self.keep_record(record)?;

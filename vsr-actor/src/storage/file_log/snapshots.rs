@@ -1,8 +1,13 @@
 //! The snapshot files. The two newest are kept, so that damage to the newest does not lose the log.
 
 use super::{
-    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, ignore_not_found, unnamed_file},
-    format::{DESCRIBED_BACKUP_VERSION, HeaderError, Identity, SECTOR, SectorHeader, SnapshotName, VERSION},
+    files::{
+        DataFile, Files, ReadOnly, data_file, failed, failed_at, ignore_not_found, unnamed_file,
+    },
+    format::{
+        DESCRIBED_BACKUP_VERSION, HeaderError, Identity, SECTOR, SectorHeader, SnapshotName,
+        VERSION,
+    },
     names::{self, TYPES},
     stage::{FileBlob, FileStage, STATE_AT},
 };
@@ -41,7 +46,8 @@ pub(super) struct Snapshots {
 
 impl Snapshots {
     pub(super) fn new(files: Arc<dyn Files>, names: &[String]) -> Self {
-        let mut kept: Vec<_> = names.iter().filter_map(|name| names::parse_snapshot(name)).collect();
+        let mut kept: Vec<_> =
+            names.iter().filter_map(|name| names::parse_snapshot(name)).collect();
         kept.sort_by_key(|snapshot| snapshot.op);
         Self { files, kept, open: Vec::new() }
     }
@@ -64,7 +70,10 @@ impl Snapshots {
         let copy;
         let staged: &dyn Any = &**snapshot.state().blob();
         let blob = match staged.downcast_ref::<FileBlob>() {
-            Some(blob) if blob.temporary.load(Ordering::Acquire) && Arc::ptr_eq(&blob.files, &self.files) => {
+            Some(blob)
+                if blob.temporary.load(Ordering::Acquire)
+                    && Arc::ptr_eq(&blob.files, &self.files) =>
+            {
                 blob
             }
             _ => {
@@ -125,7 +134,9 @@ impl Snapshots {
                 );
                 return Err(StorageError::new(what).for_a_person());
             }
-            Err(HeaderError::Damaged) => return Ok(Err(format!("the header of {path} is damaged"))),
+            Err(HeaderError::Damaged) => {
+                return Ok(Err(format!("the header of {path} is damaged")));
+            }
         };
         if !header.identity.is_same(identity) {
             let found = header.identity;
@@ -138,7 +149,9 @@ impl Snapshots {
         let read = header
             .read(files, file, name, &mut |_, _| ())
             .map_err(|error| failed_at(&path, "read", error))?;
-        Ok(read.filter(|snapshot| name_of(snapshot) == wanted).ok_or_else(|| format!("{path} is damaged")))
+        Ok(read
+            .filter(|snapshot| name_of(snapshot) == wanted)
+            .ok_or_else(|| format!("{path} is damaged")))
     }
 
     /// Removes all snapshots except `newest` and its predecessor. Later ones are left from writes that did
@@ -156,7 +169,8 @@ impl Snapshots {
     /// Removes a snapshot. Its space is freed when the last handle to the file is dropped.
     fn remove(&mut self, snapshot: SnapshotName) -> io::Result<()> {
         let name = names::snapshot(snapshot);
-        let open = self.open.iter().filter(|open| open.0 == snapshot).find_map(|open| open.1.upgrade());
+        let open =
+            self.open.iter().filter(|open| open.0 == snapshot).find_map(|open| open.1.upgrade());
         // A file that cannot be opened is freed at once.
         let _last = open.or_else(|| self.files.open(&name).ok());
         self.open.retain(|open| open.0 != snapshot);
@@ -217,7 +231,8 @@ pub(super) fn read_alone(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(Identity, Snapshot, Description), StorageError> {
     let failed = |error| failed_at(&path.display(), "read", error);
-    let refused = |what: &str| StorageError::new(format!("{} {what}", path.display())).for_a_person();
+    let refused =
+        |what: &str| StorageError::new(format!("{} {what}", path.display())).for_a_person();
     let mut file = File::open(path).map_err(failed)?;
     let mut sector = Vec::new();
     (&file).take(SECTOR as u64).read_to_end(&mut sector).map_err(failed)?;
@@ -266,7 +281,11 @@ pub(super) fn read_alone(
         Description::decode(&types).map_err(refused)?
     };
     let snapshot = header.read(&files, file, name, progress).map_err(failed)?;
-    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged: use another copy"))?, description))
+    Ok((
+        header.identity,
+        snapshot.ok_or_else(|| refused("is damaged: use another copy"))?,
+        description,
+    ))
 }
 
 /// The header that precedes the state.
@@ -291,11 +310,14 @@ impl Header {
     }
 
     fn types_at(&self) -> u64 {
-        STATE_AT.saturating_add(self.snapshot.state_bytes).saturating_add(self.snapshot.protocol_bytes)
+        STATE_AT
+            .saturating_add(self.snapshot.state_bytes)
+            .saturating_add(self.snapshot.protocol_bytes)
     }
 
     fn encode(&self) -> Vec<u8> {
-        let version = if self.types_bytes > 0 { DESCRIBED_BACKUP_VERSION } else { self.identity.version() };
+        let version =
+            if self.types_bytes > 0 { DESCRIBED_BACKUP_VERSION } else { self.identity.version() };
         SectorHeader::encode(MAGIC, SECTOR, version, |out| {
             self.identity.encode(out);
             out.put_u64_le(self.snapshot.op.0);

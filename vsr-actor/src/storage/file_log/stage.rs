@@ -50,14 +50,22 @@ impl Stages {
 
     pub(super) fn stage(&self) -> FileStage {
         let (buffer, at_once) = (Vec::new(), FLUSHED_AT_ONCE);
-        FileStage { of: self.clone(), file: None, buffer, at_once, written: 0, digest: StateDigest::new() }
+        FileStage {
+            of: self.clone(),
+            file: None,
+            buffer,
+            at_once,
+            written: 0,
+            digest: StateDigest::new(),
+        }
     }
 
     /// Removes the stages' files and prevents new ones, so that the directory can be copied or removed.
     pub(super) fn close(&self) {
         *self.made.lock().unwrap_or_else(PoisonError::into_inner) = None;
         // The next start removes any file that is left.
-        for name in self.files.list().iter().flatten().filter(|name| name.starts_with(&self.prefix)) {
+        for name in self.files.list().iter().flatten().filter(|name| name.starts_with(&self.prefix))
+        {
             let _ = self.files.remove(name);
         }
     }
@@ -68,7 +76,13 @@ impl Stages {
         *made += 1;
         let name = format!("{}{made:x}", self.prefix);
         let (files, file) = (self.files.clone(), self.files.create(&name)?);
-        Ok(FileBlob { files, file, name, temporary: AtomicBool::new(true), bytes: AtomicU64::new(0) })
+        Ok(FileBlob {
+            files,
+            file,
+            name,
+            temporary: AtomicBool::new(true),
+            bytes: AtomicU64::new(0),
+        })
     }
 }
 

@@ -119,7 +119,9 @@ impl Work {
         match self.engine.shrink(is_needed) {
             Ok(()) => self.report(),
             // No write waits for this, so it is not a stall.
-            Err(Fault::Lack(_)) => self.shrink_at = Some(Instant::now() + self.engine.options.idle_after),
+            Err(Fault::Lack(_)) => {
+                self.shrink_at = Some(Instant::now() + self.engine.options.idle_after)
+            }
             Err(Fault::Failed(error)) => return Err(error),
         }
         Ok(())

@@ -40,7 +40,8 @@ impl Writer {
         let mut running = Some((work, waiting, release, end));
         let task = pool.task(move || {
             let Some((work, waiting, ..)) = &mut running else { return Next::Never };
-            let panicked = |_| Err(StorageError::new("the log's writer panicked: please report this bug"));
+            let panicked =
+                |_| Err(StorageError::new("the log's writer panicked: please report this bug"));
             match catch_unwind(AssertUnwindSafe(|| work.turn(waiting))).unwrap_or_else(panicked) {
                 Ok(Next::Never) => {}
                 Ok(next) => return next,
@@ -72,7 +73,9 @@ impl Writer {
         self.task.wake();
         // The task sends nothing on this channel; it only drops the sender.
         match self.ended.take() {
-            Some(ended) if is_paused => drop(tokio::task::spawn_blocking(|| ended.blocking_recv()).await),
+            Some(ended) if is_paused => {
+                drop(tokio::task::spawn_blocking(|| ended.blocking_recv()).await)
+            }
             Some(ended) => drop(ended.await),
             None => {}
         }

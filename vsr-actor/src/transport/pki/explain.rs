@@ -28,7 +28,8 @@ pub fn explain_rejection(error: &CertificateError) -> String {
         E::NotValidYetContext { not_before, .. } => return not_valid_yet(time(*not_before)),
         E::NotValidForNameContext { expected, presented } => {
             // The names come as `DnsName("db")` or `IpAddress(::1)`.
-            let names = presented.iter().map(|it| it.split_once('(').map_or(&**it, |(_, name)| name));
+            let names =
+                presented.iter().map(|it| it.split_once('(').map_or(&**it, |(_, name)| name));
             let names: Vec<_> = names.map(|it| it.trim_matches(['"', ')'])).collect();
             let names = if names.is_empty() {
                 "no name (it lacks a subjectAltName)".into()
@@ -43,7 +44,10 @@ pub fn explain_rejection(error: &CertificateError) -> String {
             );
         }
         E::Other(other) => {
-            return other.0.downcast_ref().map_or_else(|| format!("is invalid: {other}"), explain_webpki);
+            return other
+                .0
+                .downcast_ref()
+                .map_or_else(|| format!("is invalid: {other}"), explain_webpki);
         }
         E::Expired => "has expired: renew it",
         E::UnknownIssuer => NO_AUTHORITY,
@@ -71,7 +75,9 @@ pub fn explain_alert(alert: AlertDescription) -> Option<&'static str> {
             "has expired or is not valid yet, by the clock of the other side"
         }
         AlertDescription::CertificateRevoked => "was revoked",
-        AlertDescription::UnsupportedCertificate => "has an extendedKeyUsage that does not allow this use",
+        AlertDescription::UnsupportedCertificate => {
+            "has an extendedKeyUsage that does not allow this use"
+        }
         AlertDescription::DecryptError => {
             "has a signature that the other side cannot verify: it may trust another CA with the same name, or lack the algorithm"
         }
@@ -92,10 +98,14 @@ pub(super) fn explain_webpki(error: &webpki::Error) -> String {
             "is a CA certificate (CA:TRUE): use one that the CA has issued, or create it with CA:FALSE"
         }
         E::EndEntityUsedAsCa => "was issued by a certificate that is not a CA",
-        E::UnsupportedCriticalExtension => "has a critical extension that is not supported: issue it without",
+        E::UnsupportedCriticalExtension => {
+            "has a critical extension that is not supported: issue it without"
+        }
         E::EmptyEkuExtension => "has an empty extendedKeyUsage: omit the extension",
         E::NameConstraintViolation => "has a name that the name constraints of its CA forbid",
-        E::PathLenConstraintViolated | E::MaximumPathDepthExceeded => "has too many intermediate CAs",
+        E::PathLenConstraintViolated | E::MaximumPathDepthExceeded => {
+            "has too many intermediate CAs"
+        }
         E::UnsupportedDeltaCrl
         | E::UnsupportedIndirectCrl
         | E::UnsupportedCrlIssuingDistributionPoint

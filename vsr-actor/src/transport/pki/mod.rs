@@ -52,14 +52,18 @@ impl Identity {
             FileError::new(key, reason)
         })?;
         let public = signer.public_key();
-        match chain.iter().position(|it| public.as_ref().is_some_and(|public| it.has_public_key(public))) {
+        match chain
+            .iter()
+            .position(|it| public.as_ref().is_some_and(|public| it.has_public_key(public)))
+        {
             Some(0) => {}
             Some(_) => {
                 let reason = "the certificates are in the wrong order: put the one that belongs to the key first, then its issuers";
                 return Err(FileError::new(certificate, reason));
             }
             None => {
-                let reason = format!("it is not the key of the certificate in {}", certificate.display());
+                let reason =
+                    format!("it is not the key of the certificate in {}", certificate.display());
                 return Err(FileError::new(key, reason));
             }
         }
@@ -69,7 +73,8 @@ impl Identity {
                 format!("the certificate {}", explain::explain_webpki(&error)),
             ));
         }
-        let key = Arc::new(CertifiedKey::new(chain.iter().map(|it| it.der().clone()).collect(), signer));
+        let key =
+            Arc::new(CertifiedKey::new(chain.iter().map(|it| it.der().clone()).collect(), signer));
         Ok(Self { chain, key })
     }
 
@@ -93,10 +98,15 @@ impl Identity {
 
     /// Returns the seconds until the leaf expires, and until the first CA in its chain or in `trust` does,
     /// with their metric labels.
-    pub fn seconds_left(&self, trust: Option<&Trust>) -> impl Iterator<Item = (&'static str, f64)> + use<> {
+    pub fn seconds_left(
+        &self,
+        trust: Option<&Trust>,
+    ) -> impl Iterator<Item = (&'static str, f64)> + use<> {
         let issuers = self.chain[1..].iter().chain(trust.map_or(&[][..], Trust::authorities));
-        let ends =
-            [("leaf", Some(self.leaf().not_after())), ("ca", issuers.map(Certificate::not_after).min())];
+        let ends = [
+            ("leaf", Some(self.leaf().not_after())),
+            ("ca", issuers.map(Certificate::not_after).min()),
+        ];
         let now = SystemTime::now();
         let left = move |end: SystemTime| match end.duration_since(now) {
             Ok(left) => left.as_secs() as f64,

@@ -17,15 +17,14 @@ pub(super) struct File<'a> {
 
 impl<'a> File<'a> {
     pub(super) fn read(path: &'a Path) -> Result<Self, FileError> {
-        let bytes =
-            fs::read(path).map_err(|error| FileError::new(path, format!("it cannot be read: {error}")))?;
+        let bytes = fs::read(path)
+            .map_err(|error| FileError::new(path, format!("it cannot be read: {error}")))?;
         Self::parse(path, &bytes)
     }
 
     fn parse(path: &'a Path, bytes: &[u8]) -> Result<Self, FileError> {
         if bytes.iter().any(|byte| *byte < b'\t') {
-            let reason =
-                "it contains binary data (DER, PKCS#12 or UTF-16): convert it to PEM, in ASCII or UTF-8";
+            let reason = "it contains binary data (DER, PKCS#12 or UTF-16): convert it to PEM, in ASCII or UTF-8";
             return Err(FileError::new(path, reason));
         }
         // The parser skips a section whose BEGIN is not at the start of a line. That happens after a byte
@@ -44,16 +43,19 @@ impl<'a> File<'a> {
 
     fn all<T: PemObject>(&self) -> Result<Vec<T>, FileError> {
         // The parser's error would quote the file, which may hold a key.
-        let damaged = |_| FileError::new(self.path, "a PEM section is damaged: copy the file again");
+        let damaged =
+            |_| FileError::new(self.path, "a PEM section is damaged: copy the file again");
         T::pem_slice_iter(self.text.as_bytes()).collect::<Result<_, _>>().map_err(damaged)
     }
 
     /// Returns the error for a file without `what`, which names the sections that the file has instead.
     pub(super) fn lacks(&self, what: &str, label: &str) -> FileError {
-        let labels = self.text.lines().filter_map(|line| line.strip_prefix(BEGIN)?.split_once("-----"));
+        let labels =
+            self.text.lines().filter_map(|line| line.strip_prefix(BEGIN)?.split_once("-----"));
         let mut labels: Vec<_> = labels.map(|(label, _)| label).collect();
         labels.dedup();
-        let found = if labels.is_empty() { String::new() } else { format!(", only {}", labels.join(", ")) };
+        let found =
+            if labels.is_empty() { String::new() } else { format!(", only {}", labels.join(", ")) };
         FileError::new(
             self.path,
             format!("it contains no {what}{found}: expected a line `{BEGIN}{label}-----`"),
@@ -67,19 +69,26 @@ impl<'a> File<'a> {
             return Err(self.lacks("certificate", "CERTIFICATE"));
         }
         let parse = |(index, der)| {
-            let reason =
-                || format!("certificate {} in it is not valid X.509: copy the file again", index + 1);
+            let reason = || {
+                format!("certificate {} in it is not valid X.509: copy the file again", index + 1)
+            };
             Certificate::parse(der).ok_or_else(|| FileError::new(self.path, reason()))
         };
         all.into_iter().enumerate().map(parse).collect()
     }
 
     pub(super) fn private_key(&self) -> Result<PrivateKeyDer<'static>, FileError> {
-        if ["ENCRYPTED PRIVATE KEY-----", "Proc-Type: 4,ENCRYPTED"].iter().any(|it| self.text.contains(it)) {
+        if ["ENCRYPTED PRIVATE KEY-----", "Proc-Type: 4,ENCRYPTED"]
+            .iter()
+            .any(|it| self.text.contains(it))
+        {
             let reason = "the private key is protected by a passphrase, which is not supported: decrypt it with `openssl pkey`";
             return Err(FileError::new(self.path, reason));
         }
-        self.all()?.into_iter().next().ok_or_else(|| self.lacks("usable private key", "PRIVATE KEY"))
+        self.all()?
+            .into_iter()
+            .next()
+            .ok_or_else(|| self.lacks("usable private key", "PRIVATE KEY"))
     }
 
     pub(super) fn crls(&self) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
@@ -131,7 +140,11 @@ mod tests {
             (format!("{CRL}\n0\x03\x02\x01\x01"), "binary data"),
             (CRL.replace("AAAA", "A!AA"), "damaged"),
         ] {
-            assert!(crls(&text).is_err_and(|it| it.contains(reason)), "{text:?}: {:?}", crls(&text));
+            assert!(
+                crls(&text).is_err_and(|it| it.contains(reason)),
+                "{text:?}: {:?}",
+                crls(&text)
+            );
         }
     }
 }

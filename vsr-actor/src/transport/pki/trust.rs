@@ -3,7 +3,8 @@
 use super::{Certificate, FileError, explain::explain_webpki, pem, provider};
 use std::{iter::once, path::Path, sync::Arc};
 use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
     client::{
         WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -73,7 +74,8 @@ impl Trust {
         own_chain: &[Certificate],
     ) -> Result<(), FileError> {
         for (index, der) in crls.into_iter().enumerate() {
-            let refused = |reason: &str| FileError::new(path, format!("CRL {} in it {reason}", index + 1));
+            let refused =
+                |reason: &str| FileError::new(path, format!("CRL {} in it {reason}", index + 1));
             let list = OwnedCertRevocationList::from_der(&der).map_err(|error| match error {
                 // A version 1 CRL has no version field, so it fails as malformed.
                 webpki::Error::BadDer | webpki::Error::UnsupportedCrlVersion => refused(
@@ -128,7 +130,8 @@ impl Trust {
         let trusted = self.authorities.iter().filter(|it| !self.is_revoked(it));
         roots.add_parsable_certificates(trusted.map(|it| it.der().clone()));
         let roots = Arc::new(roots);
-        let no_roots = |_| FileError::new(path, "every CA in it is revoked: add the CA that replaces them");
+        let no_roots =
+            |_| FileError::new(path, "every CA in it is revoked: add the CA that replaces them");
         Ok(Verifier {
             clients: WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
                 .build()
@@ -167,8 +170,8 @@ impl Verifier {
             return Ok(());
         }
         for der in once(leaf).chain(issuers) {
-            let certificate =
-                Certificate::parse(der.clone().into_owned()).ok_or(CertificateError::BadEncoding)?;
+            let certificate = Certificate::parse(der.clone().into_owned())
+                .ok_or(CertificateError::BadEncoding)?;
             if self.trust.is_revoked(&certificate) {
                 return Err(CertificateError::Revoked.into());
             }

@@ -74,7 +74,9 @@ fn host_name(name: AnyRef<'_>) -> Option<String> {
     let bytes = name.value();
     match name.tag() {
         DNS_NAME => Some(String::from_utf8_lossy(bytes).to_ascii_lowercase()),
-        IP_ADDRESS if bytes.len() == 4 => Some(IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?).to_string()),
+        IP_ADDRESS if bytes.len() == 4 => {
+            Some(IpAddr::from(<[u8; 4]>::try_from(bytes).ok()?).to_string())
+        }
         IP_ADDRESS => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
         _ => None,
     }
@@ -140,7 +142,9 @@ impl Certificate {
         let _key_fields = fields_of(&public_key)?;
 
         let extensions = match values(fields).find(|field| field.tag() == EXTENSIONS) {
-            Some(field) => read_if(&mut SliceReader::new(field.value()).ok()?, Tag::Sequence)?.to_vec(),
+            Some(field) => {
+                read_if(&mut SliceReader::new(field.value()).ok()?, Tag::Sequence)?.to_vec()
+            }
             None => Vec::new(),
         };
         Some(Self { der, serial, issuer, subject, not_before, not_after, public_key, extensions })
@@ -191,7 +195,11 @@ impl Certificate {
     /// Returns the DNS names, in lower case, and the IP addresses that the certificate is for.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        self.extension(SUBJECT_ALT_NAME).into_iter().flat_map(values).filter_map(host_name).collect()
+        self.extension(SUBJECT_ALT_NAME)
+            .into_iter()
+            .flat_map(values)
+            .filter_map(host_name)
+            .collect()
     }
 
     /// Returns whether the certificate has `CA:TRUE`.
@@ -251,7 +259,8 @@ mod tests {
 
     fn self_signed(first_year: i32, last_year: i32) -> CertificateDer<'static> {
         let mut params =
-            CertificateParams::new(["DB.example", "::1", "127.0.0.1"].map(String::from)).expect("names");
+            CertificateParams::new(["DB.example", "::1", "127.0.0.1"].map(String::from))
+                .expect("names");
         (params.not_before, params.not_after) =
             (date_time_ymd(first_year, 2, 3), date_time_ymd(last_year, 4, 5));
         params.self_signed(&KeyPair::generate().expect("entropy")).expect("valid").der().clone()
@@ -291,7 +300,8 @@ mod tests {
                 let mut damaged = der.to_vec();
                 damaged[at] ^= flipped;
                 if let Some(damaged) = Certificate::parse(damaged.into()) {
-                    let _ = (damaged.names(), damaged.is_for_servers(), damaged.has_issuer_of(&intact));
+                    let _ =
+                        (damaged.names(), damaged.is_for_servers(), damaged.has_issuer_of(&intact));
                     assert!(!damaged.is_signed_by(&intact), "byte {at}");
                 }
             }

@@ -41,7 +41,11 @@ impl Certified {
     }
 
     /// Reads the files again, and verifies the certificate as a peer with the same CAs and CRLs would.
-    pub(super) fn renewed(&self, files: &CertificateFiles, holder: Holder) -> Result<Self, FileError> {
+    pub(super) fn renewed(
+        &self,
+        files: &CertificateFiles,
+        holder: Holder,
+    ) -> Result<Self, FileError> {
         let new = Self::read(files)?;
         let verified = new.verify_chain(holder).and_then(|()| match holder {
             Holder::Peer(replica) => new.verify_name(self.identity.leaf(), replica),
@@ -60,16 +64,20 @@ impl Certified {
     /// Returns the current certificate and CAs with the new CRLs of the files, if there are any. A bad
     /// certificate must not delay a revocation.
     pub(super) fn with_new_crls(&self, files: &CertificateFiles) -> Option<Self> {
-        let newer = Trust::read(&files.authorities, files.revoked.as_deref(), self.identity.chain()).ok()?;
+        let newer =
+            Trust::read(&files.authorities, files.revoked.as_deref(), self.identity.chain())
+                .ok()?;
         Self::new(self.identity.clone(), self.trust.with_crls_of(&newer)?, files).ok()
     }
 
     /// Replicas dial each other, so their certificates must be good for both roles.
     fn verify_chain(&self, holder: Holder) -> Result<(), String> {
         let (leaf, now) = (self.identity.leaf().der(), UnixTime::now());
-        let issuers: Vec<_> = self.identity.chain()[1..].iter().map(|it| it.der().clone()).collect();
+        let issuers: Vec<_> =
+            self.identity.chain()[1..].iter().map(|it| it.der().clone()).collect();
         let any_name = ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
-        let as_server = || self.verifier.verify_server_cert(leaf, &issuers, &any_name, &[], now).map(drop);
+        let as_server =
+            || self.verifier.verify_server_cert(leaf, &issuers, &any_name, &[], now).map(drop);
         let as_client = || self.verifier.verify_client_cert(leaf, &issuers, now).map(drop);
         let verified = match holder {
             Holder::Peer(_) => as_server().and_then(|()| as_client()),
@@ -80,7 +88,8 @@ impl Certified {
             Ok(()) => Ok(()),
             Err(Error::InvalidCertificate(error)) => {
                 // The verifier's error does not say which certificate of the chain is out of date.
-                let mut dates = self.identity.chain().iter().map(|it| it.invalid_at(SystemTime::now()));
+                let mut dates =
+                    self.identity.chain().iter().map(|it| it.invalid_at(SystemTime::now()));
                 Err(match (dates.next().flatten(), dates.flatten().next()) {
                     (None, Some(why)) => format!("comes with a CA certificate that {why}"),
                     _ => explain_rejection(&error),
@@ -117,5 +126,8 @@ impl Certified {
 
 /// Returns `cluster-7` for each name such as `cluster-7` or `r2.cluster-7`.
 fn clusters(names: &[String]) -> impl Iterator<Item = &str> {
-    names.iter().filter_map(|name| name.rsplit('.').next()).filter(|name| name.starts_with("cluster-"))
+    names
+        .iter()
+        .filter_map(|name| name.rsplit('.').next())
+        .filter(|name| name.starts_with("cluster-"))
 }

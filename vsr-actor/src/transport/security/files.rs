@@ -19,6 +19,8 @@ pub struct CertificateFiles {
 
 impl CertificateFiles {
     pub(super) fn version(&self) -> Version {
-        Version::of([&self.certificate, &self.key, &self.authorities].into_iter().chain(&self.revoked))
+        Version::of(
+            [&self.certificate, &self.key, &self.authorities].into_iter().chain(&self.revoked),
+        )
     }
 }

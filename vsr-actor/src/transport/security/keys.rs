@@ -24,7 +24,8 @@ pub(super) struct Keys {
 }
 
 /// The PKCS #8 encoding of an Ed25519 key, up to its seed.
-const ED25519_PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
+const ED25519_PKCS8: [u8; 16] =
+    [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 
 /// The purposes of a secret. Each gives another key, so a client's key never opens a peer port.
 pub(super) const FOR_PEERS: &[u8] = b"vsr: the key that all members of a group have";
@@ -53,9 +54,12 @@ impl Keys {
 
     pub(super) fn of_certificates(certified: Certified, version: Version) -> Self {
         let (verifier, own) = (certified.verifier.clone(), certified.identity.resolver());
-        let accept = server().with_client_cert_verifier(verifier.clone()).with_cert_resolver(own.clone());
-        let connect =
-            client().dangerous().with_custom_certificate_verifier(verifier).with_client_cert_resolver(own);
+        let accept =
+            server().with_client_cert_verifier(verifier.clone()).with_cert_resolver(own.clone());
+        let connect = client()
+            .dangerous()
+            .with_custom_certificate_verifier(verifier)
+            .with_client_cert_resolver(own);
         Self::new(accept, connect, Some(certified), version)
     }
 
@@ -91,12 +95,16 @@ fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 fn derive(secret: &[u8], purpose: &[u8]) -> CertifiedKey {
     let mut seed = [0; 32];
     let salt = hkdf::Salt::new(hkdf::HKDF_SHA256, purpose);
-    let filled =
-        salt.extract(secret).expand(&[b"ed25519"], hkdf::HKDF_SHA256).and_then(|bytes| bytes.fill(&mut seed));
+    let filled = salt
+        .extract(secret)
+        .expand(&[b"ed25519"], hkdf::HKDF_SHA256)
+        .and_then(|bytes| bytes.fill(&mut seed));
     filled.expect("as many bytes as SHA-256 gives");
     let key = PrivatePkcs8KeyDer::from([&ED25519_PKCS8[..], &seed].concat());
-    let key =
-        provider().key_provider.load_private_key(key.into()).expect("any 32 bytes are the seed of a key");
+    let key = provider()
+        .key_provider
+        .load_private_key(key.into())
+        .expect("any 32 bytes are the seed of a key");
     let public = key.public_key().expect("an Ed25519 key has a public key").to_vec();
     CertifiedKey::new(vec![CertificateDer::from(public)], key)
 }

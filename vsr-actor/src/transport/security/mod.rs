@@ -183,7 +183,9 @@ impl PeerSecurity {
     /// Like [`renew`](Self::renew). A new certificate must be valid for its holder.
     fn reload(&self, holder: Holder) -> Reload {
         let keys = self.keys.borrow().clone();
-        let (Some(files), Some(current)) = (&self.files, &keys.certified) else { return Reload::default() };
+        let (Some(files), Some(current)) = (&self.files, &keys.certified) else {
+            return Reload::default();
+        };
         let version = files.version();
         if version == keys.version {
             return Reload::default();
@@ -192,7 +194,9 @@ impl PeerSecurity {
             Ok(renewed) => (Some(renewed), version, None),
             // The old version is kept so that the files are tried again: a certificate may only become valid
             // later.
-            Err(error) => (current.with_new_crls(files), keys.version.clone(), Some(unusable(error))),
+            Err(error) => {
+                (current.with_new_crls(files), keys.version.clone(), Some(unusable(error)))
+            }
         };
         let changed = next.is_some();
         if let Some(next) = next {
@@ -204,7 +208,12 @@ impl PeerSecurity {
     /// Returns the seconds until the certificate in use expires, and until the first of its CAs does, with
     /// their metric labels.
     pub(crate) fn seconds_left(&self) -> Vec<(&'static str, f64)> {
-        self.keys.borrow().certified.iter().flat_map(|it| it.identity.seconds_left(Some(&it.trust))).collect()
+        self.keys
+            .borrow()
+            .certified
+            .iter()
+            .flat_map(|it| it.identity.seconds_left(Some(&it.trust)))
+            .collect()
     }
 
     /// Returns the path of the certificate, or `None` with a shared secret.
@@ -216,10 +225,17 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// Fails if the peer cannot be authenticated, or if the connection breaks.
-    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<Secured<S>> {
+    pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<Secured<S>> {
         let (mut keys, is_named) = (self.keys.subscribe(), self.files.is_some());
         let config = keys.borrow_and_update().accept.clone();
-        Ok(Secured { stream: TlsAcceptor::from(config).accept(stream).await?.into(), keys, is_named })
+        Ok(Secured {
+            stream: TlsAcceptor::from(config).accept(stream).await?.into(),
+            keys,
+            is_named,
+        })
     }
 
     /// Runs the TLS handshake on an outgoing connection. If the peer rejects this side, the error may appear
@@ -227,13 +243,20 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// Fails as [`accept`](Self::accept) does.
-    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<Secured<S>> {
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+    ) -> io::Result<Secured<S>> {
         let (mut keys, is_named) = (self.keys.subscribe(), self.files.is_some());
         let config = keys.borrow_and_update().connect.clone();
         // The name is a placeholder. The certificate's names are checked later, against the id that the peer
         // claims.
         let name = ServerName::try_from("vsr").expect("a name");
-        Ok(Secured { stream: TlsConnector::from(config).connect(name, stream).await?.into(), keys, is_named })
+        Ok(Secured {
+            stream: TlsConnector::from(config).connect(name, stream).await?.into(),
+            keys,
+            is_named,
+        })
     }
 }
 
@@ -344,11 +367,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stream_knows_that_certificates_were_renewed_while_it_was_made() {
         let security = PeerSecurity::shared_secret([b's'; 32]).expect("long enough");
-        let renew = || security.keys.send_replace(Arc::new(Keys::of_secret(&[b's'; 32], keys::FOR_PEERS)));
+        let renew =
+            || security.keys.send_replace(Arc::new(Keys::of_secret(&[b's'; 32], keys::FOR_PEERS)));
         let (one, other) = tokio::io::duplex(1 << 16);
         let (accepted, connected, _) =
             join!(security.accept(one), security.connect(other), async { renew() });
-        let (accepted, connected) = (accepted.expect("the same secret"), connected.expect("the same secret"));
+        let (accepted, connected) =
+            (accepted.expect("the same secret"), connected.expect("the same secret"));
         let both = async { join!(accepted.renewed(), connected.renewed()) };
         timeout(Duration::from_secs(1), both).await.expect("both know it already");
     }

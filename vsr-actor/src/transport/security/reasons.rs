@@ -33,7 +33,9 @@ pub(crate) fn explain(error: &io::Error) -> Option<TlsFailure> {
 
 fn of_this_side(error: &CertificateError) -> String {
     match error {
-        CertificateError::ApplicationVerificationFailure => "the other side has another secret".into(),
+        CertificateError::ApplicationVerificationFailure => {
+            "the other side has another secret".into()
+        }
         _ => format!("the certificate of the other side {}", explain_rejection(error)),
     }
 }
@@ -42,7 +44,9 @@ fn of_other_side(alert: AlertDescription) -> String {
     match (alert, explain_alert(alert)) {
         (_, Some(why)) => format!("the certificate of this side {why}"),
         (AlertDescription::AccessDenied, _) => "the other side has another secret".into(),
-        (AlertDescription::CertificateRequired, _) => "the other side asks for a certificate".into(),
+        (AlertDescription::CertificateRequired, _) => {
+            "the other side asks for a certificate".into()
+        }
         _ => format!(
             "the other side ended the TLS handshake with the alert {alert:?}: see its log for the cause"
         ),

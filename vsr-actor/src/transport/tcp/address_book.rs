@@ -179,7 +179,10 @@ impl AddressBook for DnsAddresses {
         let told = |error: io::Error| AddressError::failed(id, format!("{:?}: {error}", name.text));
         let found = name.resolved(self.resolve).await.map_err(told)?;
         if found.is_empty() {
-            return Err(AddressError::failed(id, format!("{:?} resolves to no address", name.text)));
+            return Err(AddressError::failed(
+                id,
+                format!("{:?} resolves to no address", name.text),
+            ));
         }
         Ok(found)
     }
@@ -212,7 +215,8 @@ mod tests {
     fn a_silent_resolver_is_asked_once_and_keeps_no_runtime() {
         let (tell, ended) = mpsc::channel();
         thread::spawn(move || {
-            let runtime = runtime::Builder::new_current_thread().enable_time().build().expect("a thread");
+            let runtime =
+                runtime::Builder::new_current_thread().enable_time().build().expect("a thread");
             runtime.block_on(async {
                 let names = [(ReplicaId(1), "slow:9"), (ReplicaId(2), "silent:9")];
                 let book = DnsAddresses { resolve: slow, ..DnsAddresses::new(names) };
@@ -227,7 +231,9 @@ mod tests {
             drop(runtime);
             tell.send(()).expect("the test waits for it");
         });
-        ended.recv_timeout(Duration::from_secs(30)).expect("the runtime does not wait for the resolver");
+        ended
+            .recv_timeout(Duration::from_secs(30))
+            .expect("the runtime does not wait for the resolver");
     }
 
     #[test]
@@ -241,7 +247,10 @@ mod tests {
     async fn the_error_for_a_replica_missing_from_the_address_book_names_its_id() {
         let book = StaticAddresses::new([(ReplicaId(0), ([127, 0, 0, 1], 1).into())]);
         assert_eq!(book.address(ReplicaId(0)).await, Ok(vec![([127, 0, 0, 1], 1).into()]));
-        assert_eq!(book.address(ReplicaId(7)).await, Err(AddressError::Unknown { id: ReplicaId(7) }));
+        assert_eq!(
+            book.address(ReplicaId(7)).await,
+            Err(AddressError::Unknown { id: ReplicaId(7) })
+        );
     }
 
     #[tokio::test]
@@ -250,6 +259,9 @@ mod tests {
         assert_eq!(book.address(ReplicaId(2)).await, Ok(vec![([127, 0, 0, 1], 9).into()]));
         let told = book.address(ReplicaId(1)).await.expect_err("it has no port").to_string();
         assert!(told.starts_with("cannot look up the address of R1: \"no port\": "), "{told}");
-        assert_eq!(book.address(ReplicaId(7)).await, Err(AddressError::Unknown { id: ReplicaId(7) }));
+        assert_eq!(
+            book.address(ReplicaId(7)).await,
+            Err(AddressError::Unknown { id: ReplicaId(7) })
+        );
     }
 }

@@ -107,7 +107,11 @@ impl TcpConfig {
     /// Like [`new`](Self::new), but takes the cluster, the group, `frame_bytes_max` and the seed from a
     /// replica's configuration.
     #[must_use]
-    pub fn of(config: &Config, id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>) -> Self {
+    pub fn of(
+        config: &Config,
+        id: ReplicaId,
+        members: impl IntoIterator<Item = ReplicaId>,
+    ) -> Self {
         let Limits { frame_bytes_max, .. } = config.limits;
         Self {
             id,
@@ -227,10 +231,15 @@ mod tests {
         let valid = TcpConfig::new(ReplicaId(0), [ReplicaId(0), ReplicaId(1)]);
         assert_eq!(valid.validate(), Ok(()));
         let told = |config: TcpConfig| config.validate().expect_err("it breaks a rule").to_string();
-        assert!(told(TcpConfig { keep_alive: Duration::ZERO, ..valid.clone() }).contains("keep_alive"));
+        assert!(
+            told(TcpConfig { keep_alive: Duration::ZERO, ..valid.clone() }).contains("keep_alive")
+        );
         assert!(told(TcpConfig { strangers_max: 0, ..valid.clone() }).contains("strangers_max"));
         let frame = told(TcpConfig { frame_bytes_max: usize::MAX, ..valid.clone() });
-        assert!(frame.contains("frame_bytes_max") && frame.contains(&usize::MAX.to_string()), "{frame}");
+        assert!(
+            frame.contains("frame_bytes_max") && frame.contains(&usize::MAX.to_string()),
+            "{frame}"
+        );
         let queue = told(TcpConfig { queue_bytes_max: 7, ..valid.clone() });
         assert!(queue.contains("queue_bytes_max") && queue.contains("are 7 and"), "{queue}");
         let retries = told(TcpConfig { retry_max: Duration::from_millis(1), ..valid });

@@ -66,7 +66,11 @@ fn ticks(period: Duration) -> Interval {
     ticks
 }
 
-async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &TransportState) -> ConnectionError {
+async fn read(
+    mut stream: impl AsyncRead + Unpin,
+    peer: &Peer,
+    shared: &TransportState,
+) -> ConnectionError {
     let keep_alive = shared.config.keep_alive;
     let mut frames = Frames::new(shared.config.frame_bytes_max);
     let mut ticks = ticks(keep_alive);
@@ -96,7 +100,11 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &Transpor
 }
 
 /// Delivers all complete messages in the read buffer.
-fn deliver(frames: &mut Frames, peer: &Peer, shared: &TransportState) -> Result<(), ConnectionError> {
+fn deliver(
+    frames: &mut Frames,
+    peer: &Peer,
+    shared: &TransportState,
+) -> Result<(), ConnectionError> {
     let delivery = shared.delivery();
     let mut last_sender = None;
     while let Some(message) = frames.next()? {
@@ -118,7 +126,11 @@ fn deliver(frames: &mut Frames, peer: &Peer, shared: &TransportState) -> Result<
     Ok(())
 }
 
-async fn write(mut stream: impl AsyncWrite + Unpin, peer: &Peer, config: &TcpConfig) -> ConnectionError {
+async fn write(
+    mut stream: impl AsyncWrite + Unpin,
+    peer: &Peer,
+    config: &TcpConfig,
+) -> ConnectionError {
     let mut ticks = ticks(config.keep_alive);
     let mut quiet = false;
     let (mut batch, mut buffer) = (Vec::new(), Vec::new());

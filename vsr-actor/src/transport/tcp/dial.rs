@@ -41,7 +41,8 @@ pub(super) async fn dial(
     number: u64,
 ) -> Result<Dialled, ConnectionError> {
     let places = peer.places().for_next_dial();
-    let sources: Vec<_> = places.iter().map(|it| it as &dyn AddressBook).chain([&*shared.book]).collect();
+    let sources: Vec<_> =
+        places.iter().map(|it| it as &dyn AddressBook).chain([&*shared.book]).collect();
     Attempt { peer, shared, number, tried: Mutex::default() }.race(&sources).await
 }
 
@@ -83,7 +84,9 @@ impl Attempt<'_> {
         let Self { peer, shared, number, .. } = *self;
         let addresses = look_up(source, peer, shared).await?;
         if addresses.is_empty() {
-            return Err(AddressError::failed(peer.id, "the address book returned an empty list").into());
+            return Err(
+                AddressError::failed(peer.id, "the address book returned an empty list").into()
+            );
         }
         let mut reported = AddressError::Unknown { id: peer.id }.into();
         for address in addresses {
@@ -119,7 +122,11 @@ fn most_useful(preferred: ConnectionError, other: ConnectionError) -> Connection
         }
     );
     let has_no_news = progress(&preferred) == 0;
-    if has_no_news || !is_outdated && progress(&other) > progress(&preferred) { other } else { preferred }
+    if has_no_news || !is_outdated && progress(&other) > progress(&preferred) {
+        other
+    } else {
+        preferred
+    }
 }
 
 /// Ranks an error by how far the attempt got.
@@ -142,16 +149,20 @@ async fn look_up(
     let patience = shared.config.dial_timeout;
     match timeout(patience, caught_future(source.address(peer.id))).await {
         Ok(Ok(found)) => found,
-        Ok(Err(panic)) => Err(AddressError::failed(peer.id, format!("the address book panicked: {panic}"))),
-        Err(_) => {
-            Err(AddressError::failed(peer.id, format!("the address book took longer than {patience:?}")))
+        Ok(Err(panic)) => {
+            Err(AddressError::failed(peer.id, format!("the address book panicked: {panic}")))
         }
+        Err(_) => Err(AddressError::failed(
+            peer.id,
+            format!("the address book took longer than {patience:?}"),
+        )),
     }
 }
 
 async fn connect(address: SocketAddr, shared: &TransportState) -> io::Result<TcpStream> {
     let patience = shared.config.dial_timeout;
-    let slow = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {patience:?}"));
+    let slow =
+        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {patience:?}"));
     let stream = timeout(patience, TcpStream::connect(address)).await.map_err(slow)??;
     // The transport batches its writes itself, so Nagle's algorithm would only add latency.
     stream.set_nodelay(true)?;
@@ -175,7 +186,8 @@ async fn greet(
     let greeted = timeout(patience, greeting).await;
     match greeted.unwrap_or(Err(HandshakeError::TimedOut(patience))) {
         Ok((stream, hello)) => {
-            match stream.proof().check(hello.cluster, hello.from).and_then(|()| peer.check(&hello)) {
+            match stream.proof().check(hello.cluster, hello.from).and_then(|()| peer.check(&hello))
+            {
                 Ok(()) => Ok(Dialled { stream, address, hello }),
                 Err(refusal) => {
                     let error = HandshakeError::Refused { by: Side::Here, refusal };

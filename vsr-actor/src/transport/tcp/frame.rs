@@ -93,11 +93,14 @@ impl Frames {
 
     /// Reads from the stream, and returns the number of bytes, which is 0 at the end of the stream.
     /// Cancel-safe.
-    pub(super) async fn fill(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
+    pub(super) async fn fill(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+    ) -> io::Result<usize> {
         // The buffer at most doubles with what has arrived, so an announced length cannot force a large
         // allocation.
-        let missing =
-            announced(&self.read).map_or(0, |len| (LENGTH_BYTES + len).saturating_sub(self.read.len()));
+        let missing = announced(&self.read)
+            .map_or(0, |len| (LENGTH_BYTES + len).saturating_sub(self.read.len()));
         let more = missing.min(self.read.len().max(READ_BYTES)).max(READ_BYTES);
         self.read.reserve(more);
         stream.read_buf(&mut self.read).await

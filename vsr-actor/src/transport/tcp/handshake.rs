@@ -82,7 +82,9 @@ pub enum PeerRefusal {
         offered: u16,
     },
     /// The versions of the message format differ.
-    #[error("message format mismatch: expected {wanted}, got {offered}; run the same release on both sides")]
+    #[error(
+        "message format mismatch: expected {wanted}, got {offered}; run the same release on both sides"
+    )]
     Format {
         /// The format of the refusing side.
         wanted: u8,
@@ -124,7 +126,9 @@ pub enum PeerRefusal {
         id: ReplicaId,
     },
     /// The caller is not a known member, and there is no capacity for another non-member.
-    #[error("{id} is not a known member, and the limit for other replicas (newcomers_max) is reached")]
+    #[error(
+        "{id} is not a known member, and the limit for other replicas (newcomers_max) is reached"
+    )]
     NotAMember {
         /// The caller's id.
         id: ReplicaId,
@@ -269,7 +273,12 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn hello(&self, to: ReplicaId, incarnation: Option<Incarnation>, dial: u64) -> Hello {
+    pub(super) fn hello(
+        &self,
+        to: ReplicaId,
+        incarnation: Option<Incarnation>,
+        dial: u64,
+    ) -> Hello {
         // The incarnation of one group is meaningless for a connection that carries many.
         let incarnation = incarnation.filter(|_| self.group.is_some());
         let Self { cluster, group, id, boot, .. } = *self;
@@ -326,7 +335,8 @@ pub(super) async fn confirm(
     seen: u64,
     listens_at: Option<SocketAddr>,
 ) -> Result<(), HandshakeError> {
-    let packet = listens_at.map_or(Packet::Ready { seen }, |address| Packet::ReadyAt { seen, address });
+    let packet =
+        listens_at.map_or(Packet::Ready { seen }, |address| Packet::ReadyAt { seen, address });
     write(stream, &packet).await
 }
 
@@ -351,7 +361,9 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<IncomingHello, HandshakeError> {
     let hello = match read(stream).await? {
         Packet::Hello(hello) => hello,
-        Packet::Refused(refusal) => return Err(HandshakeError::Refused { by: Side::There, refusal }),
+        Packet::Refused(refusal) => {
+            return Err(HandshakeError::Refused { by: Side::There, refusal });
+        }
         Packet::Ready { .. } | Packet::ReadyAt { .. } => {
             return Err(HandshakeError::foreign("the peer sent a ready packet before its hello"));
         }
@@ -362,7 +374,9 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     write(stream, &Packet::Hello(own.expect("else it was refused"))).await?;
     match read(stream).await? {
         Packet::Ready { seen } => Ok(IncomingHello { hello, seen, listens_at: None }),
-        Packet::ReadyAt { seen, address } => Ok(IncomingHello { hello, seen, listens_at: Some(address) }),
+        Packet::ReadyAt { seen, address } => {
+            Ok(IncomingHello { hello, seen, listens_at: Some(address) })
+        }
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Hello(_) => Err(HandshakeError::foreign("the peer sent a second hello")),
     }
@@ -397,8 +411,8 @@ fn format() -> impl config::Config {
 }
 
 fn encode(packet: &Packet) -> Vec<u8> {
-    let body =
-        bincode::serde::encode_to_vec(packet, format()).expect("a packet is short and has a binary form");
+    let body = bincode::serde::encode_to_vec(packet, format())
+        .expect("a packet is short and has a binary form");
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&VERSION.to_le_bytes());
     bytes.extend_from_slice(&(body.len() as u16).to_le_bytes());
@@ -406,7 +420,10 @@ fn encode(packet: &Packet) -> Vec<u8> {
     bytes
 }
 
-async fn write(stream: &mut (impl AsyncWrite + Unpin), packet: &Packet) -> Result<(), HandshakeError> {
+async fn write(
+    stream: &mut (impl AsyncWrite + Unpin),
+    packet: &Packet,
+) -> Result<(), HandshakeError> {
     stream.write_all(&encode(packet)).await?;
     Ok(stream.flush().await?)
 }
@@ -430,7 +447,9 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<Packe
     let version = u16::from_le_bytes([version_low, version_high]);
     let length = u16::from_le_bytes([length_low, length_high]) as usize;
     if length > PACKET_BYTES_MAX {
-        return Err(HandshakeError::foreign(format_args!("a packet of {length} bytes is too long")));
+        return Err(HandshakeError::foreign(format_args!(
+            "a packet of {length} bytes is too long"
+        )));
     }
     let mut body = [0; PACKET_BYTES_MAX];
     let body = &mut body[..length];
@@ -441,7 +460,9 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<Packe
     }
     match bincode::serde::decode_from_slice(body, format()) {
         Ok((packet, read)) if read == length => Ok(packet),
-        Ok((_, read)) => Err(HandshakeError::foreign(format_args!("{} trailing bytes", length - read))),
+        Ok((_, read)) => {
+            Err(HandshakeError::foreign(format_args!("{} trailing bytes", length - read)))
+        }
         Err(error) => Err(HandshakeError::foreign(error)),
     }
 }

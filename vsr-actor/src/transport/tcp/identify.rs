@@ -1,7 +1,8 @@
 //! Finds out which replica listens at an address, so that a new replica needs only the address of one member.
 
 use super::{
-    AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal, TcpConfig,
+    AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal,
+    TcpConfig,
     handshake::{self, Hello, Identity},
     side::Side,
     stream::{self, Proof, Stream},
@@ -61,7 +62,8 @@ pub async fn identify_for(
 pub(super) fn is_answer(hello: &Hello, error: &HandshakeError) -> bool {
     let HandshakeError::Refused { by: Side::Here, refusal } = error else { return false };
     // No replica dials itself, so only `identify` addresses a hello to its own id.
-    hello.to == hello.from && matches!(refusal, PeerRefusal::Cluster { .. } | PeerRefusal::Receiver { .. })
+    hello.to == hello.from
+        && matches!(refusal, PeerRefusal::Cluster { .. } | PeerRefusal::Receiver { .. })
 }
 
 /// Resolves `address`, and returns the first socket address at which a replica identifies itself.
@@ -71,8 +73,12 @@ pub(super) async fn locate(
 ) -> Result<(SocketAddr, ClusterId, ReplicaId), ConnectionError> {
     let asks = config.id;
     let book = DnsAddresses::new([(asks, address.to_owned())]);
-    let slow =
-        |_| AddressError::failed(asks, format!("resolving {address} timed out after {LOOKUP_TIMEOUT:?}"));
+    let slow = |_| {
+        AddressError::failed(
+            asks,
+            format!("resolving {address} timed out after {LOOKUP_TIMEOUT:?}"),
+        )
+    };
     let mut last = None;
     for address in timeout(LOOKUP_TIMEOUT, book.address(asks)).await.map_err(slow)?? {
         match ask(address, config).await {
@@ -89,14 +95,19 @@ pub(super) async fn locate(
     Err(last.unwrap_or_else(nobody))
 }
 
-async fn ask(address: SocketAddr, config: &TcpConfig) -> Result<(ClusterId, ReplicaId), ConnectionError> {
+async fn ask(
+    address: SocketAddr,
+    config: &TcpConfig,
+) -> Result<(ClusterId, ReplicaId), ConnectionError> {
     let asks = config.id;
     let mut identity = Identity { cluster: ClusterId(0), group: config.group, id: asks, boot: 0 };
     let mut number = 1;
     loop {
-        let failed = |error: io::Error| ConnectionError::Dial { address, reason: error.to_string() };
+        let failed =
+            |error: io::Error| ConnectionError::Dial { address, reason: error.to_string() };
         let slow = |_| failed(io::ErrorKind::TimedOut.into());
-        let stream = timeout(PATIENCE, TcpStream::connect(address)).await.map_err(slow)?.map_err(failed)?;
+        let stream =
+            timeout(PATIENCE, TcpStream::connect(address)).await.map_err(slow)?.map_err(failed)?;
         let own = identity.hello(asks, None, 0);
         let mut proof = Proof::default();
         let meeting = async {

@@ -55,7 +55,8 @@ async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<TransportState
         let heard = handshake::answer(&mut stream, &shared.identity, own, &mut caller).await?;
         Ok(Accepted { stream, address, heard })
     };
-    let result = timeout(patience, meeting).await.unwrap_or(Err(HandshakeError::TimedOut(patience)));
+    let result =
+        timeout(patience, meeting).await.unwrap_or(Err(HandshakeError::TimedOut(patience)));
     match result {
         Ok(accepted) => admit(&shared, accepted),
         Err(error) => turn_away(caller, address, error, &shared),
@@ -70,7 +71,12 @@ fn admit(shared: &TransportState, accepted: Accepted) {
     }
 }
 
-fn turn_away(hello: Option<Hello>, address: SocketAddr, error: HandshakeError, shared: &TransportState) {
+fn turn_away(
+    hello: Option<Hello>,
+    address: SocketAddr,
+    error: HandshakeError,
+    shared: &TransportState,
+) {
     if hello.is_some_and(|hello| identify::is_answer(&hello, &error)) {
         return;
     }

@@ -39,7 +39,9 @@ pub use probe::{Probe, probe};
 pub use side::Side;
 pub use status::{TcpConnection, TcpPeer};
 
-use crate::{Handle, ReplicaBuilder, ReplicaError, StateMachine, Transport, observe::TransportEvent};
+use crate::{
+    Handle, ReplicaBuilder, ReplicaError, StateMachine, Transport, observe::TransportEvent,
+};
 use directory::{Directory, Peers};
 use places::Place;
 use state::TransportState;
@@ -131,8 +133,9 @@ impl Tcp {
         book: impl AddressBook,
     ) -> Result<Self, TcpError> {
         config.validate()?;
-        let named =
-            lookup_host(address).await.map_err(|source| TcpError::Listen { address: None, source })?;
+        let named = lookup_host(address)
+            .await
+            .map_err(|source| TcpError::Listen { address: None, source })?;
         let addresses: Vec<SocketAddr> = named.collect();
         let listener = TcpListener::bind(&addresses[..]).await;
         let address = addresses.first().copied();
@@ -150,12 +153,15 @@ impl Tcp {
         book: impl AddressBook,
     ) -> Result<Self, TcpError> {
         config.validate()?;
-        let local = listener.local_addr().map_err(|source| TcpError::Listen { address: None, source })?;
+        let local =
+            listener.local_addr().map_err(|source| TcpError::Listen { address: None, source })?;
         let shared = Arc::new(TransportState::new(config, book, local));
         shared.config.members.iter().for_each(|id| drop(shared.add(*id)));
         shared.spawn(listener::listen(listener, shared.clone()));
         #[cfg(feature = "tls")]
-        if let Some(security) = shared.config.security.clone().filter(|it| it.certificate().is_some()) {
+        if let Some(security) =
+            shared.config.security.clone().filter(|it| it.certificate().is_some())
+        {
             shared.spawn(renewal::keep(security, shared.clone()));
         }
         Ok(Self { shared })
@@ -309,7 +315,10 @@ impl Transport for TcpTransport {
         }
         for member in members.everybody() {
             if let Some(peer) = shared.add(member.id) {
-                peer.listed(self.incarnations.insert(member.id, member.incarnation), member.incarnation);
+                peer.listed(
+                    self.incarnations.insert(member.id, member.incarnation),
+                    member.incarnation,
+                );
             }
         }
     }

@@ -40,7 +40,12 @@ impl TransportState {
         self.add_newcomer(id, self.config.newcomers_max, true)
     }
 
-    fn add_newcomer(self: &Arc<Self>, id: ReplicaId, max: usize, is_invited: bool) -> Option<Arc<Peer>> {
+    fn add_newcomer(
+        self: &Arc<Self>,
+        id: ReplicaId,
+        max: usize,
+        is_invited: bool,
+    ) -> Option<Arc<Peer>> {
         let mut newcomers = self.newcomers();
         if let Some(known) = self.directory.get(id) {
             return Some(known);
@@ -70,7 +75,8 @@ impl TransportState {
         let mut tasks = self.tasks();
         // Reaps the tasks of forgotten newcomers.
         while tasks.try_join_next().is_some() {}
-        let task = tasks.spawn_on(PeerTask::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
+        let task = tasks
+            .spawn_on(PeerTask::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
         Some((peer, task))
     }
 

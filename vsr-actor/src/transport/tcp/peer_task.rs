@@ -56,7 +56,8 @@ pub(super) struct Current {
 /// Returns whether to use an incoming connection. `boot` identifies the peer's run, and `seen` is the last of
 /// this side's connections that the peer has accepted.
 pub(super) fn goes_with(arbiter: bool, boot: u64, seen: u64, current: Option<Current>) -> bool {
-    let on_its_way = |current: Current| current.boot == boot && current.dialled.is_some_and(|own| own > seen);
+    let on_its_way =
+        |current: Current| current.boot == boot && current.dialled.is_some_and(|own| own > seen);
     !arbiter || !current.is_some_and(on_its_way)
 }
 
@@ -142,7 +143,10 @@ impl PeerTask {
 
     /// Confirms a dialled connection. Incoming connections must wait, because the peer may already have
     /// received the confirmation.
-    async fn go_with(&self, dialled: Result<Dialled, ConnectionError>) -> Result<Link, ConnectionError> {
+    async fn go_with(
+        &self,
+        dialled: Result<Dialled, ConnectionError>,
+    ) -> Result<Link, ConnectionError> {
         let Dialled { mut stream, address, hello } = dialled?;
         let seen = if self.seen.0 == hello.boot { self.seen.1 } else { 0 };
         let patience = self.shared.config.handshake_timeout;
@@ -175,7 +179,8 @@ impl PeerTask {
 
     /// Returns the incoming connection if this side should use it.
     fn admit(&mut self, accepted: Accepted, current: Option<Current>) -> Option<Link> {
-        let Accepted { stream, address, heard: IncomingHello { hello, seen, mut listens_at } } = accepted;
+        let Accepted { stream, address, heard: IncomingHello { hello, seen, mut listens_at } } =
+            accepted;
         let arbiter = self.shared.identity.id < self.peer.id;
         if !goes_with(arbiter, hello.boot, seen, current) {
             return None;
@@ -195,7 +200,12 @@ impl PeerTask {
         let Link { stream, address, hello, listens_at, dialled } = link;
         let (peer, shared) = (self.peer.clone(), self.shared.clone());
         let begun = Instant::now();
-        peer.connected(address, if dialled.is_some() { Side::Here } else { Side::There }, &hello, listens_at);
+        peer.connected(
+            address,
+            if dialled.is_some() { Side::Here } else { Side::There },
+            &hello,
+            listens_at,
+        );
         let mut running = connection::run(stream, &peer, &shared);
         let (ended, next) = loop {
             select! {

@@ -54,7 +54,9 @@ pub async fn probe(address: &str, config: &TcpConfig) -> Result<Probe, Connectio
         return Ok(found);
     }
     for number in 1..=1 + u64::from(stream::may_differ(config)) {
-        if let Ok(Some(stream)) = timeout(PATIENCE, connect(address, config, number, &mut found)).await {
+        if let Ok(Some(stream)) =
+            timeout(PATIENCE, connect(address, config, number, &mut found)).await
+        {
             // An empty replica repeats its announcement forever, so the timeout is the usual end.
             let _ = timeout(PATIENCE, listen(stream, config, &mut found)).await;
             break;
@@ -63,11 +65,20 @@ pub async fn probe(address: &str, config: &TcpConfig) -> Result<Probe, Connectio
     Ok(found)
 }
 
-async fn connect(address: SocketAddr, config: &TcpConfig, number: u64, found: &mut Probe) -> Option<Stream> {
-    let identity = Identity { cluster: config.cluster, group: config.group, id: config.id, boot: entropy() };
-    let mut stream = Stream::dialled(TcpStream::connect(address).await.ok()?, config, number).await.ok()?;
+async fn connect(
+    address: SocketAddr,
+    config: &TcpConfig,
+    number: u64,
+    found: &mut Probe,
+) -> Option<Stream> {
+    let identity =
+        Identity { cluster: config.cluster, group: config.group, id: config.id, boot: entropy() };
+    let mut stream =
+        Stream::dialled(TcpStream::connect(address).await.ok()?, config, number).await.ok()?;
     let hello =
-        handshake::dial(&mut stream, &identity, identity.hello(found.replica, None, number)).await.ok()?;
+        handshake::dial(&mut stream, &identity, identity.hello(found.replica, None, number))
+            .await
+            .ok()?;
     stream.proof().check(hello.cluster, hello.from).ok()?;
     found.incarnation = hello.incarnation;
     handshake::confirm(&mut stream, 0, None).await.ok()?;
@@ -85,7 +96,8 @@ async fn listen(mut stream: Stream, config: &TcpConfig, found: &mut Probe) {
                 return;
             };
             found.incarnation = Some(message.incarnation);
-            found.is_empty = matches!(&message.body, Body::Bootstrap(news) if news.membership.is_none());
+            found.is_empty =
+                matches!(&message.body, Body::Bootstrap(news) if news.membership.is_none());
             if !found.is_empty {
                 return;
             }

@@ -83,7 +83,13 @@ impl PeerProcesses {
         }
         self.current = self.processes.len();
         let incarnations = BTreeMap::new();
-        self.processes.push(Process { boot, incarnations, last_message: None, is_second: false, returns: 0 });
+        self.processes.push(Process {
+            boot,
+            incarnations,
+            last_message: None,
+            is_second: false,
+            returns: 0,
+        });
     }
 
     pub(super) fn disconnected(&mut self) {
@@ -110,15 +116,23 @@ impl PeerProcesses {
     pub(super) fn is_refused(&self, boot: u64) -> bool {
         let Some(caller) = self.processes.iter().find(|it| it.boot == boot) else { return false };
         let holder = &self.processes[self.current];
-        if holder.boot == boot || self.has_replaced(caller, holder) || !self.is_there(holder, caller) {
+        if holder.boot == boot
+            || self.has_replaced(caller, holder)
+            || !self.is_there(holder, caller)
+        {
             return false;
         }
-        if self.has_replaced(holder, caller) { caller.returns >= RETURNS_MAX } else { caller.is_second }
+        if self.has_replaced(holder, caller) {
+            caller.returns >= RETURNS_MAX
+        } else {
+            caller.is_second
+        }
     }
 
     fn has_replaced(&self, new: &Process, old: &Process) -> bool {
         new.incarnations.iter().any(|(group, own)| {
-            self.members.contains(own) && old.incarnations.get(group).is_some_and(|other| other != own)
+            self.members.contains(own)
+                && old.incarnations.get(group).is_some_and(|other| other != own)
         })
     }
 
@@ -126,9 +140,12 @@ impl PeerProcesses {
     /// copy, which is a danger to the data.
     fn is_there(&self, holder: &Process, caller: &Process) -> bool {
         let is_connected = self.disconnected_at.is_none_or(|at| at.elapsed() < self.redial);
-        let is_copy =
-            caller.incarnations.iter().any(|(group, it)| holder.incarnations.get(group) == Some(it));
-        is_connected && (is_copy || holder.last_message.is_some_and(|at| at.elapsed() < self.silence))
+        let is_copy = caller
+            .incarnations
+            .iter()
+            .any(|(group, it)| holder.incarnations.get(group) == Some(it));
+        is_connected
+            && (is_copy || holder.last_message.is_some_and(|at| at.elapsed() < self.silence))
     }
 }
 

@@ -10,7 +10,8 @@ pub(super) async fn keep(security: PeerSecurity, shared: Arc<TransportState>) {
         (Holder::Peer(Some((shared.config.cluster, shared.config.id))), &shared.telemetry);
     let report = |reloaded: Reloaded| {
         if reloaded.is_renewed {
-            let certificate = security.certificate().map(|it| it.display().to_string()).unwrap_or_default();
+            let certificate =
+                security.certificate().map(|it| it.display().to_string()).unwrap_or_default();
             telemetry.tell(&TransportEvent::CertificatesRenewed { certificate });
         }
         if let Some(reason) = reloaded.new_reason {

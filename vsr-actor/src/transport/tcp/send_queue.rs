@@ -52,7 +52,8 @@ impl SendQueue {
             self.dropped.add(1);
             return;
         }
-        while waiting.messages.len() >= self.messages_max || waiting.bytes + bytes > self.bytes_max {
+        while waiting.messages.len() >= self.messages_max || waiting.bytes + bytes > self.bytes_max
+        {
             let Some((oldest, bytes)) = waiting.messages.pop_front() else { break };
             waiting.bytes -= bytes;
             out.push(oldest);
@@ -130,7 +131,11 @@ impl SendQueue {
 
     pub(super) fn depth(&self) -> Depth {
         let waiting = self.waiting();
-        Depth { messages: waiting.messages.len(), bytes: waiting.bytes, dropped: self.dropped.get() }
+        Depth {
+            messages: waiting.messages.len(),
+            bytes: waiting.bytes,
+            dropped: self.dropped.get(),
+        }
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {

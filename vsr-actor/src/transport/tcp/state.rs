@@ -90,7 +90,8 @@ impl TransportState {
     }
 
     pub(super) fn deliver_to(&self, delivery: Delivery) {
-        let former = self.delivery.write().unwrap_or_else(PoisonError::into_inner).replace(delivery);
+        let former =
+            self.delivery.write().unwrap_or_else(PoisonError::into_inner).replace(delivery);
         // The user's closure is dropped without the lock.
         drop(former);
     }
@@ -103,6 +104,9 @@ impl TransportState {
 
     /// Reports the end of the connections whose tasks were aborted.
     pub(super) fn aborted(&self) {
-        self.directory.peers().values().for_each(|known| known.peer.lost(ConnectionError::ShutDown));
+        self.directory
+            .peers()
+            .values()
+            .for_each(|known| known.peer.lost(ConnectionError::ShutDown));
     }
 }

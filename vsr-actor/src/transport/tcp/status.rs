@@ -75,7 +75,10 @@ pub enum TcpConnection {
     },
 }
 
-fn as_text<S: Serializer>(error: &Option<ConnectionError>, serializer: S) -> Result<S::Ok, S::Error> {
+fn as_text<S: Serializer>(
+    error: &Option<ConnectionError>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     match error {
         Some(error) => serializer.collect_str(error),
         None => serializer.serialize_none(),
@@ -115,12 +118,20 @@ struct Connected {
 }
 
 impl Peer {
-    pub(super) fn new(id: ReplicaId, config: &TcpConfig, telemetry: Arc<TransportTelemetry>) -> Self {
+    pub(super) fn new(
+        id: ReplicaId,
+        config: &TcpConfig,
+        telemetry: Arc<TransportTelemetry>,
+    ) -> Self {
         let PeerCounters { messages_out, bytes_out, messages_in, bytes_in, dropped, forged } =
             telemetry.counters(id);
         Self {
             id,
-            queue: SendQueue::new(config.queue_messages_max, config.queue_bytes_max, Count::new(dropped)),
+            queue: SendQueue::new(
+                config.queue_messages_max,
+                config.queue_bytes_max,
+                Count::new(dropped),
+            ),
             messages_out: Count::new(messages_out),
             bytes_out: Count::new(bytes_out),
             messages_in: Count::new(messages_in),
@@ -149,13 +160,19 @@ impl Peer {
         let incarnation = hello.incarnation;
         {
             let mut state = self.state();
-            state.connected = Some(Connected { address, dialled, since: Instant::now(), incarnation });
+            state.connected =
+                Some(Connected { address, dialled, since: Instant::now(), incarnation });
             state.connections += 1;
             state.listens_at = listens_at;
             state.processes.connected(hello.boot);
             state.failed = 0;
         }
-        self.telemetry.tell(&TransportEvent::Connected { peer: self.id, address, dialled, incarnation });
+        self.telemetry.tell(&TransportEvent::Connected {
+            peer: self.id,
+            address,
+            dialled,
+            incarnation,
+        });
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -205,7 +222,11 @@ impl Peer {
             state.last_error = Some(error.clone());
             connected.since.elapsed()
         };
-        self.telemetry.tell(&TransportEvent::Disconnected { peer: self.id, duration, reason: error });
+        self.telemetry.tell(&TransportEvent::Disconnected {
+            peer: self.id,
+            duration,
+            reason: error,
+        });
     }
 
     /// Records that an incoming connection of this peer failed in the handshake.

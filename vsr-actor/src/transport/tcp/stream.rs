@@ -43,7 +43,10 @@ impl Stream {
     }
 
     /// Wraps an incoming connection as the configuration requires.
-    pub(super) async fn accepted(stream: TcpStream, config: &TcpConfig) -> Result<Self, HandshakeError> {
+    pub(super) async fn accepted(
+        stream: TcpStream,
+        config: &TcpConfig,
+    ) -> Result<Self, HandshakeError> {
         #[cfg(feature = "tls")]
         if let Some(security) = &config.security {
             let mut first = [0];
@@ -118,7 +121,11 @@ impl AsyncRead for Stream {
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         pass_on!(self, poll_write(context, bytes))
     }
 

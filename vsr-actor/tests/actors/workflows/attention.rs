@@ -11,7 +11,9 @@ async fn code(input: u64, cx: Cx, _: World) -> Ended {
     match input {
         SLEEPS => cx.sleep(DAY).await?,
         GETS_STUCK => panic!("a bug"),
-        CANNOT_UNDO => cx.undo(|cx| cx.step::<(), _>("refund", async |_| Err(Retry::never("closed").into()))),
+        CANNOT_UNDO => {
+            cx.undo(|cx| cx.step::<(), _>("refund", async |_| Err(Retry::never("closed").into())))
+        }
         _ => {}
     }
     Err(NO_FUNDS)?
@@ -34,9 +36,14 @@ async fn listed(group: &Group) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn stuck_workflows_and_failed_undos_are_listed_oldest_first_until_they_are_dealt_with() {
-    let mut group =
-        group_with(&[("e", GETS_STUCK), ("d", SLEEPS), ("c", CANNOT_UNDO), ("b", FAILS), ("a", GETS_STUCK)])
-            .await;
+    let mut group = group_with(&[
+        ("e", GETS_STUCK),
+        ("d", SLEEPS),
+        ("c", CANNOT_UNDO),
+        ("b", FAILS),
+        ("a", GETS_STUCK),
+    ])
+    .await;
     assert_eq!(listed(&group).await, ["e", "c", "a"]);
 
     group.system.resolve_workflow("flow", "c", "refunded").await.unwrap();
@@ -87,7 +94,10 @@ async fn resolving_ends_a_workflow_with_its_first_error_and_keeps_its_key_and_th
     assert_eq!(group.operations("key").await, ["undo: step refund", "resolved by an operator"]);
 
     let timeline = group.system.workflow_timeline("flow", "key").await.unwrap().unwrap();
-    assert_eq!(timeline.entries[1].value.as_ref().unwrap().decode::<String>().unwrap(), "refunded by hand");
+    assert_eq!(
+        timeline.entries[1].value.as_ref().unwrap().decode::<String>().unwrap(),
+        "refunded by hand"
+    );
     assert_eq!((timeline.info.status, timeline.info.undoing), (WorkflowStatus::Failed, false));
 
     let counts = &group.system.stats().await.unwrap().workflows["flow"];
@@ -96,7 +106,8 @@ async fn resolving_ends_a_workflow_with_its_first_error_and_keeps_its_key_and_th
 
 #[tokio::test(start_paused = true)]
 async fn resolving_needs_a_failed_undo_and_a_short_note() {
-    let group = group_with(&[("asleep", SLEEPS), ("stuck", GETS_STUCK), ("undo", CANNOT_UNDO)]).await;
+    let group =
+        group_with(&[("asleep", SLEEPS), ("stuck", GETS_STUCK), ("undo", CANNOT_UNDO)]).await;
     let resolve = async |key, note: &str| group.system.resolve_workflow("flow", key, note).await;
 
     assert_eq!(resolve("asleep", "note").await, Ok(false));

@@ -28,8 +28,12 @@ fn fixture(name: &str) -> PathBuf {
 
 /// Backs up some actors, two running workflows and a completed one.
 async fn new_backup(directory: &Directory) -> PathBuf {
-    let cluster =
-        Cluster::builder(1, Flows::default).config(patient()).data_dir(&directory.0).start().await.unwrap();
+    let cluster = Cluster::builder(1, Flows::default)
+        .config(patient())
+        .data_dir(&directory.0)
+        .start()
+        .await
+        .unwrap();
     let system = ActorSystem::new(cluster.client());
     tokio::spawn(World::default().effects(code).run_in(&cluster));
 
@@ -88,7 +92,8 @@ fn verdict<T: ActorTypes, const VERSION: u32>(
 async fn unfinished_workflows_are_replayed_and_changed_code_is_found() {
     let directory = Directory::new();
     let same = World::default().effects(code);
-    let changed = World::default().effects(async |_, cx, world| world.charge(&cx).await.and(done()));
+    let changed =
+        World::default().effects(async |_, cx, world| world.charge(&cx).await.and(done()));
 
     for file in [new_backup(&directory).await, fixture("workflows_v1")] {
         for (effects, stuck) in [(&same, 0), (&changed, 2), (&Effects::new(), 2)] {
@@ -103,7 +108,10 @@ fn backups_of_earlier_formats_are_accepted() {
     for (name, unfinished) in
         [("actors_34a88bf", 0), ("actors_v3", 0), ("workflows_v1", 2), ("workflows_v2", 2)]
     {
-        assert_eq!(verdict::<Types, 1>(&fixture(name), &Effects::new()).unwrap().replayed, unfinished);
+        assert_eq!(
+            verdict::<Types, 1>(&fixture(name), &Effects::new()).unwrap().replayed,
+            unfinished
+        );
     }
 }
 
@@ -126,7 +134,10 @@ async fn a_flipped_bit_and_a_missing_end_are_refused() {
 
         for damaged in [&flipped[..], &intact[..offset]] {
             fs::write(&file, damaged).unwrap();
-            assert!(verdict::<Types, 0>(&file, &Effects::new()).is_err(), "damage at byte {offset}");
+            assert!(
+                verdict::<Types, 0>(&file, &Effects::new()).is_err(),
+                "damage at byte {offset}"
+            );
         }
     }
 }

@@ -55,7 +55,10 @@ async fn the_first_start_wins_until_the_retention_has_passed() {
     sleep(HOUR - 5 * SECOND).await;
     assert_eq!(flow.start(Flow(1)).await, Ok(false));
     assert_eq!(flow.start(Flow(2)).await, Err(Failure::WorkflowKeyReused.into()));
-    assert_eq!(ended(&ActorSystem::new(group.cluster.client()).workflow("key")).await, Ok("1".into()));
+    assert_eq!(
+        ended(&ActorSystem::new(group.cluster.client()).workflow("key")).await,
+        Ok("1".into())
+    );
     sleep(10 * SECOND).await;
     assert_eq!(flow.result().await, Err(Failure::NoWorkflow.into()));
     assert_eq!(group.system.stats().await.unwrap().workflows["flow"], WorkflowCounts::default());
@@ -82,7 +85,10 @@ async fn an_early_signal_is_queued_and_the_sender_of_any_other_is_told() {
     let group = Group::start(echo).await;
     let nobody = group.system.workflow::<Flow>("nobody");
     assert_eq!(nobody.signal("a".into()).await, Err(Failure::NoWorkflow.into()));
-    assert_eq!((nobody.cancel().await, nobody.status().await), (Err(Failure::NoWorkflow.into()), Ok(None)));
+    assert_eq!(
+        (nobody.cancel().await, nobody.status().await),
+        (Err(Failure::NoWorkflow.into()), Ok(None))
+    );
     assert_eq!(group.system.stats().await.unwrap().actors["flow"], 0);
 
     let flow = group.begin("key", 0).await;
@@ -117,7 +123,11 @@ async fn callers_cannot_send_the_messages_of_the_library() {
     let group = Group::start(echo).await;
     group.begin("key", 0).await;
     for json in [r#"{"Internal": "Wake"}"#, r#"{"StartChild": [0, {"run": 1, "id": 0}]}"#] {
-        let sent = group.system.actor::<Run<Flow>>("key").request(serde_json::from_str(json).unwrap()).await;
+        let sent = group
+            .system
+            .actor::<Run<Flow>>("key")
+            .request(serde_json::from_str(json).unwrap())
+            .await;
         assert_eq!(sent, Err(Failure::InternalMessage.into()));
     }
     let refused = group.system.delete_workflow("probe", "key").await;
@@ -132,7 +142,10 @@ async fn parents_share_a_child_with_the_same_input() {
     })
     .await;
     let (first, second) = (group.begin("first", 10).await, group.begin("second", 11).await);
-    assert_eq!([ended(&first).await, ended(&second).await, group.result(12).await], [done(), done(), done()]);
+    assert_eq!(
+        [ended(&first).await, ended(&second).await, group.result(12).await],
+        [done(), done(), done()]
+    );
     assert_eq!(group.result(20).await, Err(Failure::WorkflowKeyReused.into()));
     assert_eq!(group.world.names(), ["work"]);
 }
@@ -148,7 +161,8 @@ async fn the_timeline_has_attempts_and_errors_and_the_list_has_every_workflow() 
     group.begin("failing", 1000).await;
     sleep(10 * SECOND).await;
     for (key, has_ended) in [("3", true), ("failing", false)] {
-        let step = group.system.workflow_timeline("flow", key).await.unwrap().unwrap().entries.remove(0);
+        let step =
+            group.system.workflow_timeline("flow", key).await.unwrap().unwrap().entries.remove(0);
         assert_eq!(
             (step.ended_at.is_some(), step.effect.is_none(), step.error),
             (has_ended, has_ended, Some("down".into()))
@@ -167,7 +181,8 @@ async fn the_timeline_has_attempts_and_errors_and_the_list_has_every_workflow() 
 async fn each_step_has_its_own_settings_and_can_be_held() {
     let mut group = Group::start(echo).await;
     let effects = group.world.effects(async |_, cx, world| {
-        let (limited, patient) = tokio::join!(world.step(&cx, "limited", 3), world.step(&cx, "patient", 3));
+        let (limited, patient) =
+            tokio::join!(world.step(&cx, "limited", 3), world.step(&cx, "patient", 3));
         Ok(format!("{} {}", limited.unwrap_err(), patient.is_ok()))
     });
     group.deploy(effects.step_config::<Flow>("limited", EffectConfig::new().attempts_max(2)));

@@ -41,7 +41,8 @@ async fn only_the_running_steps_of_a_cancelled_batch_finish() {
 
 #[tokio::test(start_paused = true)]
 async fn a_held_step_does_not_run_after_a_cancellation() {
-    let group = Group::start(async |_, cx, world| world.step(&cx, "pay", 1).await.and(done())).await;
+    let group =
+        Group::start(async |_, cx, world| world.step(&cx, "pay", 1).await.and(done())).await;
     group.system.hold_effects(Some("pay")).await.unwrap();
     let flow = group.begin("key", 0).await;
     sleep(SECOND).await;

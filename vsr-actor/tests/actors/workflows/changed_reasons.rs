@@ -23,8 +23,9 @@ impl FailureReason for Renamed {
 }
 
 async fn read_later<R: FailureReason>(_: u64, cx: Cx, _: World) -> Ended {
-    let charge =
-        cx.step::<(), _>("charge", async |_| Err(Retry::reject(Original { advice: "call".into() }).into()));
+    let charge = cx.step::<(), _>("charge", async |_| {
+        Err(Retry::reject(Original { advice: "call".into() }).into())
+    });
     let error = charge.await.unwrap_err();
 
     cx.signal(DAY).await?;

@@ -52,7 +52,10 @@ async fn a_later_parent_of_a_cancelled_child_fails_and_is_not_cancelled() {
     assert_eq!(ended(&owner).await, Err(WorkflowError::Cancelled));
 
     let later = group.begin("later", PARENT).await;
-    assert_eq!(ended(&later).await.unwrap_err().to_string(), r#"the child "payment" was cancelled"#);
+    assert_eq!(
+        ended(&later).await.unwrap_err().to_string(),
+        r#"the child "payment" was cancelled"#
+    );
     assert_eq!(later.status().await.unwrap().unwrap().status, WorkflowStatus::Failed);
 }
 
@@ -148,8 +151,12 @@ async fn a_child_that_starts_again_after_a_restore_has_the_same_step_keys() {
     config.cluster = ClusterId(2);
     let log = FileLog::new(directory.0.join("restored"));
     log.force_from(&backup, id, config.cluster, Flows::default()).await.unwrap();
-    let replica =
-        ReplicaBuilder::new(id, [id], Flows::default()).config(config).storage(log).start().await.unwrap();
+    let replica = ReplicaBuilder::new(id, [id], Flows::default())
+        .config(config)
+        .storage(log)
+        .start()
+        .await
+        .unwrap();
     let restored = ActorSystem::new(replica.client());
     assert_eq!(restored.workflow::<Flow>("payment").status().await, Ok(None));
 
@@ -184,7 +191,9 @@ async fn a_later_parent_of_an_undone_grandchild_is_stuck() {
         CHILD => world.charge(&cx).await.and(done()),
         PARENT => cx.child("payment", Flow(CHILD)).await,
         _ => {
-            cx.child("middle", Flow(PARENT)).undo(&cx, move |cx, _| world.step(&cx, "refund", 1)).await?;
+            cx.child("middle", Flow(PARENT))
+                .undo(&cx, move |cx, _| world.step(&cx, "refund", 1))
+                .await?;
             Err("sold out".into())
         }
     })

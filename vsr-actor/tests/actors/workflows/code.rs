@@ -53,13 +53,19 @@ async fn original(input: u64, cx: Cx, world: World) -> Ended {
 #[tokio::test(start_paused = true)]
 async fn changed_code_stops_only_the_workflows_that_no_longer_match_and_a_rollback_resumes_them() {
     let mut group = Group::start(original).await;
-    let flows =
-        [group.begin("same", 0).await, group.begin("waiting", 1).await, group.begin("in a step", 2).await];
+    let flows = [
+        group.begin("same", 0).await,
+        group.begin("waiting", 1).await,
+        group.begin("in a step", 2).await,
+    ];
     sleep(3 * SECOND).await;
-    let changed =
-        group.world.effects(|input, cx, world| original(if input == 0 { 0 } else { 3 - input }, cx, world));
+    let changed = group
+        .world
+        .effects(|input, cx, world| original(if input == 0 { 0 } else { 3 - input }, cx, world));
     let (checked, unregistered) = (changed.clone(), Effects::new());
-    let check = move |actors: &Flows| (checked.check_workflows(actors), unregistered.check_workflows(actors));
+    let check = move |actors: &Flows| {
+        (checked.check_workflows(actors), unregistered.check_workflows(actors))
+    };
     let (check, without_code) = group.cluster.client().read_linearizable(check).await.unwrap();
     assert_eq!((check.replayed, check.stuck.len(), without_code.stuck.len()), (3, 2, 3));
 
@@ -109,7 +115,11 @@ fn other_values_match_the_journal_but_another_type_or_a_kept_sleep_does_not() {
     });
     test.on_step("charge", |_| Ok(7))
         .deploy(async |_, cx: Cx| cx.step("charge", async |_| Ok(String::new())).await);
-    assert!(stuck(&test).starts_with("panic: a value in the journal has another type"), "{}", stuck(&test));
+    assert!(
+        stuck(&test).starts_with("panic: a value in the journal has another type"),
+        "{}",
+        stuck(&test)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,16 +127,23 @@ async fn code_that_breaks_a_rule_is_stuck_and_says_why() {
     let group = Group::start(async |input, cx, _| {
         match input {
             0 => sleep(SECOND).await,
-            1 => tokio::select! { biased; () = sleep(SECOND) => {}, _ = cx.sleep(3 * SECOND) => {} },
+            1 => {
+                tokio::select! { biased; () = sleep(SECOND) => {}, _ = cx.sleep(3 * SECOND) => {} }
+            }
             2 => {
-                std::future::poll_fn(|it| (it.waker().wake_by_ref(), std::task::Poll::<()>::Pending).1).await
+                std::future::poll_fn(|it| {
+                    (it.waker().wake_by_ref(), std::task::Poll::<()>::Pending).1
+                })
+                .await
             }
             _ => panic!("{SECRET}"),
         }
         done()
     })
     .await;
-    for (input, reason) in (0..).zip(["not durable", "not durable", "loops without waiting", SECRET]) {
+    for (input, reason) in
+        (0..).zip(["not durable", "not durable", "loops without waiting", SECRET])
+    {
         group.begin(&input.to_string(), input).await;
         assert!(group.stuck(&input.to_string()).await.contains(reason), "{input}");
     }
@@ -228,5 +245,8 @@ fn a_loop_without_an_await_makes_its_workflow_stuck() {
     });
 
     let info = format!("{:?}", test.timeline().info);
-    assert!(test.status() == WorkflowStatus::Stuck && info.contains("a loop without an await"), "{info}");
+    assert!(
+        test.status() == WorkflowStatus::Stuck && info.contains("a loop without an await"),
+        "{info}"
+    );
 }

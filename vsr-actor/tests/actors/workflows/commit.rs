@@ -24,7 +24,10 @@ async fn a_commit_lifts_an_earlier_cancellation_and_refuses_a_later_one() {
 
     assert_eq!(ended(&flow).await, done());
     assert!(flow.status().await.unwrap().unwrap().committed);
-    assert_eq!(group.operations("key").await, ["step ship", "cancellation", "commit", "step invoice"]);
+    assert_eq!(
+        group.operations("key").await,
+        ["step ship", "cancellation", "commit", "step invoice"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -188,7 +191,10 @@ async fn a_committed_workflow_that_returns_an_earlier_cancellation_ends_as_faile
     sleep(SECOND / 2).await;
 
     assert_eq!(flow.cancel().await, Ok(true));
-    assert_eq!(ended(&flow).await, Err("an operation was cancelled before the workflow committed".into()));
+    assert_eq!(
+        ended(&flow).await,
+        Err("an operation was cancelled before the workflow committed".into())
+    );
     assert_eq!(flow.status().await.unwrap().unwrap().status, WorkflowStatus::Failed);
     assert_eq!(group.world.names(), ["ship"]);
 }

@@ -55,7 +55,8 @@ async fn an_added_undo_action_does_not_shift_the_keys_of_running_ones() {
     group.begin("key", 0).await;
     sleep(SECOND / 2).await;
 
-    let changed = group.world.effects(|_, cx, world| code(cx, world, &["mail", "refund", "refund"]));
+    let changed =
+        group.world.effects(|_, cx, world| code(cx, world, &["mail", "refund", "refund"]));
     let report = check(&group, changed.clone()).await;
     assert_contains(&report.stuck[0].1, "an undo action was added or removed");
 

@@ -52,7 +52,10 @@ async fn an_operator_decides_if_the_code_has_done_something_else_or_would_have_c
     {
         let flow = group.begin(&input.to_string(), input).await;
         let error = ended(&flow).await.unwrap_err().to_string();
-        assert!(error.contains(question) && flow.status().await.unwrap().unwrap().needs_decision, "{error}");
+        assert!(
+            error.contains(question) && flow.status().await.unwrap().unwrap().needs_decision,
+            "{error}"
+        );
         assert_eq!(group.world.keys("refund").len() as u64, input);
 
         group.system.retry_workflow("flow", &input.to_string()).await.unwrap();
@@ -95,7 +98,11 @@ async fn a_retry_repeats_a_call_that_has_changed_nothing_but_no_message_with_a_n
     let group = Group::start(async |_, cx, _| {
         cx.undo(async |cx: Cx| {
             cx.call::<Probe>("refunds", vec![Note(cx.random())]).await?;
-            if cx.call::<Probe>("is open", vec![]).await? == 0 { Err("closed".into()) } else { Ok(()) }
+            if cx.call::<Probe>("is open", vec![]).await? == 0 {
+                Err("closed".into())
+            } else {
+                Ok(())
+            }
         });
         Err("sold out".into())
     })
@@ -139,7 +146,10 @@ async fn a_dropped_step_does_not_run_the_undo_call_to_an_actor_that_was_never_ca
     .await;
     let flow = group.begin("key", 0).await;
 
-    assert_contains(&pending_decision(&flow).await, "`step check` has succeeded after the code dropped it");
+    assert_contains(
+        &pending_decision(&flow).await,
+        "`step check` has succeeded after the code dropped it",
+    );
     assert_eq!(group.system.notes("ada").await, [0_u64; 0]);
 }
 

@@ -191,7 +191,10 @@ async fn code_that_matches_a_full_journal_fails_with_its_own_message_and_is_undo
     .await;
     group.system.limit(|limits| limits.state_bytes_max = 4000).await;
 
-    assert_eq!(group.result(0).await, Err(format!("gave up: {}", WorkflowError::JournalFull).into()));
+    assert_eq!(
+        group.result(0).await,
+        Err(format!("gave up: {}", WorkflowError::JournalFull).into())
+    );
     assert_eq!(group.world.names(), ["charge", "refund"]);
 }
 

@@ -68,7 +68,9 @@ async fn bill(Invoice(input): Invoice, cx: WorkflowContext<Invoice>) -> Ended {
     match input {
         PARENT => cx.child("payment", Invoice(1)).await,
         FAILING_PARENT => {
-            cx.child("payment", Invoice(1)).undo(&cx, |cx, _| cx.step("refund", async |_| Ok(()))).await?;
+            cx.child("payment", Invoice(1))
+                .undo(&cx, |cx, _| cx.step("refund", async |_| Ok(())))
+                .await?;
             Err("sold out".into())
         }
         _ => cx.step("charge", async |attempt| Ok(attempt.key)).await,
@@ -128,7 +130,9 @@ async fn a_step_runs_at_most_once_through_failovers_and_the_retry_of_its_undo_ac
     let mut group = Group::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |_, cx, world| {
         let wire = world.step(&cx, "wire", 1);
-        cx.undo(async move |cx: Cx| world.step(&cx, "wire", 1).await.and(Ended::Err("no mail".into())));
+        cx.undo(async move |cx: Cx| {
+            world.step(&cx, "wire", 1).await.and(Ended::Err("no mail".into()))
+        });
         wire.await.and(done())
     });
     let effects = effects.step_config::<Flow>("wire", EffectConfig::new().at_most_once());

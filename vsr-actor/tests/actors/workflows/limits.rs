@@ -32,7 +32,11 @@ async fn thousands_of_operations_are_started_in_batches() {
         let (calls, sleeps) =
             ((0..1100).map(|_| cx.call::<Counter>("sum", 1)), (0..1100).map(|_| cx.sleep(SECOND)));
         let (calls, sleeps) = tokio::join!(join_all(calls), join_all(sleeps));
-        Ok(format!("{} {}", calls.into_iter().flatten().max().unwrap(), sleeps.iter().flatten().count()))
+        Ok(format!(
+            "{} {}",
+            calls.into_iter().flatten().max().unwrap(),
+            sleeps.iter().flatten().count()
+        ))
     })
     .await;
     group.system.limit(|it| (it.outputs_max, it.timers_max) = (200, 1)).await;
@@ -55,9 +59,12 @@ async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_r
     })
     .await;
     let mut flows = Vec::new();
-    for (input, limit) in
-        (0..).zip(["message_bytes_max", "message_bytes_max", "message_bytes_max", "state_bytes_max"])
-    {
+    for (input, limit) in (0..).zip([
+        "message_bytes_max",
+        "message_bytes_max",
+        "message_bytes_max",
+        "state_bytes_max",
+    ]) {
         flows.push(group.begin(&input.to_string(), input).await);
         let reason = group.stuck(&input.to_string()).await;
         assert!(reason.contains(limit), "{reason}");
@@ -70,7 +77,10 @@ async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_r
     for flow in flows {
         ended(&flow).await.unwrap();
     }
-    assert_eq!((group.world.names().len(), group.system.stats().await.unwrap().failures_total), (0, 0));
+    assert_eq!(
+        (group.world.names().len(), group.system.stats().await.unwrap().failures_total),
+        (0, 0)
+    );
 
     // No limit can be raised for a key, so the code gets the error, and an operator decides about the undo actions.
     let error = group.result(4).await.unwrap_err().to_string();
@@ -104,7 +114,9 @@ async fn only_code_that_handles_a_full_journal_receives_the_error() {
     let group = Group::start(async |input, cx, _| {
         for _ in 0..500 {
             match (input, cx.step("track", async |_| Ok(())).await) {
-                (0, Err(WorkflowError::JournalFull)) | (1, Err(_)) => return Ok("wound down".into()),
+                (0, Err(WorkflowError::JournalFull)) | (1, Err(_)) => {
+                    return Ok("wound down".into());
+                }
                 (2, Err(WorkflowError::JournalFull)) => return Err("too long".into()),
                 (3, Err(error)) => return Err(format!("tracking has failed: {error}").into()),
                 _ => {}
@@ -177,7 +189,8 @@ async fn a_flood_of_signals_is_refused_and_each_accepted_one_arrives() {
 
 #[tokio::test(start_paused = true)]
 async fn starts_are_refused_while_too_many_workflows_wait_for_a_step() {
-    let group = Group::start(async |_, cx, world| world.step(&cx, "mail", 1).await.and(done())).await;
+    let group =
+        Group::start(async |_, cx, world| world.step(&cx, "mail", 1).await.and(done())).await;
     group.system.limit(|it| it.effects_max = 5).await;
     group.system.hold_effects(Some("mail")).await.unwrap();
     let mut flows = Vec::new();
@@ -185,7 +198,9 @@ async fn starts_are_refused_while_too_many_workflows_wait_for_a_step() {
         let flow = group.system.workflow::<Flow>(key.to_string());
         match flow.start(Flow(0)).await {
             Ok(_) => flows.push(flow),
-            Err(error) => assert_eq!(error, Failure::Overloaded { limit: "effects_max".into() }.into()),
+            Err(error) => {
+                assert_eq!(error, Failure::Overloaded { limit: "effects_max".into() }.into())
+            }
         }
         sleep(SECOND).await;
     }
@@ -200,7 +215,10 @@ async fn ends_or_is_stuck(group: &Group, flow: &WorkflowRef<Flow>) {
     sleep(600 * SECOND).await;
     let status = flow.status().await.unwrap().unwrap().status;
     let dead_letters = group.system.stats().await.unwrap().dead_letters;
-    assert!(status != WorkflowStatus::Running && dead_letters == 0, "{status}, {dead_letters} dead letters");
+    assert!(
+        status != WorkflowStatus::Running && dead_letters == 0,
+        "{status}, {dead_letters} dead letters"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -234,7 +252,8 @@ async fn undo_actions_that_need_more_room_than_their_steps_do_not_hang_the_workf
 #[test]
 fn a_timeout_fires_although_all_places_are_taken() {
     let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
-        let steps: Vec<Pending<()>> = (0..1024).map(|_| cx.step("mail", async |_| Ok(()))).collect();
+        let steps: Vec<Pending<()>> =
+            (0..1024).map(|_| cx.step("mail", async |_| Ok(()))).collect();
         tokio::select! {
             biased;
             _ = join_all(steps) => done(),
@@ -260,14 +279,15 @@ async fn a_workflow_ends_with_more_steps_in_flight_than_outputs_max() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_can_handle_the_refusal_of_a_key_that_is_too_long() {
-    let group = Group::start(async |_, cx, _| match cx.call::<Counter>("x".repeat(2000), 1).await {
-        Err(WorkflowError::Refused(Failure::TooLarge { limit, .. })) => {
-            cx.call::<Probe>("bob", vec![Note(30)]).await?;
-            Ok(format!("exceeds {limit}"))
-        }
-        other => other.and(done()),
-    })
-    .await;
+    let group =
+        Group::start(async |_, cx, _| match cx.call::<Counter>("x".repeat(2000), 1).await {
+            Err(WorkflowError::Refused(Failure::TooLarge { limit, .. })) => {
+                cx.call::<Probe>("bob", vec![Note(30)]).await?;
+                Ok(format!("exceeds {limit}"))
+            }
+            other => other.and(done()),
+        })
+        .await;
 
     assert_eq!(group.result(0).await, Ok("exceeds KEY_BYTES_MAX".into()));
     assert_eq!(group.system.notes("bob").await, [30]);

@@ -87,7 +87,11 @@ async fn assert_overtakes(request: impl AsyncFnOnce(&WorkflowRef<Parcel>), expec
 
     tokio::join!(request(&depot.parcel), async { step_end.notify_one() });
     assert_eq!(timeout(10 * SECOND, depot.parcel.result()).await.unwrap(), Ok(expected));
-    assert_eq!(passed.try_iter().count(), 2, "the code runs for the guess, and again with the request");
+    assert_eq!(
+        passed.try_iter().count(),
+        2,
+        "the code runs for the guess, and again with the request"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -118,7 +122,10 @@ async fn an_update_of_an_idle_workflow_is_not_executed_while_turns_are_held() {
     for held in [TURNS, None] {
         depot.system.hold_effects(held).await.unwrap();
         let reply = depot.parcel.update(to("office")).await;
-        assert!(matches!(reply, Err(ActorError::Failed(Failure::WorkflowBusy { .. }))), "{reply:?}");
+        assert!(
+            matches!(reply, Err(ActorError::Failed(Failure::WorkflowBusy { .. }))),
+            "{reply:?}"
+        );
         depot.system.resume_effects().await.unwrap();
     }
 

@@ -98,7 +98,13 @@ impl World {
     }
 
     fn keys(&self, name: &str) -> Vec<String> {
-        self.0.lock().unwrap().iter().filter(|it| it.0 == name).map(|(_, key)| key.clone()).collect()
+        self.0
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|it| it.0 == name)
+            .map(|(_, key)| key.clone())
+            .collect()
     }
 
     fn effects<F>(&self, code: impl Fn(u64, Cx, World) -> F + Send + Sync + 'static) -> Effects
@@ -129,10 +135,14 @@ impl Group {
     where
         F: Future<Output = Ended> + Send + 'static,
     {
-        let (cluster, world) =
-            (Cluster::builder(3, Flows::default).config(patient()).start().await.unwrap(), World::default());
-        let (system, runner) =
-            (ActorSystem::new(cluster.client()), tokio::spawn(world.effects(code).run_in(&cluster)));
+        let (cluster, world) = (
+            Cluster::builder(3, Flows::default).config(patient()).start().await.unwrap(),
+            World::default(),
+        );
+        let (system, runner) = (
+            ActorSystem::new(cluster.client()),
+            tokio::spawn(world.effects(code).run_in(&cluster)),
+        );
         Self { cluster, system, world, runner }
     }
 

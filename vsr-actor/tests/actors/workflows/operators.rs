@@ -80,7 +80,8 @@ async fn the_timeline_marks_a_step_as_dropped_if_the_workflow_ends_before_it() {
     .await;
     assert_eq!(group.result(0).await, done());
 
-    let step = group.system.workflow_timeline("flow", "0").await.unwrap().unwrap().entries.remove(0);
+    let step =
+        group.system.workflow_timeline("flow", "0").await.unwrap().unwrap().entries.remove(0);
     assert!(step.is_dropped, "{step:?}");
     assert_eq!(step.error.unwrap(), "the workflow has dropped it, so its outcome is unknown");
 }
@@ -91,7 +92,8 @@ async fn a_step_after_a_sleep_has_the_trace_of_the_start() {
 
     let group = Group::start(async |_, cx, _| {
         cx.sleep(SECOND).await?;
-        let trace = cx.step("mail", async |attempt| Ok(attempt.trace.map(|trace| trace.to_string())));
+        let trace =
+            cx.step("mail", async |attempt| Ok(attempt.trace.map(|trace| trace.to_string())));
         trace.await?.ok_or("no trace".into())
     })
     .await;

@@ -123,11 +123,14 @@ pub(super) struct Depot {
 
 impl Depot {
     /// Starts the parcel "key", and lets its code run until it waits.
-    pub(super) async fn start<F>(code: impl Fn(Parcel, ParcelCx) -> F + Send + Sync + 'static) -> Self
+    pub(super) async fn start<F>(
+        code: impl Fn(Parcel, ParcelCx) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = Ended> + Send + 'static,
     {
-        let cluster = Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
+        let cluster =
+            Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
         let system = ActorSystem::new(cluster.client());
         let runner = tokio::spawn(Effects::new().workflow(code).run_in(&cluster));
 

@@ -55,8 +55,9 @@ fn a_caller_gets_a_reason_only_with_its_name_and_its_type() {
 fn a_long_reason_is_not_cut_and_one_above_the_limit_becomes_its_text() {
     let long = |bytes| Declined("x".repeat(bytes as usize));
     let error = |bytes| {
-        let test =
-            TestWorkflow::start("key", Flow(bytes), move |Flow(bytes), _| async move { Err(long(bytes))? });
+        let test = TestWorkflow::start("key", Flow(bytes), move |Flow(bytes), _| async move {
+            Err(long(bytes))?
+        });
         test.result().unwrap().unwrap_err()
     };
 
@@ -82,7 +83,10 @@ async fn a_rejection_is_final_and_undoes_all_but_its_own_step() {
 async fn the_reason_of_a_child_reaches_its_parent_and_its_watchers() {
     let group = Group::start(async |input, cx, _| match input {
         0 => charge(&cx).await.and(done()),
-        _ => Ok(format!("{:?}", cx.child("child", Flow(0)).await.unwrap_err().reason::<Declined<u8>>())),
+        _ => Ok(format!(
+            "{:?}",
+            cx.child("child", Flow(0)).await.unwrap_err().reason::<Declined<u8>>()
+        )),
     })
     .await;
     let mut watch = group.system.watch::<Run<Flow>>(group.system.position().await.unwrap());
@@ -95,7 +99,10 @@ async fn the_reason_of_a_child_reaches_its_parent_and_its_watchers() {
             }
         }
     };
-    assert_eq!(timeout(60 * SECOND, first_event).await.unwrap().unwrap_err().reason(), Some(NO_FUNDS));
+    assert_eq!(
+        timeout(60 * SECOND, first_event).await.unwrap().unwrap_err().reason(),
+        Some(NO_FUNDS)
+    );
 }
 
 #[test]

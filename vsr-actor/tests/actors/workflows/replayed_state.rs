@@ -91,7 +91,8 @@ struct Shop {
 impl Shop {
     /// Starts a workflow, which waits for the first deploy of its code.
     async fn open() -> Self {
-        let cluster = Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
+        let cluster =
+            Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
         let system = ActorSystem::new(cluster.client());
         let tab = system.workflow("key");
         tab.start(Tab).await.unwrap();

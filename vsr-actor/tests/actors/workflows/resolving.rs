@@ -103,7 +103,9 @@ async fn a_new_start_after_a_resolved_question_does_not_reuse_the_key_of_a_charg
     let world = World::default();
     let bank = world.clone();
     tokio::spawn(
-        Effects::new().workflow(move |input, cx| purchase(input, cx, bank.clone())).run_in(&cluster),
+        Effects::new()
+            .workflow(move |input, cx| purchase(input, cx, bank.clone()))
+            .run_in(&cluster),
     );
 
     let order = system.workflow("key");

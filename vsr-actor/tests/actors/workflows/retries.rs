@@ -32,7 +32,12 @@ fn a_retry_does_not_repeat_a_refused_call_whose_fallback_has_succeeded() {
     assert_eq!(test.result(), Some(Err("sold out".into())));
     assert_eq!(
         test.operations(),
-        ["undo: call wallet ada", "undo: call wallet voucher", "undo: step mail", "undo: step mail"]
+        [
+            "undo: call wallet ada",
+            "undo: call wallet voucher",
+            "undo: step mail",
+            "undo: step mail"
+        ]
     );
 }
 
@@ -72,22 +77,21 @@ async fn a_retry_sends_a_different_message_to_the_same_actor() {
     const DELAYED: u64 = 1;
     const REFUNDED: u64 = 2;
 
-    let code =
-        |is_bank_open: bool| {
-            move |_, cx: Cx, _| async move {
-                cx.undo(async move |cx: Cx| {
-                    let recall = cx.step("recall", async move |_| {
-                        if is_bank_open { Ok(()) } else { Err(Retry::never("closed").into()) }
-                    });
-                    if let Err(error) = recall.await {
-                        cx.call::<Probe>("ada", vec![Note(DELAYED)]).await?;
-                        return Err(error);
-                    }
-                    cx.call::<Probe>("ada", vec![Note(REFUNDED)]).await
+    let code = |is_bank_open: bool| {
+        move |_, cx: Cx, _| async move {
+            cx.undo(async move |cx: Cx| {
+                let recall = cx.step("recall", async move |_| {
+                    if is_bank_open { Ok(()) } else { Err(Retry::never("closed").into()) }
                 });
-                Err("sold out".into())
-            }
-        };
+                if let Err(error) = recall.await {
+                    cx.call::<Probe>("ada", vec![Note(DELAYED)]).await?;
+                    return Err(error);
+                }
+                cx.call::<Probe>("ada", vec![Note(REFUNDED)]).await
+            });
+            Err("sold out".into())
+        }
+    };
     let mut group = Group::start(code(false)).await;
     let flow = group.begin("key", 0).await;
     assert!(matches!(ended(&flow).await, Err(WorkflowError::UndoFailed(_))));
@@ -153,7 +157,10 @@ fn the_second_retry_repeats_a_refused_call_that_precedes_an_ignored_failure() {
 
     test.retry();
     assert_eq!(test.result(), Some(Err("sold out".into())));
-    assert_eq!(test.operations()[5..], ["undo: call wallet ada", "undo: step audit", "undo: step mail"]);
+    assert_eq!(
+        test.operations()[5..],
+        ["undo: call wallet ada", "undo: step audit", "undo: step mail"]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,8 +19,9 @@ async fn other_workflows_finish_while_a_graceful_stop_waits_for_a_slow_step() {
     });
     let primary = group.cluster.handle(group.cluster.primary().await.unwrap()).unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
-    let runner =
-        tokio::spawn(effects.shutdown_timeout(20 * SECOND).run_until(primary, async { _ = stopped.await }));
+    let runner = tokio::spawn(
+        effects.shutdown_timeout(20 * SECOND).run_until(primary, async { _ = stopped.await }),
+    );
     group.begin("slow", 8).await;
     sleep(SECOND / 2).await;
 
@@ -74,14 +75,16 @@ async fn a_rate_limit_holds_when_the_runner_is_replaced() {
 async fn a_plain_effect_that_runs_at_most_once_is_given_up_after_an_error_or_a_failover() {
     let mut group = Group::start(mail).await;
     let world = group.world.clone();
-    let effects =
-        Effects::new().on_with(EffectConfig::new().at_most_once(), move |Payment(amount), attempt| {
+    let effects = Effects::new().on_with(
+        EffectConfig::new().at_most_once(),
+        move |Payment(amount), attempt| {
             world.0.lock().unwrap().push(("payment", attempt.key));
             async move {
                 sleep(SECOND).await;
                 if amount == 0 { Err("down".into()) } else { Ok(amount) }
             }
-        });
+        },
+    );
     group.deploy(effects.clone());
     group.system.run("succeeds", [Charge(30)]).await;
     group.system.run("fails", [Charge(0)]).await;

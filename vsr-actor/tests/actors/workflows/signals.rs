@@ -15,7 +15,8 @@ fn an_unread_signal_stays_in_the_timeline_with_its_value() {
     assert_eq!(test.result(), Some(done()));
 
     let timeline = test.timeline();
-    let unread = timeline.entries.iter().find(|entry| entry.to_string() == "unread signal").unwrap();
+    let unread =
+        timeline.entries.iter().find(|entry| entry.to_string() == "unread signal").unwrap();
     assert_eq!(timeline.info.unread_signals, 1);
     assert_eq!(unread.value.as_ref().unwrap().decode(), Ok("second".to_owned()));
 }
@@ -51,7 +52,8 @@ async fn code_that_drains_its_signals_receives_each_one_that_was_accepted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_signal_loses_against_a_timeout_that_waits_behind_other_timers() {
-    let group = Group::start(async |_, cx, _| cx.signal(10 * SECOND).await?.ok_or("expired".into())).await;
+    let group =
+        Group::start(async |_, cx, _| cx.signal(10 * SECOND).await?.ok_or("expired".into())).await;
     join_all((0..30).map(async |key| group.begin(&key.to_string(), 0).await)).await;
     sleep(SECOND).await;
     let flow = group.begin("last", 0).await;

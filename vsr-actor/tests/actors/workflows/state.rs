@@ -75,7 +75,8 @@ fn the_code_writes_the_state_after_a_cancellation_and_in_undo_actions() {
 
 #[test]
 fn a_deploy_adds_writes_without_a_version_guard() {
-    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| cx.sleep(HOUR).await.and(done()));
+    let mut test =
+        TestWorkflow::start("key", Flow(0), async |_, cx: Cx| cx.sleep(HOUR).await.and(done()));
     assert_eq!(test.state(), None);
 
     test.deploy(async |_, cx: Cx| {

@@ -33,12 +33,20 @@ async fn code_2(input: u64, cx: Cx, world: World) -> Ended {
     Ok(format!("{output} {}", cx.step_with("quote", (8, "ink".to_owned()), key).await?))
 }
 
-async fn restored(directory: &Directory, backup: &str, effects: Effects) -> (Handle<Flows>, ActorSystem) {
+async fn restored(
+    directory: &Directory,
+    backup: &str,
+    effects: Effects,
+) -> (Handle<Flows>, ActorSystem) {
     let (log, mut config) = (FileLog::new(&directory.0), patient());
     config.cluster = ClusterId(9);
     log.force_from(backup, ID, config.cluster, Flows::default()).await.unwrap();
-    let replica =
-        ReplicaBuilder::new(ID, [ID], Flows::default()).config(config).storage(log).start().await.unwrap();
+    let replica = ReplicaBuilder::new(ID, [ID], Flows::default())
+        .config(config)
+        .storage(log)
+        .start()
+        .await
+        .unwrap();
     tokio::spawn(effects.run(replica.clone()));
     let system = ActorSystem::new(replica.client());
     (replica, system)
@@ -62,7 +70,10 @@ async fn a_backup_of_format_1_continues_and_each_restore_gives_its_steps_the_sam
         let (replica, system) = restored(&directory, BACKUP_1, world.effects(code)).await;
         system.workflow::<Flow>("child").signal("again".into()).await.unwrap();
         sleep(10 * SECOND).await;
-        assert!(world.names().is_empty() && system.stats().await.unwrap().workflows["flow"].running == 2);
+        assert!(
+            world.names().is_empty()
+                && system.stats().await.unwrap().workflows["flow"].running == 2
+        );
         system.resume_effects().await.unwrap();
         let output = ended(&system.workflow("parent")).await.unwrap();
         assert_eq!(
@@ -105,17 +116,26 @@ async fn an_existing_group_writes_format_2_only_under_a_new_version() {
     assert_eq!(format_of(&system, "before").await, 1);
     replica.shutdown().await.unwrap();
 
-    for (holds_version, key, format) in [(true, "held", 1), (false, "active", 2), (false, "restarted", 2)] {
+    for (holds_version, key, format) in
+        [(true, "held", 1), (false, "active", 2), (false, "restarted", 2)]
+    {
         let mut config = patient();
         config.cluster = ClusterId(9);
         config.hold_version = holds_version;
         let next = Actors::<(Probe, Counter, Run<Flow>), 1>::default();
-        let replica =
-            ReplicaBuilder::new(ID, [ID], next).config(config).data_dir(&directory.0).start().await.unwrap();
+        let replica = ReplicaBuilder::new(ID, [ID], next)
+            .config(config)
+            .data_dir(&directory.0)
+            .start()
+            .await
+            .unwrap();
         sleep(10 * SECOND).await;
 
         let system = ActorSystem::new(replica.client());
-        assert_eq!([format_of(&system, "before").await, format_of(&system, key).await], [1, format]);
+        assert_eq!(
+            [format_of(&system, "before").await, format_of(&system, key).await],
+            [1, format]
+        );
         replica.shutdown().await.unwrap();
     }
 }

@@ -89,7 +89,11 @@ async fn a_failed_undo_action_never_expires_and_a_retry_runs_only_it_with_the_sa
         cx.undo(move |cx| {
             cx.step("refund", async move |attempt| {
                 world.0.lock().unwrap().push(("refund", attempt.key));
-                if world.keys("refund").len() < 3 { Err(Retry::never("closed").into()) } else { Ok(()) }
+                if world.keys("refund").len() < 3 {
+                    Err(Retry::never("closed").into())
+                } else {
+                    Ok(())
+                }
             })
         });
         Err("declined".into())
@@ -131,7 +135,11 @@ async fn a_retry_runs_the_child_of_an_undo_action_again_once_that_is_deleted() {
         if input == 0 {
             let refund = cx.step("refund", async move |attempt| {
                 world.0.lock().unwrap().push(("refund", attempt.key));
-                if world.keys("refund").len() < 2 { Err(Retry::never("closed").into()) } else { Ok(()) }
+                if world.keys("refund").len() < 2 {
+                    Err(Retry::never("closed").into())
+                } else {
+                    Ok(())
+                }
             });
             return refund.await.and(done());
         }

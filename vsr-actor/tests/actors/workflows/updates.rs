@@ -5,7 +5,9 @@ use futures_util::future::join_all;
 
 #[track_caller]
 fn failure<T: std::fmt::Debug>(reply: Result<T, ActorError>) -> Failure {
-    let Err(ActorError::Failed(failure)) = reply else { panic!("expected a failure, got {reply:?}") };
+    let Err(ActorError::Failed(failure)) = reply else {
+        panic!("expected a failure, got {reply:?}")
+    };
     failure
 }
 

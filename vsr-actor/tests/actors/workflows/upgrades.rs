@@ -92,7 +92,8 @@ async fn a_start_is_refused_while_the_primary_would_lose_one_of_its_fields() {
 async fn a_start_waits_for_the_version_that_introduced_its_input() {
     let (mut rollout, system) = Rollout::start().await;
     let flow = system.workflow("key");
-    let mut start = std::pin::pin!(flow.start(Booking { nights: 7, extra_nights: 2, free_nights: 0 }));
+    let mut start =
+        std::pin::pin!(flow.start(Booking { nights: 7, extra_nights: 2, free_nights: 0 }));
     timeout(5 * SECOND, &mut start).await.expect_err("the start waits");
 
     rollout.upgrade(0).await;

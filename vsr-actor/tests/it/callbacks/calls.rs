@@ -1,7 +1,8 @@
 //! Calls, casts and infos, and every way a call can end.
 
 use super::desk::{
-    Add, AddAndTell, Break, Desk, Forget, Line, Peek, Rest, Sleep, Steps, Wake, desks, desks_with, primary,
+    Add, AddAndTell, Break, Desk, Forget, Line, Peek, Rest, Sleep, Steps, Wake, desks, desks_with,
+    primary,
 };
 use crate::common::cluster;
 use std::{collections::HashSet, time::Duration};
@@ -92,14 +93,18 @@ async fn a_request_that_fails_is_the_callers_error_with_its_outcome() {
     let long = Duration::from_secs(60);
     cluster.isolate(primary.id()).expect("it exists");
     // The replica's session is not open yet, so nothing can have been proposed.
-    let Err(CallError::Request(error)) = desk.call_timeout(Add(1, 0), long).await else { panic!("a reply") };
+    let Err(CallError::Request(error)) = desk.call_timeout(Add(1, 0), long).await else {
+        panic!("a reply")
+    };
     assert!(matches!(error, RequestError::NoPrimary { .. }), "{error}");
     assert_eq!(CallError::Request(error).outcome(), Outcome::NotExecuted);
     cluster.heal();
     assert_eq!(desk.call(Add(1, 0)).await, Ok((1, 0)));
     cluster.isolate(primary.id()).expect("it exists");
     desk.cast(AddAndTell(1)).await.expect("it runs");
-    let Err(CallError::Request(error)) = desk.call_timeout(Add(1, 0), long).await else { panic!("a reply") };
+    let Err(CallError::Request(error)) = desk.call_timeout(Add(1, 0), long).await else {
+        panic!("a reply")
+    };
     assert!(matches!(error, RequestError::Deadline { .. }), "{error}");
     diary.until(&format!("told: {error}"), 1).await;
     assert_eq!(CallError::Request(error).outcome(), Outcome::Unknown);
@@ -187,7 +192,9 @@ async fn a_callback_that_panics_ends_its_replica_and_no_other() {
     let handle = primary(&cluster).await;
     let error = handle.server().call(Break).await.expect_err("it panics");
     assert_eq!(error, CallError::Unanswered);
-    let Err(ReplicaError::Callback { callback, reason }) = handle.join().await else { panic!("it goes on") };
+    let Err(ReplicaError::Callback { callback, reason }) = handle.join().await else {
+        panic!("it goes on")
+    };
     assert_eq!(callback, "handle_call");
     assert!(reason.contains("the call was asked to"), "{reason}");
     diary.until(&format!("terminate: {callback} failed: {reason}"), 1).await;
@@ -215,14 +222,18 @@ async fn dropping_the_handle_stops_the_replica_and_its_callers_receive_errors() 
     assert_eq!(sleeper.await.expect("no panic"), Err(CallError::Unanswered));
     assert_eq!(desk.call(Peek).await, Err(CallError::Stopped));
     assert_eq!(desk.cast(Add(1, 1)).await, Err(CallError::Stopped));
-    assert!(!diary.lines().iter().any(|line| line.starts_with("terminate")), "an abort has no last words");
+    assert!(
+        !diary.lines().iter().any(|line| line.starts_with("terminate")),
+        "an abort has no last words"
+    );
 }
 
 /// A journal with callbacks that was started without them.
 #[tokio::test(start_paused = true)]
 async fn a_call_to_a_plain_state_machine_returns_not_a_server() {
-    let plain =
-        Cluster::in_process(1, || Desk::new(&super::desk::Diary::default())).await.expect("it starts");
+    let plain = Cluster::in_process(1, || Desk::new(&super::desk::Diary::default()))
+        .await
+        .expect("it starts");
     let handle = plain.handle(ReplicaId(0)).expect("it runs");
     assert_eq!(handle.server().call(Peek).await, Err(CallError::NotAServer));
     assert_eq!(handle.server().try_cast(Add(1, 1)), Err(CallError::NotAServer));

@@ -356,7 +356,8 @@ pub(crate) async fn desks(n: usize) -> (Cluster<Desk>, Diary) {
 pub(crate) async fn desks_with(n: usize, config: Config) -> (Cluster<Desk>, Diary) {
     let diary = Diary::default();
     let shared = diary.clone();
-    let cluster = Cluster::server_builder(n, move || Desk::new(&shared)).config(config).seed(7).start().await;
+    let cluster =
+        Cluster::server_builder(n, move || Desk::new(&shared)).config(config).seed(7).start().await;
     (cluster.expect("the configuration is valid"), diary)
 }
 

@@ -7,8 +7,8 @@ use std::{
 };
 use tracing::Level;
 use vsr_actor::{
-    CallError, Cluster, ClusterError, Config, Handle, Health, ReplicaBuilder, ReplicaError, ReplicaId,
-    prelude::*,
+    CallError, Cluster, ClusterError, Config, Handle, Health, ReplicaBuilder, ReplicaError,
+    ReplicaId, prelude::*,
 };
 
 async fn start(begin: Begin, diary: &Diary) -> Result<Handle<Desk>, ReplicaError> {
@@ -78,14 +78,17 @@ async fn a_shutdown_hands_over_then_ends_the_work_then_terminates() {
     diary.until("kept", 1).await;
     // The view has moved on by the time the server hears of the end.
     let successor = tokio::spawn({
-        let others: Vec<_> = cluster.ids().iter().copied().filter(|id| *id != handle.id()).collect();
-        let others: Vec<_> = others.into_iter().map(|id| cluster.handle(id).expect("it runs")).collect();
+        let others: Vec<_> =
+            cluster.ids().iter().copied().filter(|id| *id != handle.id()).collect();
+        let others: Vec<_> =
+            others.into_iter().map(|id| cluster.handle(id).expect("it runs")).collect();
         let diary = diary.clone();
         async move {
             let mut watches: Vec<_> = others.iter().map(Handle::watch_status).collect();
             let [one, two] = &mut watches[..] else { panic!("there are two") };
             loop {
-                let status = tokio::select! { status = one.next() => status, status = two.next() => status };
+                let status =
+                    tokio::select! { status = one.next() => status, status = two.next() => status };
                 if status.expect("they run").protocol.is_primary {
                     diary.write("another is primary");
                     return;
@@ -144,7 +147,10 @@ async fn an_actor_that_says_it_failed_ends_with_its_reason() {
     let handle = primary(&cluster).await;
     handle.server().cast(End(Stop::because("the socket is gone"))).await.expect("it runs");
     let error = handle.join().await.expect_err("it failed");
-    assert!(matches!(&error, ReplicaError::Stopped { reason } if reason == "the socket is gone"), "{error}");
+    assert!(
+        matches!(&error, ReplicaError::Stopped { reason } if reason == "the socket is gone"),
+        "{error}"
+    );
     diary.until("terminate: the actor stopped: the socket is gone", 1).await;
     assert!(matches!(handle.status().health, Health::Failed(ReplicaError::Stopped { .. })));
 }
@@ -243,7 +249,8 @@ async fn a_message_whose_drop_panics_does_not_hide_how_the_replica_ended() {
 async fn a_terminate_that_panics_does_not_hide_why_the_replica_ended() {
     let cluster = Cluster::servers(1, Stubborn::default).await.expect("it starts");
     let _ = cluster.client().request(1).await;
-    let error = cluster.handle(ReplicaId(0)).expect("it was started").join().await.expect_err("poisoned");
+    let error =
+        cluster.handle(ReplicaId(0)).expect("it was started").join().await.expect_err("poisoned");
     assert!(
         matches!(&error, ReplicaError::Poisoned { reason, .. } if reason.contains("operation")),
         "{error}"
@@ -254,12 +261,13 @@ async fn a_terminate_that_panics_does_not_hide_why_the_replica_ended() {
 async fn a_graceful_shutdown_logs_no_warning() {
     let warnings = Arc::new(Mutex::new(Vec::new()));
     let seen = warnings.clone();
-    let cluster =
-        Cluster::server_builder(3, || Desk::new(&Diary::default())).observer(move |record: &Record<'_>| {
+    let cluster = Cluster::server_builder(3, || Desk::new(&Diary::default())).observer(
+        move |record: &Record<'_>| {
             if record.definition().level <= Level::WARN {
                 seen.lock().expect("no panic").push(record.name());
             }
-        });
+        },
+    );
     let cluster = cluster.start().await.expect("it starts");
     let handle = primary(&cluster).await;
     assert_eq!(handle.server().call(Add(5, 1)).await, Ok((5, 1)));

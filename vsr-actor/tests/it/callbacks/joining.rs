@@ -4,8 +4,8 @@ use super::desk::{Add, Alarm, Desk, Diary, Peek, Work, desks, primary};
 use crate::common::{Ask, Journal};
 use std::time::Duration;
 use vsr_actor::{
-    Handle, Health, MemoryStorage, Message, NodeNetwork, ReplicaBuilder, ReplicaError, ReplicaId, Transport,
-    prelude::*, vsr_core::GroupId,
+    Handle, Health, MemoryStorage, Message, NodeNetwork, ReplicaBuilder, ReplicaError, ReplicaId,
+    Transport, prelude::*, vsr_core::GroupId,
 };
 
 const ME: ReplicaId = ReplicaId(4);
@@ -18,7 +18,10 @@ fn already(result: Result<(), ReplicaError>) -> String {
 }
 
 async fn waiting(diary: &Diary) -> Handle<Desk> {
-    ReplicaBuilder::server(ReplicaId(0), [], Desk::new(diary)).start().await.expect("a valid configuration")
+    ReplicaBuilder::server(ReplicaId(0), [], Desk::new(diary))
+        .start()
+        .await
+        .expect("a valid configuration")
 }
 
 #[tokio::test(start_paused = true)]
@@ -42,7 +45,11 @@ async fn a_replica_joins_on_set_cluster_and_refuses_to_join_twice() {
     handle.set_cluster(ME, [ME]).await.expect("a group of one");
     assert!(handle.status().health.is_running());
     assert_eq!(handle.id(), ME);
-    assert_eq!(early.await.expect("no panic"), Ok((1, 0)), "a request made before waits for the group");
+    assert_eq!(
+        early.await.expect("no panic"),
+        Ok((1, 0)),
+        "a request made before waits for the group"
+    );
     assert_eq!(handle.client().request(1).await, Ok(2));
     assert!(already(handle.set_cluster(ME, [ME]).await).contains("the cluster"));
     assert!(already(handle.set_log(MemoryStorage::default()).await).contains("the log"));
@@ -66,7 +73,8 @@ async fn a_server_joins_a_running_group_with_its_callbacks() {
 #[tokio::test(start_paused = true)]
 async fn a_replica_starts_from_the_log_that_was_set_before_it_joined() {
     let storage = MemoryStorage::default();
-    let first = ReplicaBuilder::new(ME, [ME], Journal::default()).storage(storage.clone()).start().await;
+    let first =
+        ReplicaBuilder::new(ME, [ME], Journal::default()).storage(storage.clone()).start().await;
     let first = first.expect("it starts");
     for item in 1..=3 {
         first.client().request(Ask::Add(item)).await.expect("a group of one");
@@ -91,8 +99,8 @@ async fn invalid_members_are_refused_and_the_replica_can_still_join() {
 #[tokio::test(start_paused = true)]
 async fn a_storage_of_another_replica_ends_it_with_the_reason() {
     let storage = MemoryStorage::default();
-    let other =
-        ReplicaBuilder::new(ReplicaId(1), [ReplicaId(1)], Journal::default()).storage(storage.clone());
+    let other = ReplicaBuilder::new(ReplicaId(1), [ReplicaId(1)], Journal::default())
+        .storage(storage.clone());
     let other = other.start().await.expect("it starts");
     other.client().request(Ask::Add(1)).await.expect("a group of one");
     other.shutdown().await.expect("an orderly end");
@@ -158,7 +166,9 @@ async fn init_hands_over_the_log_and_the_group() {
     assert_eq!(second.client().request(1).await, Ok(2), "the log was the same");
     let too_late = second.server().call(Late2).await.expect("it runs");
     assert!(
-        too_late.contains("the log") && too_late.contains("the cluster") && too_late.ends_with("R4"),
+        too_late.contains("the log")
+            && too_late.contains("the cluster")
+            && too_late.ends_with("R4"),
         "{too_late}"
     );
 }
@@ -190,8 +200,11 @@ impl Transport for Nowhere {
 }
 #[tokio::test(start_paused = true)]
 async fn a_handle_that_is_dropped_before_it_joins_leaves_nothing() {
-    let handle =
-        ReplicaBuilder::new(ME, [], Journal::default()).transport(Nowhere).start().await.expect("it starts");
+    let handle = ReplicaBuilder::new(ME, [], Journal::default())
+        .transport(Nowhere)
+        .start()
+        .await
+        .expect("it starts");
     drop(handle);
     tokio::task::yield_now().await;
     assert_eq!(tokio::runtime::Handle::current().metrics().num_alive_tasks(), 0);

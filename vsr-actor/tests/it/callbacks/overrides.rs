@@ -7,7 +7,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 use vsr_actor::{
-    Config, Handle, Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*,
+    Config, Handle, Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport,
+    prelude::*,
 };
 
 /// Clients, and what they were told.
@@ -68,7 +69,8 @@ async fn an_actor_that_overrides_send_vsr_and_send_reply_needs_no_other_transpor
     let mut postmen = tokio::task::JoinSet::new();
     for (id, mut end) in ids.into_iter().zip(ends) {
         let server = Networked { wires: wires.clone(), answered: answered.clone(), total: 0 };
-        let replica = ReplicaBuilder::server(id, ids, server).start().await.expect("a valid configuration");
+        let replica =
+            ReplicaBuilder::server(id, ids, server).start().await.expect("a valid configuration");
         replicas.push(replica.clone());
         postmen.spawn(async move {
             while let Some(message) = end.recv().await {
@@ -81,7 +83,11 @@ async fn an_actor_that_overrides_send_vsr_and_send_reply_needs_no_other_transpor
     replicas[2]
         .try_submit_to(1, ReplyTo::Custom(bytes::Bytes::from_static(b"a client of its own")))
         .expect("there is room");
-    assert_eq!(replicas[2].client().request(1).await, Ok(7), "submitted after it through the same replica");
+    assert_eq!(
+        replicas[2].client().request(1).await,
+        Ok(7),
+        "submitted after it through the same replica"
+    );
     assert_eq!(*answered.lock().expect("no panic"), [(b"a client of its own".to_vec(), 6)]);
     replicas[0].shutdown().await.expect("it hands over");
     assert_eq!(client.request(1).await, Ok(8));
@@ -111,5 +117,9 @@ async fn unreplicated_fields_of_a_server_survive_a_snapshot_restore() {
     assert_eq!(desk.call(Add(0, 0)).await, Ok((200, 0)));
     assert_eq!(desk.call(Peek).await, Ok(200));
     desk.info(Wake).await.expect("it runs");
-    assert_eq!(sleeper.await.expect("no panic"), Ok(200), "the token was not lost with the old state");
+    assert_eq!(
+        sleeper.await.expect("no panic"),
+        Ok(200),
+        "the token was not lost with the old state"
+    );
 }

@@ -44,7 +44,9 @@ async fn a_callback_over_the_bound_is_reported_with_its_name_and_message() {
     let reported = reported(config).await;
     let reported = reported.lock().expect("no panic");
     let has = |callback: &str, message: &str| {
-        reported.iter().any(|(name, of)| *name == callback && of.rsplit("::").next() == Some(message))
+        reported
+            .iter()
+            .any(|(name, of)| *name == callback && of.rsplit("::").next() == Some(message))
     };
     assert!(has("handle_call", "Add") && has("handle_call", "Peek"), "{reported:?}");
     assert!(

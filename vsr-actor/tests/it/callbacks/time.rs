@@ -81,7 +81,9 @@ async fn spawned_work_that_panics_ends_the_replica() {
     let (cluster, _) = desks(3).await;
     let handle = primary(&cluster).await;
     handle.server().cast(BadWork).await.expect("it runs");
-    let Err(ReplicaError::Callback { callback, reason }) = handle.join().await else { panic!("it goes on") };
+    let Err(ReplicaError::Callback { callback, reason }) = handle.join().await else {
+        panic!("it goes on")
+    };
     assert_eq!(callback, "spawn");
     assert!(reason.contains("the work was asked to"), "{reason}");
 }

@@ -39,7 +39,12 @@ impl VsrServer for Busy {}
 impl HandleCall<u8> for Busy {
     type Answer = u8;
 
-    fn handle_call(&mut self, call: u8, from: ReplyToken<u8>, _: &mut vsr_actor::Context<Self>) -> Next {
+    fn handle_call(
+        &mut self,
+        call: u8,
+        from: ReplyToken<u8>,
+        _: &mut vsr_actor::Context<Self>,
+    ) -> Next {
         from.reply(call);
         Next::Wait
     }
@@ -49,7 +54,8 @@ impl HandleCall<u8> for Busy {
 async fn operations_are_applied_only_on_the_task_of_the_replica() {
     let tasks = Arc::<Mutex<Vec<_>>>::default();
     let seen = tasks.clone();
-    let cluster = Cluster::in_process(1, move || Busy { tasks: seen.clone() }).await.expect("it starts");
+    let cluster =
+        Cluster::in_process(1, move || Busy { tasks: seen.clone() }).await.expect("it starts");
     let client = cluster.client();
     for _ in 0..200 {
         client.request(Duration::ZERO).await.expect("the group is healthy");
@@ -74,7 +80,8 @@ async fn every_request_gives_up_its_thread() {
 #[tokio::test(start_paused = true)]
 async fn read_after_at_a_backup_does_not_wait_for_a_heartbeat() {
     let cluster = cluster(3).await;
-    let (writer, reader) = (cluster.client(), cluster.handle(ReplicaId(2)).expect("it runs").client());
+    let (writer, reader) =
+        (cluster.client(), cluster.handle(ReplicaId(2)).expect("it runs").client());
     for item in 1..=3 {
         add(&writer, item).await.expect("the group is healthy");
         let began = tokio::time::Instant::now();
@@ -118,7 +125,10 @@ fn a_plain_thread_can_use_a_client_and_learns_when_the_runtime_is_gone() {
     assert!(matches!(block_on(hurried.request(Ask::Read)), Err(RequestError::Overloaded { .. })));
     assert!(matches!(block_on(hurried.submit(Ask::Read)), Err(RequestError::Overloaded { .. })));
     assert!(matches!(block_on(hurried.resolve(request)), Err(RequestError::Deadline { .. })));
-    assert!(matches!(block_on(hurried.read_linearizable(|_| ())), Err(RequestError::NoPrimary { .. })));
+    assert!(matches!(
+        block_on(hurried.read_linearizable(|_| ())),
+        Err(RequestError::NoPrimary { .. })
+    ));
 
     drop(runtime);
     let stopped = RequestError::Stopped { outcome: Outcome::NotExecuted };
@@ -136,7 +146,10 @@ fn a_read_in_block_on_fails_without_a_panic_when_the_runtime_shuts_down() {
     let mut read = pin!(client.read_stale(|_| ()));
     assert!(handle.block_on(is_pending(read.as_mut())));
     drop(runtime);
-    assert_eq!(handle.block_on(read).err(), Some(RequestError::Stopped { outcome: Outcome::NotExecuted }));
+    assert_eq!(
+        handle.block_on(read).err(),
+        Some(RequestError::Stopped { outcome: Outcome::NotExecuted })
+    );
 }
 
 #[test]
@@ -157,8 +170,10 @@ async fn a_slow_operation_is_reported() {
             report.send(*duration).expect("the test listens");
         }
     };
-    let cluster = Cluster::builder(1, Busy::default).observer(observer).start().await.expect("it starts");
-    let (client, slow) = (cluster.client(), Config::default().slow_callback + Duration::from_millis(1));
+    let cluster =
+        Cluster::builder(1, Busy::default).observer(observer).start().await.expect("it starts");
+    let (client, slow) =
+        (cluster.client(), Config::default().slow_callback + Duration::from_millis(1));
     for time in [slow, Duration::ZERO] {
         client.request(time).await.expect("the group is healthy");
     }

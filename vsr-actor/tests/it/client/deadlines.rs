@@ -8,7 +8,9 @@ use vsr_actor::{Config, ReplicaId, RequestError};
 const SOON: Duration = Duration::from_millis(70);
 
 /// The error of a call that must end exactly at the deadline.
-async fn failed_in_time<T: Debug>(call: impl Future<Output = Result<T, RequestError>>) -> RequestError {
+async fn failed_in_time<T: Debug>(
+    call: impl Future<Output = Result<T, RequestError>>,
+) -> RequestError {
     let begun = Instant::now();
     let error = call.await.expect_err("nobody else is in reach");
     assert_eq!(begun.elapsed(), SOON, "{error}");

@@ -19,8 +19,11 @@ const REQUESTS: u64 = 60;
 #[test]
 fn a_thousand_tasks_on_one_worker_get_on_alike() {
     // By default, tokio chooses this interval by measuring time. This is the longest that it chooses.
-    let runtime =
-        Builder::new_multi_thread().worker_threads(1).global_queue_interval(127).enable_time().build();
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(1)
+        .global_queue_interval(127)
+        .enable_time()
+        .build();
     runtime.expect("a thread starts").block_on(race());
 }
 

@@ -78,7 +78,8 @@ async fn large_replies_do_not_accumulate_on_backups() {
     let cluster = Cluster::in_process(3, machine).await.expect("a valid configuration");
     let client = cluster.client();
     client.request(0).await.expect("the group is healthy");
-    let tickets: Vec<_> = (0..REQUESTS).map(|_| client.try_submit(0).expect("the window has room")).collect();
+    let tickets: Vec<_> =
+        (0..REQUESTS).map(|_| client.try_submit(0).expect("the window has room")).collect();
     for ticket in tickets {
         ticket.await.expect("the group is healthy");
     }
@@ -86,5 +87,9 @@ async fn large_replies_do_not_accumulate_on_backups() {
     let counts = counts.lock().expect("nobody panics");
     let mut most: Vec<_> = counts.iter().map(|count| count.most.load(Ordering::Relaxed)).collect();
     most.sort_unstable();
-    assert_eq!(most, [2, 2, REQUESTS], "two are more than 64 KiB; the primary keeps them for its clients");
+    assert_eq!(
+        most,
+        [2, 2, REQUESTS],
+        "two are more than 64 KiB; the primary keeps them for its clients"
+    );
 }

@@ -31,7 +31,8 @@ async fn a_request_that_was_only_refused_was_not_executed_and_its_number_is_free
     // Proposed, for all that the client can know; by its deadline the primary has found out that it is alone.
     let error = add(&first, 3).await.expect_err("nobody can commit it");
     assert!(matches!(error, RequestError::Deadline { .. }), "{error}");
-    let tickets: Vec<_> = [4, 5].map(|item| second.try_submit(Ask::Add(item)).expect("there is room")).into();
+    let tickets: Vec<_> =
+        [4, 5].map(|item| second.try_submit(Ask::Add(item)).expect("there is room")).into();
     for ticket in tickets {
         let error = ticket.await.expect_err("the primary takes nothing any more");
         assert!(matches!(error, RequestError::NoPrimary { .. }), "{error}");
@@ -64,8 +65,10 @@ async fn an_operation_that_is_too_large_is_refused_before_it_gets_a_number() {
     config.limits.operation_bytes_max = 1000;
     let cluster = cluster_with(3, config).await;
     let client = cluster.client();
-    let error =
-        client.request(Ask::Pad(vec![0; 1000])).await.expect_err("more than 1000 bytes with its length");
+    let error = client
+        .request(Ask::Pad(vec![0; 1000]))
+        .await
+        .expect_err("more than 1000 bytes with its length");
     assert!(matches!(error, RequestError::TooLarge { bytes_max: 1000, .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotExecuted);
     assert_eq!(add(&client, 1).await, Ok(1));

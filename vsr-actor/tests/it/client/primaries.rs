@@ -10,13 +10,19 @@ async fn a_client_knows_the_latest_primary_that_its_replicas_know() {
     let cluster = cluster(3).await;
     let client = cluster.client();
     let first = client.primary_hint().expect("the group has formed");
-    assert_eq!((first.replica, first.view), (cluster.primary().await.expect("formed"), ViewNumber(0)));
+    assert_eq!(
+        (first.replica, first.view),
+        (cluster.primary().await.expect("formed"), ViewNumber(0))
+    );
     let cut_off = cluster.handle(first.replica).expect("it runs");
     cluster.isolate(first.replica).expect("it exists");
     assert_eq!(add(&client, 1).await, Ok(1), "the others go on");
     let second = client.primary_hint().expect("somebody answered");
     assert!(second.view > first.view && second.replica != first.replica, "{second}");
-    assert_eq!(cluster.handle(second.replica).expect("it runs").status().protocol.primary, second.replica);
+    assert_eq!(
+        cluster.handle(second.replica).expect("it runs").status().protocol.primary,
+        second.replica
+    );
     // Who is cut off knows no better, nor does a client that knows nobody else.
     assert_eq!(cut_off.client().primary_hint(), Some(first));
     cluster.heal();
@@ -51,7 +57,10 @@ async fn the_primary_hint_ignores_a_view_that_does_not_start() {
     drop(lost);
     assert_eq!(add(&client, 1).await, Ok(1));
     let second = client.primary_hint().expect("somebody answered");
-    assert!(second.view > first.view && second.replica == cluster.primary().await.expect("it has started"));
+    assert!(
+        second.view > first.view
+            && second.replica == cluster.primary().await.expect("it has started")
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -56,7 +56,9 @@ async fn a_read_at_a_lagging_backup_waits_for_the_missing_entries() {
     let cluster = cluster(3).await;
     let (writer, backup) = (cluster.client(), ReplicaId(2));
     let _slow = cluster.rule(move |_, to, message| match message.body {
-        Body::Prepare { .. } | Body::NewState(_) if to == backup => Verdict::Delay(Duration::from_millis(60)),
+        Body::Prepare { .. } | Body::NewState(_) if to == backup => {
+            Verdict::Delay(Duration::from_millis(60))
+        }
         _ => Verdict::Deliver,
     });
     let reader = only_at(&cluster, backup);
@@ -112,7 +114,8 @@ async fn a_primary_that_holds_a_lease_serves_leased_reads_without_probes() {
     let probes = Arc::new(AtomicUsize::new(0));
     let counter = probes.clone();
     let _rule = cluster.rule(move |_, _, message| {
-        counter.fetch_add(usize::from(matches!(message.body, Body::Probe { .. })), Ordering::Relaxed);
+        counter
+            .fetch_add(usize::from(matches!(message.body, Body::Probe { .. })), Ordering::Relaxed);
         Verdict::Deliver
     });
     let asked = || probes.swap(0, Ordering::Relaxed);
@@ -156,7 +159,8 @@ async fn a_read_survives_the_crash_of_its_replica() {
     assert_eq!(add(&client, 1).await, Ok(1));
     let primary = cluster.primary().await.expect("a primary");
     // Under way when its replica dies: no backup hears the question.
-    let mute = cluster.rule(move |from, _, _| if from == primary { Verdict::Drop } else { Verdict::Deliver });
+    let mute = cluster
+        .rule(move |from, _, _| if from == primary { Verdict::Drop } else { Verdict::Deliver });
     let under_way = {
         let client = client.clone();
         tokio::spawn(async move { look(&client).await })
@@ -180,9 +184,13 @@ async fn messages_of_reads_may_be_lost() {
     let lost = Arc::new(AtomicUsize::new(0));
     let counter = lost.clone();
     let _rule = cluster.rule(move |from, to, message| match message.body {
-        Body::Probe { .. } | Body::ProbeOk { .. } | Body::ReadIndex { .. } | Body::ReadIndexOk { .. } => {
+        Body::Probe { .. }
+        | Body::ProbeOk { .. }
+        | Body::ReadIndex { .. }
+        | Body::ReadIndexOk { .. } => {
             let mut sent = sent.lock().expect("nobody panics holding it");
-            let count: &mut usize = sent.entry((from, to, message.body.name() as usize)).or_default();
+            let count: &mut usize =
+                sent.entry((from, to, message.body.name() as usize)).or_default();
             *count += 1;
             if count.is_multiple_of(2) {
                 return Verdict::Duplicate;
@@ -205,20 +213,19 @@ async fn messages_of_reads_may_be_lost() {
 async fn a_read_after_a_token_sees_the_write_at_a_lagging_replica() {
     let cluster = cluster(3).await;
     let (writer, backup) = (cluster.client(), ReplicaId(2));
-    let slow =
-        cluster.rule(
-            move |_, to, _| {
-                if to == backup { Verdict::Delay(Duration::from_millis(80)) } else { Verdict::Deliver }
-            },
-        );
+    let slow = cluster.rule(move |_, to, _| {
+        if to == backup { Verdict::Delay(Duration::from_millis(80)) } else { Verdict::Deliver }
+    });
     assert_eq!(writer.token(), Token::default());
     assert_eq!(add(&writer, 1).await, Ok(1));
     let token = writer.clone().token();
     assert_eq!(token.op(), OpNumber(2));
     // It travels as bytes.
-    let bytes = bincode::serde::encode_to_vec(token, bincode::config::standard()).expect("a number");
-    let (token, _) = bincode::serde::decode_from_slice::<Token, _>(&bytes, bincode::config::standard())
-        .expect("it was written so");
+    let bytes =
+        bincode::serde::encode_to_vec(token, bincode::config::standard()).expect("a number");
+    let (token, _) =
+        bincode::serde::decode_from_slice::<Token, _>(&bytes, bincode::config::standard())
+            .expect("it was written so");
     let reader = only_at(&cluster, backup);
     let stale = reader.read_stale(|journal| journal.items().to_vec()).await.expect("it runs");
     assert!(stale.op < token.op() && stale.value.is_empty(), "{stale:?}");
@@ -232,7 +239,8 @@ async fn a_read_after_a_token_beyond_the_log_waits_until_the_deadline() {
     let cluster = cluster(3).await;
     let client = cluster.client().with_deadline(Duration::from_secs(4));
     let (future, _) =
-        bincode::serde::decode_from_slice::<Token, _>(&[99], bincode::config::standard()).expect("a number");
+        bincode::serde::decode_from_slice::<Token, _>(&[99], bincode::config::standard())
+            .expect("a number");
     let begun = Instant::now();
     let error = client.read_after(future, |_| ()).await.expect_err("nobody has so many");
     assert!(matches!(error, RequestError::Behind { .. }), "{error}");
@@ -261,7 +269,8 @@ async fn a_panic_in_a_read_fails_only_that_read() {
     let cluster = cluster(3).await;
     let client = cluster.client();
     assert_eq!(add(&client, 1).await, Ok(1));
-    let panicking = |journal: &Journal| -> u64 { panic!("looked at {} items", journal.items().len()) };
+    let panicking =
+        |journal: &Journal| -> u64 { panic!("looked at {} items", journal.items().len()) };
     for id in cluster.ids() {
         let reader = only_at(&cluster, *id);
         let told = reader.read_linearizable(panicking).await;
@@ -340,7 +349,9 @@ async fn writes_and_reads_beside_the_log_are_one_linearizable_history() {
                     };
                     match ended {
                         Ok(reply) => recorder.returned(call, reply),
-                        Err(error) if error.outcome() == Outcome::NotExecuted => not_executed.push(call),
+                        Err(error) if error.outcome() == Outcome::NotExecuted => {
+                            not_executed.push(call)
+                        }
                         Err(_) => {}
                     }
                     sleep(Duration::from_millis(person * 7 + item)).await;
@@ -367,7 +378,8 @@ async fn writes_and_reads_beside_the_log_are_one_linearizable_history() {
     for person in people {
         not_executed.extend(person.await.expect("no assertion failed"));
     }
-    let calls = Arc::into_inner(recorder).expect("all tasks have ended").into_calls_without(&not_executed);
+    let calls =
+        Arc::into_inner(recorder).expect("all tasks have ended").into_calls_without(&not_executed);
     let returned = |call: &&vsr_actor::linearizability::Call<Option<u64>, Vec<u64>>| {
         matches!(call.outcome, CallOutcome::Returned { .. })
     };

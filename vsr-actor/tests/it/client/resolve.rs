@@ -10,7 +10,8 @@ const SOON: Duration = Duration::from_millis(50);
 /// Adds an item while no message gets through.
 async fn add_in_vain(cluster: &Cluster<Journal>, client: &Client<Journal>, item: u64) -> RequestId {
     let _cut = cluster.rule(|_, _, _| Verdict::Drop);
-    let error = client.with_deadline(SOON).request(Ask::Add(item)).await.expect_err("nobody can commit it");
+    let error =
+        client.with_deadline(SOON).request(Ask::Add(item)).await.expect_err("nobody can commit it");
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     error.request().unwrap_or_else(|| panic!("{error:?} names no request"))
 }
@@ -76,7 +77,11 @@ async fn a_dropped_ticket_can_be_resolved_by_its_request_id() {
     let mut ticket = std::pin::pin!(client.submit(Ask::Add(4)).await.expect("room"));
     assert!(is_pending(ticket.as_mut()).await);
     let id = ticket.id();
-    assert_eq!(client.resolve(id).await, Err(RequestError::Awaited { request: id }), "the ticket is there");
+    assert_eq!(
+        client.resolve(id).await,
+        Err(RequestError::Awaited { request: id }),
+        "the ticket is there"
+    );
     assert_eq!(ticket.await, Ok(vec![4]));
     assert_eq!(read(&client).await, [1, 2, 3, 4]);
 }
@@ -112,7 +117,11 @@ async fn resolving_a_request_that_was_not_executed_returns_the_same_error() {
     assert_eq!(error.outcome(), Outcome::NotExecuted, "{error}");
     cluster.heal();
     for _ in 0..2 {
-        assert_eq!(second.resolve(refused).await, Err(error.clone()), "the same, as often as one likes");
+        assert_eq!(
+            second.resolve(refused).await,
+            Err(error.clone()),
+            "the same, as often as one likes"
+        );
     }
     let executed = first.resolve(taken).await;
     assert!(executed.is_ok(), "{executed:?}");
@@ -132,7 +141,8 @@ async fn an_evicted_session_answers_honestly() {
     assert_eq!(add(&first, 3).await, Ok(3));
     // Taken by a primary that is alone, while the others give its session away.
     cluster.isolate(primary).expect("it exists");
-    let error = first.with_deadline(SOON).request(Ask::Add(4)).await.expect_err("nobody can commit it");
+    let error =
+        first.with_deadline(SOON).request(Ask::Add(4)).await.expect_err("nobody can commit it");
     let lost = error.request().expect("unknown");
     for client in [&second, &third] {
         add(client, 0).await.expect("a quorum is there");
@@ -183,12 +193,19 @@ async fn unclaimed_replies_are_bounded_by_the_window_and_the_newest_are_kept() {
         // Unknown requests hold their places in the window: no more than `window` are under way.
         assert!(matches!(client.try_submit(Ask::Add(99)), Err(RequestError::Overloaded { .. })));
         drop(cut);
-        assert!(client.request(Ask::Pad(Vec::new())).await.is_ok(), "behind them, so they are answered");
+        assert!(
+            client.request(Ask::Pad(Vec::new())).await.is_ok(),
+            "behind them, so they are answered"
+        );
     }
     for (request, count) in requests.iter().zip(2..) {
         let told = client.resolve(*request).await;
         let kept = count >= 10;
-        assert_eq!(told, if kept { Ok(vec![count]) } else { Err(RequestError::ReplyGone) }, "{request}");
+        assert_eq!(
+            told,
+            if kept { Ok(vec![count]) } else { Err(RequestError::ReplyGone) },
+            "{request}"
+        );
     }
     assert_eq!(read(&client).await, (0..=12).collect::<Vec<_>>());
 }

@@ -38,7 +38,8 @@ async fn clones_share_a_session_between_tasks() {
     let items = read(&client).await;
     assert_eq!(items.len(), 1000);
     for task in 0..50 {
-        let own: Vec<_> = items.iter().filter(|item| **item / 100 == task).map(|item| item % 100).collect();
+        let own: Vec<_> =
+            items.iter().filter(|item| **item / 100 == task).map(|item| item % 100).collect();
         assert_eq!(own, (0..20).collect::<Vec<_>>());
     }
     assert_eq!(cluster.statuses()[0].protocol.sessions, 1);

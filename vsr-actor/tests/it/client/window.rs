@@ -19,7 +19,10 @@ async fn full_window() -> (Cluster<Journal>, Client<Journal>) {
     for item in 0..WINDOW {
         drop(client.try_submit(Ask::Add(item)).expect("the window has a free place"));
     }
-    assert_eq!(client.try_submit(Ask::Read).err(), Some(RequestError::Overloaded { waited: Duration::ZERO }));
+    assert_eq!(
+        client.try_submit(Ask::Read).err(),
+        Some(RequestError::Overloaded { waited: Duration::ZERO })
+    );
     (cluster, client)
 }
 
@@ -40,7 +43,8 @@ async fn requests_keep_the_order_of_their_first_poll() {
 #[tokio::test(start_paused = true)]
 async fn submits_that_are_not_polled_hold_up_no_other_caller_and_can_be_cancelled() {
     let (cluster, client) = full_window().await;
-    let mut submits: Vec<_> = (100..200).map(|item| Box::pin(client.submit(Ask::Add(item)))).collect();
+    let mut submits: Vec<_> =
+        (100..200).map(|item| Box::pin(client.submit(Ask::Add(item)))).collect();
     for submit in &mut submits {
         assert!(is_pending(submit.as_mut()).await);
     }
@@ -142,7 +146,8 @@ async fn the_deadline_ends_the_wait_and_nothing_is_executed() {
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_ends_the_wait() {
     let (cluster, client) = full_window().await;
-    let (request, submit, _) = tokio::join!(add(&client, 8), client.submit(Ask::Add(9)), cluster.shutdown());
+    let (request, submit, _) =
+        tokio::join!(add(&client, 8), client.submit(Ask::Add(9)), cluster.shutdown());
     let stopped = Some(RequestError::Stopped { outcome: Outcome::NotExecuted });
     assert_eq!((request.err(), submit.err()), (stopped.clone(), stopped));
 }

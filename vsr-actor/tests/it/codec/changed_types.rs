@@ -11,8 +11,8 @@ use std::{
 };
 use tokio::task::JoinSet;
 use vsr_actor::{
-    Backup, Config, FileLog, Frozen, Handle, InProcessNetwork, Message, ReplicaBuilder, ReplicaError,
-    ReplicaId, Transport,
+    Backup, Config, FileLog, Frozen, Handle, InProcessNetwork, Message, ReplicaBuilder,
+    ReplicaError, ReplicaId, Transport,
     observe::Event,
     prelude::*,
     vsr_core::{Body, ClusterId, DescriptionMessage, Part, Suffix},
@@ -92,7 +92,8 @@ fn hidden() -> (Iban, Pay) {
 }
 
 fn alone<M: StateMachine>(directory: &Path, machine: M) -> ReplicaBuilder<M> {
-    ReplicaBuilder::new(IDS[0], [IDS[0]], machine).storage(FileLog::new(directory).segment_bytes(1 << 16))
+    ReplicaBuilder::new(IDS[0], [IDS[0]], machine)
+        .storage(FileLog::new(directory).segment_bytes(1 << 16))
 }
 
 /// Returns a directory whose log has one operation.
@@ -107,7 +108,10 @@ async fn with_log<M: StateMachine>(machine: M, operation: M::Operation) -> Direc
 /// Returns a directory with a snapshot and no operations in its log.
 async fn with_snapshot(machine: impl StateMachine) -> Directory {
     let directory = Directory::new();
-    FileLog::new(&directory.0).seed(IDS[0], &Config::default(), machine).await.expect("the directory is new");
+    FileLog::new(&directory.0)
+        .seed(IDS[0], &Config::default(), machine)
+        .await
+        .expect("the directory is new");
     directory
 }
 
@@ -120,7 +124,10 @@ async fn opens(builder: ReplicaBuilder<impl StateMachine>) -> Result<(), Replica
 #[track_caller]
 fn is_refused<T>(result: Result<T, ReplicaError>) {
     let text = result.err().expect("the types have changed").to_string();
-    assert!(text.contains("`from` in `") && text.contains("was number 1 and is number 2"), "{text}");
+    assert!(
+        text.contains("`from` in `") && text.contains("was number 1 and is number 2"),
+        "{text}"
+    );
 }
 
 /// Waits for a replica to stop. The timeout turns a missed change into a failure instead of a hang.
@@ -130,7 +137,9 @@ async fn stopped(replica: &Handle<impl StateMachine>) -> Result<(), ReplicaError
 }
 
 /// Collects the warnings about types.
-fn warnings<M: StateMachine>(builder: ReplicaBuilder<M>) -> (ReplicaBuilder<M>, Arc<Mutex<String>>) {
+fn warnings<M: StateMachine>(
+    builder: ReplicaBuilder<M>,
+) -> (ReplicaBuilder<M>, Arc<Mutex<String>>) {
     let all = Arc::new(Mutex::new(String::new()));
     let seen = all.clone();
     let observer = move |record: &Record<'_>| {
@@ -155,14 +164,18 @@ async fn a_change_that_only_real_values_show_is_refused() {
 #[tokio::test]
 async fn a_number_that_has_become_a_string_is_not_taken_for_a_length_to_allocate() {
     let snapshot = with_snapshot(Keeper::<_>(vec![(hidden().0, 1_u64 << 60)])).await;
-    let text =
-        alone(&snapshot.0, keeper::<(Iban, String)>()).start().await.expect_err("it differs").to_string();
+    let text = alone(&snapshot.0, keeper::<(Iban, String)>())
+        .start()
+        .await
+        .expect_err("it differs")
+        .to_string();
     assert!(text.contains("was u64 and is text"), "{text}");
 }
 
 #[tokio::test]
 async fn bytes_may_become_a_string_only_if_they_are_one() {
-    let (text, binary) = (with_log(printer(), vec![b'a']).await, with_log(printer(), vec![0xff_u8]).await);
+    let (text, binary) =
+        (with_log(printer(), vec![b'a']).await, with_log(printer(), vec![0xff_u8]).await);
     opens(alone(&text.0, printer::<String>())).await.expect("it is UTF-8");
     assert!(alone(&binary.0, printer::<String>()).start().await.is_err());
 }
@@ -181,7 +194,8 @@ async fn a_variant_may_be_removed_only_if_none_is_stored() {
     let unused = with_log(printer(), Both::Open).await;
     opens(alone(&unused.0, printer::<One>())).await.expect("`Close` was never stored");
     let used = with_log(printer(), Both::Close).await;
-    let text = alone(&used.0, printer::<One>()).start().await.expect_err("it is in the log").to_string();
+    let text =
+        alone(&used.0, printer::<One>()).start().await.expect_err("it is in the log").to_string();
     assert!(text.contains("a stored `Operation` cannot be decoded"), "{text}");
 }
 
@@ -200,19 +214,29 @@ async fn force_and_restore_compare_the_types_and_pass_the_description_on() {
     let snapshot = directory.files("", "snapshot-").pop().expect("a forced group has one");
     is_refused(target("snapshot").force_from(snapshot, IDS[0], ClusterId(7), changed()).await);
 
-    let (replica, backup) =
-        (alone(&directory.0, unchanged()).start().await.expect("it is intact"), scratch.0.join("backup"));
+    let (replica, backup) = (
+        alone(&directory.0, unchanged()).start().await.expect("it is intact"),
+        scratch.0.join("backup"),
+    );
     replica.backup(&backup, |_| ()).await.expect("there is room");
     replica.shutdown().await.expect("it stops");
     is_refused(Backup::load(&backup, changed()));
     is_refused(target("wrong").force_from(&backup, IDS[0], ClusterId(7), changed()).await);
     assert_eq!(Backup::load(&backup, unchanged()).expect("the types are the same").1.0[0].1, PAY);
-    target("right").force_from(&backup, IDS[0], ClusterId(7), unchanged()).await.expect("they are the same");
+    target("right")
+        .force_from(&backup, IDS[0], ClusterId(7), unchanged())
+        .await
+        .expect("they are the same");
 
     let mut bytes = fs::read(&backup).expect("it was written");
     *bytes.last_mut().expect("it is not empty") ^= 1;
     fs::write(&backup, bytes).expect("there is room");
-    assert!(Backup::verify(&backup).expect_err("its description is damaged").to_string().contains("damaged"));
+    assert!(
+        Backup::verify(&backup)
+            .expect_err("its description is damaged")
+            .to_string()
+            .contains("damaged")
+    );
 }
 
 #[tokio::test]
@@ -234,7 +258,10 @@ async fn a_types_file_that_cannot_be_used_stops_the_start() {
     for wanted in [true, false] {
         let (builder, warned) = warnings(start());
         opens(builder).await.expect("a missing file is no error");
-        assert_eq!(warned.lock().expect("no panic").contains("cannot check that `Operation`"), wanted);
+        assert_eq!(
+            warned.lock().expect("no panic").contains("cannot check that `Operation`"),
+            wanted
+        );
     }
 }
 
@@ -256,7 +283,11 @@ impl<F: FnMut(Message) -> Option<Message> + Send + 'static> Transport for Filter
 }
 
 impl Network {
-    async fn start<M: StateMachine>(&mut self, id: ReplicaId, builder: ReplicaBuilder<M>) -> Handle<M> {
+    async fn start<M: StateMachine>(
+        &mut self,
+        id: ReplicaId,
+        builder: ReplicaBuilder<M>,
+    ) -> Handle<M> {
         self.start_filtered(id, builder, Some).await
     }
 
@@ -267,7 +298,8 @@ impl Network {
         filter: impl FnMut(Message) -> Option<Message> + Send + 'static,
     ) -> Handle<M> {
         let (transport, arrived) = self.network.connect(id, 1024);
-        let replica = builder.transport(Filtered(transport, filter)).start().await.expect("it starts");
+        let replica =
+            builder.transport(Filtered(transport, filter)).start().await.expect("it starts");
         deliver(&mut self.pumps, arrived, &replica);
         replica
     }
@@ -279,7 +311,10 @@ impl Network {
         builder: ReplicaBuilder<M>,
     ) -> Handle<M> {
         let second = self.start(IDS[1], builder).await;
-        first.change(first.members().now.change().learner(IDS[1], "")).await.expect("it asks to join");
+        first
+            .change(first.members().now.change().learner(IDS[1], ""))
+            .await
+            .expect("it asks to join");
         second
     }
 }
@@ -295,8 +330,9 @@ async fn a_replica_that_joins_with_other_types_stops_although_descriptions_are_l
         lost += usize::from(message.as_description().is_some());
         Some(message).filter(|message| message.as_description().is_none() || lost > 5)
     };
-    let first =
-        network.start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], printer()), loses_five).await;
+    let first = network
+        .start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], printer()), loses_five)
+        .await;
     first.client().request(PAY).await.expect("it is a group of one");
     let second = network.add(&first, joining(printer::<Swapped>())).await;
     is_refused(stopped(&second).await);
@@ -309,9 +345,11 @@ async fn a_refused_replica_joins_with_the_right_binary() {
     let (mut network, directory) = (Network::default(), Directory::new());
     let first = network.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], printer())).await;
     first.client().request(hidden()).await.expect("it is a group of one");
-    let wrong = network.add(&first, joining(printer::<(Iban, Swapped)>()).data_dir(&directory.0)).await;
+    let wrong =
+        network.add(&first, joining(printer::<(Iban, Swapped)>()).data_dir(&directory.0)).await;
     is_refused(stopped(&wrong).await);
-    let right = network.start(IDS[1], joining(printer::<(Iban, Pay)>()).data_dir(&directory.0)).await;
+    let right =
+        network.start(IDS[1], joining(printer::<(Iban, Pay)>()).data_dir(&directory.0)).await;
     let read = right.client().read_linearizable(|printer| printer.0.clone()).await;
     assert_eq!(read, Ok(vec![format!("{:?}", hidden())]));
 }
@@ -323,7 +361,9 @@ async fn a_founder_with_other_types_stops_although_the_announcement_is_lost() {
         sent += usize::from(message.as_description().is_some());
         Some(message).filter(|message| message.as_description().is_none() || sent > 2)
     };
-    let first = network.start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], IDS, printer()), loses_two).await;
+    let first = network
+        .start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], IDS, printer()), loses_two)
+        .await;
     let _second = network.start(IDS[1], ReplicaBuilder::new(IDS[1], IDS, printer::<Pay>())).await;
     let wrong = ReplicaBuilder::new(IDS[2], IDS, printer::<Swapped>()).data_dir(&directory.0);
     let wrong = network.start(IDS[2], wrong).await;
@@ -344,29 +384,41 @@ async fn a_founder_with_other_types_stops_although_the_announcement_is_lost() {
 #[tokio::test(start_paused = true)]
 async fn a_request_right_after_the_start_is_written_with_names() {
     const SWAPPED: Swapped = Swapped { from: 1, to: 2 };
-    let (mut network, directory) = (Network::default(), with_snapshot(Keeper::<Pay, true>(Vec::new())).await);
+    let (mut network, directory) =
+        (Network::default(), with_snapshot(Keeper::<Pay, true>(Vec::new())).await);
     // The replica's task has not run when the first request is encoded.
-    let first = network.start(IDS[0], alone(&directory.0, Keeper::<Swapped, true>(Vec::new()))).await;
-    first.client().try_submit(SWAPPED).expect("the version is stored").await.expect("it is a group of one");
+    let first =
+        network.start(IDS[0], alone(&directory.0, Keeper::<Swapped, true>(Vec::new()))).await;
+    first
+        .client()
+        .try_submit(SWAPPED)
+        .expect("the version is stored")
+        .await
+        .expect("it is a group of one");
 
     let second = network.start(IDS[1], joining(Keeper::<Pay, true>(Vec::new()))).await;
     let (client, change) = (second.client(), first.members().now.change().learner(IDS[1], ""));
     let (reply, added) = tokio::join!(client.request(PAY), first.change(change));
     assert!(reply.is_ok() && added.is_ok(), "{reply:?} {added:?}");
-    assert_eq!(first.client().read_linearizable(|keeper| keeper.0.clone()).await, Ok(vec![SWAPPED; 2]));
+    assert_eq!(
+        first.client().read_linearizable(|keeper| keeper.0.clone()).await,
+        Ok(vec![SWAPPED; 2])
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_source_without_a_description_is_used_with_a_warning() {
     // An earlier release sends no description, and answers the request for one with its log.
     let like_an_earlier_release = |mut message: Message| {
-        let is_description = matches!(message.as_description(), Some(DescriptionMessage::Description(_)));
+        let is_description =
+            matches!(message.as_description(), Some(DescriptionMessage::Description(_)));
         if let (true, Body::NewState(body)) = (is_description, &mut message.body) {
             body.part = Part::Entries(Suffix::default());
         }
         Some(message)
     };
-    let (mut network, builder) = (Network::default(), ReplicaBuilder::new(IDS[0], [IDS[0]], keeper()));
+    let (mut network, builder) =
+        (Network::default(), ReplicaBuilder::new(IDS[0], [IDS[0]], keeper()));
     let first = network.start_filtered(IDS[0], builder, like_an_earlier_release).await;
     first.client().request(PAY).await.expect("it is a group of one");
     let (builder, warned) = warnings(joining(keeper::<Pay>()));
@@ -378,9 +430,11 @@ async fn a_source_without_a_description_is_used_with_a_warning() {
 
 #[tokio::test(start_paused = true)]
 async fn named_encoding_does_not_excuse_data_that_was_written_without_names() {
-    let (mut network, old, new) = (Network::default(), with_log(keeper(), PAY).await, Directory::new());
+    let (mut network, old, new) =
+        (Network::default(), with_log(keeper(), PAY).await, Directory::new());
     let first = network.start(IDS[0], alone(&old.0, Keeper::<Pay, true>(Vec::new()))).await;
-    let second = network.add(&first, joining(Keeper::<Swapped, true>(Vec::new())).data_dir(&new.0)).await;
+    let second =
+        network.add(&first, joining(Keeper::<Swapped, true>(Vec::new())).data_dir(&new.0)).await;
     is_refused(stopped(&second).await);
 }
 
@@ -421,22 +475,28 @@ fn teller<S, const BY_HAND: bool>(bank: S) -> Teller<S, BY_HAND> {
 
 async fn restored<S: Value + Default>(directory: &Directory) -> Result<(S, u32), ReplicaError> {
     let replica = alone(&directory.0, teller::<_, false>(S::default())).start().await?;
-    let read = replica.client().read_linearizable(|teller| (teller.bank.clone(), teller.restores)).await;
+    let read =
+        replica.client().read_linearizable(|teller| (teller.bank.clone(), teller.restores)).await;
     replica.shutdown().await.map(|()| read.expect("it serves"))
 }
 
 #[tokio::test]
 async fn a_delegated_snapshot_has_names() {
     let directory = with_snapshot(teller::<_, false>(PAY)).await;
-    assert_eq!(restored(&directory).await.expect("names are matched"), (Swapped { from: 1, to: 2 }, 1));
+    assert_eq!(
+        restored(&directory).await.expect("names are matched"),
+        (Swapped { from: 1, to: 2 }, 1)
+    );
 }
 
 #[tokio::test]
 async fn a_snapshot_that_was_forwarded_by_hand_opens_only_with_its_type() {
     let directory = with_snapshot(teller::<_, true>(PAY)).await;
     // Its type shows only when the replica's task restores it.
-    let by_hand =
-        alone(&directory.0, teller::<_, true>(Swapped::default())).start().await.expect("it starts");
+    let by_hand = alone(&directory.0, teller::<_, true>(Swapped::default()))
+        .start()
+        .await
+        .expect("it starts");
     is_refused(stopped(&by_hand).await);
     is_refused(restored::<Swapped>(&directory).await);
     assert_eq!(restored(&directory).await.expect("the type is the same"), (PAY, 1));
@@ -465,7 +525,10 @@ async fn a_hand_written_snapshot_may_migrate_between_types() {
     }
     let directory = with_snapshot(Versioned(1, PAY)).await;
     opens(alone(&directory.0, Versioned(2, String::new()))).await.expect("it migrates");
-    FileLog::new(&directory.0).force(Versioned(2, String::new())).await.expect("it writes its new format");
+    FileLog::new(&directory.0)
+        .force(Versioned(2, String::new()))
+        .await
+        .expect("it writes its new format");
     opens(alone(&directory.0, Versioned(2, String::new()))).await.expect("it reads its new format");
 }
 
@@ -514,12 +577,18 @@ impl From<u32> for LaterReceipt {
     }
 }
 
-fn till<R: Value + From<u32>>(id: ReplicaId, directory: &Directory, bias: u32) -> ReplicaBuilder<Till<R>> {
+fn till<R: Value + From<u32>>(
+    id: ReplicaId,
+    directory: &Directory,
+    bias: u32,
+) -> ReplicaBuilder<Till<R>> {
     let mut config = Config::default();
     config.replicated.digest_interval_ops = 10;
     (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (16, 4);
     let log = FileLog::new(directory.0.join(id.to_string())).segment_bytes(1 << 16);
-    ReplicaBuilder::new(id, IDS, Till { total: 0, bias, reply: PhantomData }).config(config).storage(log)
+    ReplicaBuilder::new(id, IDS, Till { total: 0, bias, reply: PhantomData })
+        .config(config)
+        .storage(log)
 }
 
 /// Commits several digest intervals, and leaves time to compare them.
@@ -581,7 +650,9 @@ async fn upgrade<Then: Value + From<u32>, Now: Value + From<u32>>() {
 async fn named_replies_of_one_type_are_still_compared() {
     let (mut network, directory, mut replicas) = (Network::default(), Directory::new(), Vec::new());
     for id in IDS {
-        replicas.push(network.start(id, till::<Receipt>(id, &directory, u32::from(id == IDS[2]))).await);
+        replicas.push(
+            network.start(id, till::<Receipt>(id, &directory, u32::from(id == IDS[2]))).await,
+        );
     }
     pay(&replicas[0]).await;
     let error = stopped(&replicas[2]).await.expect_err("its replies differ");

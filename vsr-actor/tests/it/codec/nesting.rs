@@ -52,7 +52,10 @@ async fn operation_is_limited<const NAMED: bool>() {
     for levels in [limit(NAMED) + 1, 5000] {
         let error = client.request(chain(levels)).await.expect_err("it is too deep");
         assert_eq!(error.outcome(), Outcome::NotExecuted);
-        assert!(error.to_string().contains(&format!("more than {} levels", limit(NAMED))), "{error}");
+        assert!(
+            error.to_string().contains(&format!("more than {} levels", limit(NAMED))),
+            "{error}"
+        );
     }
     assert_eq!(client.request(Chain::End).await, Ok(2));
     cluster.shutdown().await.expect("no replica was poisoned");
@@ -66,7 +69,8 @@ async fn an_operation_past_the_limit_is_refused() {
 
 async fn state_is_limited<const NAMED: bool>() {
     let mut config = Config::default();
-    (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (limit(NAMED) as u64 / 4, 0);
+    (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) =
+        (limit(NAMED) as u64 / 4, 0);
     let (failed, mut failures) = tokio::sync::mpsc::unbounded_channel();
     let observer = move |record: &Record<'_>| {
         if let Event::SnapshotFailed { reason, .. } = record.event {
@@ -117,7 +121,8 @@ fn crafted_named_bytes_do_not_overflow_the_stack() {
     Negated::B.encode_named(&mut bytes).expect("it is shallow");
     let end = bytes.split_off(4);
     let bytes = [bytes, b"\x81\xa1A".repeat(1_000_000), end].concat();
-    let error = Negated::decode_named(&bytes.clone().into(), 0..bytes.len()).err().expect("it is too deep");
+    let error =
+        Negated::decode_named(&bytes.clone().into(), 0..bytes.len()).err().expect("it is too deep");
     assert!(error.why.contains("more than 8192 levels"), "{error}");
 }
 

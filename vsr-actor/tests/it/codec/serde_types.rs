@@ -34,7 +34,9 @@ fn kept<T: Snapshot>(state: &T) -> Result<Vec<u8>, String> {
 }
 
 #[track_caller]
-fn goes<T: Serialize + for<'de> Deserialize<'de> + Send + 'static>(values: impl IntoIterator<Item = T>) {
+fn goes<T: Serialize + for<'de> Deserialize<'de> + Send + 'static>(
+    values: impl IntoIterator<Item = T>,
+) {
     for value in values {
         // A second time, when its forms are known.
         for _ in 0..2 {
@@ -190,7 +192,8 @@ fn fields_that_are_written_or_read_alone_are_refused() {
         password: String,
         name: String,
     }
-    let account = |id: &str| Account { id: id.into(), password: "secret".into(), name: "Ada".into() };
+    let account =
+        |id: &str| Account { id: id.into(), password: "secret".into(), name: "Ada".into() };
     goes([account("")]);
     is_refused(account("7"), "decoded as a different value");
 
@@ -211,7 +214,10 @@ fn fields_that_are_written_or_read_alone_are_refused() {
     }
     assert!(sent(&OnlyWritten { a: 1, b: 2 }).is_err());
     for b in [0, 2] {
-        assert!(kept(&OnlyWritten { a: 1, b }).is_ok(), "behind all that is read of a state nothing is lost");
+        assert!(
+            kept(&OnlyWritten { a: 1, b }).is_ok(),
+            "behind all that is read of a state nothing is lost"
+        );
     }
 
     #[derive(Serialize, Deserialize)]
@@ -235,7 +241,10 @@ fn unusual_serde_types_that_can_be_decoded_are_accepted() {
     goes([Duration::from_nanos(1)]);
     goes([SystemTime::now()]);
     goes(["::1", "127.0.0.1"].map(|address| address.parse::<IpAddr>().expect("an address")));
-    goes(["[::1]:7", "127.0.0.1:7"].map(|address| address.parse::<SocketAddr>().expect("an address")));
+    goes(
+        ["[::1]:7", "127.0.0.1:7"]
+            .map(|address| address.parse::<SocketAddr>().expect("an address")),
+    );
     goes([PathBuf::from("/tmp/ä")]);
     goes([Cow::<'static, str>::from("borrowed")]);
     goes([Arc::new(Inner { a: 1 })]);
@@ -407,7 +416,10 @@ fn a_type_that_panics_only_on_generated_values_is_accepted() {
 
     impl Drop for Touchy {
         fn drop(&mut self) {
-            assert!(self.0.is_multiple_of(2) || std::thread::panicking(), "an odd number is dropped");
+            assert!(
+                self.0.is_multiple_of(2) || std::thread::panicking(),
+                "an odd number is dropped"
+            );
         }
     }
 
@@ -535,18 +547,20 @@ async fn a_stored_reply_that_cannot_be_decoded_is_reported_as_a_failure() {
     let (failed, mut failures) = tokio::sync::mpsc::unbounded_channel();
     let mut config = Config::default();
     (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (10, 0);
-    let cluster =
-        Cluster::builder(3, Till::default).config(config).seed(1).observer(move |record: &Record<'_>| {
+    let cluster = Cluster::builder(3, Till::default).config(config).seed(1).observer(
+        move |record: &Record<'_>| {
             if let Event::RequestFailed { reason, .. } = record.event {
                 let _ = failed.send(*reason);
             }
-        });
+        },
+    );
     let cluster = cluster.start().await.expect("it starts");
     let backup = ReplicaId(1);
     let client = cluster.handle(backup).expect("it runs").client();
     client.request(1).await.expect("a fresh reply is not decoded");
     // The client's replica forwards the request, and gets its reply only in the session table of a snapshot.
-    let deaf = cluster.rule(move |_, to, _| if to == backup { Verdict::Drop } else { Verdict::Deliver });
+    let deaf =
+        cluster.rule(move |_, to, _| if to == backup { Verdict::Drop } else { Verdict::Deliver });
     let ticket = client.submit(2).await.expect("there is room");
     let primary = cluster.handle(ReplicaId(0)).expect("it runs");
     while primary.status().protocol.snapshot.0 < 40 {
@@ -556,5 +570,7 @@ async fn a_stored_reply_that_cannot_be_decoded_is_reported_as_a_failure() {
     drop(deaf);
     let reply = ticket.await;
     assert!(matches!(reply, Err(RequestError::Reply(_))), "{reply:?}");
-    assert!(std::iter::from_fn(|| failures.try_recv().ok()).any(|reason| reason == "unreadable_reply"));
+    assert!(
+        std::iter::from_fn(|| failures.try_recv().ok()).any(|reason| reason == "unreadable_reply")
+    );
 }

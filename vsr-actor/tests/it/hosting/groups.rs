@@ -3,8 +3,8 @@
 use crate::common::{Ask, Journal, add, read};
 use std::sync::{Arc, Mutex};
 use vsr_actor::{
-    Client, Handle, Health, Message, Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError,
-    ReplicaBuilder, ReplicaId, Routed, Transport, ViewNumber,
+    Client, Handle, Health, Message, Node, NodeError, NodeNetwork, NodeTransport, Registry,
+    RegistryError, ReplicaBuilder, ReplicaId, Routed, Transport, ViewNumber,
     prelude::*,
     vsr_core::{Body, ClusterId, EpochNumber, GroupId, Incarnation},
 };
@@ -119,7 +119,9 @@ async fn replacing_a_disk_may_be_repeated_until_all_groups_are_done() {
     for group in [2, 3] {
         for _ in 0..2 {
             let replaced = nodes[0].replace(IDS[2], IDS[2], "").await;
-            let Err(NodeError::Change { group: first, .. }) = replaced else { panic!("{replaced:?}") };
+            let Err(NodeError::Change { group: first, .. }) = replaced else {
+                panic!("{replaced:?}")
+            };
             assert_eq!(first, GroupId(group), "the groups before it are done");
         }
         wipe(&nodes, group).await;
@@ -152,7 +154,9 @@ async fn replacing_a_machine_skips_groups_that_it_was_never_in() {
     let alone = nodes[0].start(GroupId(2), alone).await.expect("it is new there");
     assert_eq!(add(&alone.client(), 1).await, Ok(1));
     let new = network.node(ReplicaId(3));
-    new.start(GroupId(1), ReplicaBuilder::join(new.id(), IDS, Journal::default())).await.expect("it is new");
+    new.start(GroupId(1), ReplicaBuilder::join(new.id(), IDS, Journal::default()))
+        .await
+        .expect("it is new");
     nodes[0].replace(ReplicaId(8), ReplicaId(9), "").await.expect_err("R8 is in no group");
     nodes[0].replace(IDS[2], new.id(), "").await.expect("R2 is in the first group only");
 }
@@ -167,7 +171,11 @@ async fn every_group_fails_over_when_a_node_is_cut_off() {
     }
     for handles in &groups {
         assert_eq!(add(&handles[1].client(), 1).await, Ok(1));
-        assert_eq!(handles[1].status().protocol.primary, ReplicaId(0), "view 0 is the first member's");
+        assert_eq!(
+            handles[1].status().protocol.primary,
+            ReplicaId(0),
+            "view 0 is the first member's"
+        );
     }
     network.disconnect(ReplicaId(0));
     for handles in &groups {

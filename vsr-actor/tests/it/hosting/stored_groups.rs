@@ -25,7 +25,9 @@ async fn start(node: &Node, group: u64, members: &[ReplicaId]) -> Handle<Journal
 }
 
 async fn reopen(node: &Node) -> Reopened<Journal> {
-    node.reopen(|stored| stored.builder(Journal::default())).await.expect("the directory can be listed")
+    node.reopen(|stored| stored.builder(Journal::default()))
+        .await
+        .expect("the directory can be listed")
 }
 
 async fn shutdown(nodes: &[Node]) {
@@ -55,7 +57,10 @@ async fn groups_are_reopened_with_their_own_members_and_data() {
         stored.iter().flatten().map(|stored| (stored.group.0, &stored.members[..])).collect();
     assert_eq!(stored, groups);
     let all = [reopen(&second[0]).await, reopen(&second[1]).await, reopen(&second[2]).await];
-    assert_eq!(all.each_ref().map(|it| (it.replicas.len(), it.errors.len())), [(3, 0), (3, 0), (2, 0)]);
+    assert_eq!(
+        all.each_ref().map(|it| (it.replicas.len(), it.errors.len())),
+        [(3, 0), (3, 0), (2, 0)]
+    );
     for (group, replica) in &all[0].replicas {
         assert_eq!(read(&replica.client()).await, [group.0]);
     }
@@ -96,7 +101,9 @@ async fn each_bad_entry_has_its_own_error_and_hides_no_group() {
     let directory = Directory::new();
     let (node, path) = (alone(&directory.0), |name: &str| directory.0.join(name));
     for group in 1..=6 {
-        add(&start(&node, group, &IDS[..1]).await.client(), group).await.expect("it is its own quorum");
+        add(&start(&node, group, &IDS[..1]).await.client(), group)
+            .await
+            .expect("it is its own quorum");
     }
     // The other members never start.
     start(&node, 7, &IDS).await;
@@ -107,7 +114,9 @@ async fn each_bad_entry_has_its_own_error_and_hides_no_group() {
         fs::rename(path("group-4"), path("group-40"))?;
         fs::write(path("group-5/types"), [0xff; 100])?;
         fs::write(path("group-9"), "a file")?;
-        ["group-8", "group-01", "lost+found"].into_iter().try_for_each(|name| fs::create_dir(path(name)))
+        ["group-8", "group-01", "lost+found"]
+            .into_iter()
+            .try_for_each(|name| fs::create_dir(path(name)))
     };
     spoil().expect("the files can be changed");
 
@@ -136,12 +145,20 @@ async fn each_bad_entry_has_its_own_error_and_hides_no_group() {
     node.shutdown().await.expect("nothing failed");
 
     let other = NodeNetwork::default().node(IDS[1]).data_dir(&directory.0);
-    assert!(other.stored_groups().await.expect("the directory can be listed").iter().all(Result::is_err));
+    assert!(
+        other
+            .stored_groups()
+            .await
+            .expect("the directory can be listed")
+            .iter()
+            .all(Result::is_err)
+    );
 }
 
 #[tokio::test]
 async fn a_data_directory_that_is_unset_or_a_file_is_an_error() {
-    let error = NodeNetwork::default().node(IDS[0]).stored_groups().await.expect_err("it has no directory");
+    let error =
+        NodeNetwork::default().node(IDS[0]).stored_groups().await.expect_err("it has no directory");
     assert!(error.to_string().contains("call `Node::data_dir` first"), "{error}");
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
     let error = alone(&file).stored_groups().await.expect_err("it is a file");
@@ -160,8 +177,10 @@ async fn a_small_group_allocates_little_disk_space() {
         let node = alone(&directory.0);
         add(&start(&node, 1, &IDS[..1]).await.client(), item).await.expect("it is its own quorum");
         node.shutdown().await.expect("nothing failed");
-        let files =
-            directory.files("group-1", "").into_iter().map(|file| fs::metadata(file).expect("it exists"));
+        let files = directory
+            .files("group-1", "")
+            .into_iter()
+            .map(|file| fs::metadata(file).expect("it exists"));
         let bytes: u64 = files.map(|file| file.len().max(file.blocks() * 512)).sum();
         assert!(bytes <= 512 << 10, "{bytes}");
     }
@@ -171,8 +190,10 @@ async fn a_small_group_allocates_little_disk_space() {
 fn writes_need_no_blocking_thread_and_outlive_their_runtime() {
     let directory = Directory::new();
     for item in 0..2 {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .max_blocking_threads(1)
+            .enable_all()
+            .build();
         // The runtime is dropped while its replica runs, which must unlock the directory for the next one.
         let runtime = runtime.expect("a runtime can be built");
         let _running = runtime.block_on(async {
@@ -192,7 +213,8 @@ async fn few_groups_start_at_a_time_and_those_that_hang_do_not_block_the_rest() 
     let (node, disk) = (NodeNetwork::default().node(IDS[0]), Disk::with(Fault::HangsAtOpen));
     let mut starting = JoinSet::new();
     for group in 0..40 {
-        let builder = ReplicaBuilder::new(IDS[0], [IDS[0]], Journal::default()).storage(disk.clone());
+        let builder =
+            ReplicaBuilder::new(IDS[0], [IDS[0]], Journal::default()).storage(disk.clone());
         let node = node.clone();
         starting.spawn(async move { node.start(GroupId(group), builder).await });
     }

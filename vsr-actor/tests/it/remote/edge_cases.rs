@@ -38,7 +38,10 @@ pub(super) fn only_r0(cluster: &Cluster<Ledger>) -> Network {
 
 /// R0 proposes a request, loses its quorum, and refuses the next copy. The others commit the request and
 /// evict its session. Then R0 catches up.
-async fn refuse_commit_evict(cluster: &Cluster<Ledger>, submit: impl FnOnce() -> Ticket<(usize, String)>) {
+async fn refuse_commit_evict(
+    cluster: &Cluster<Ledger>,
+    submit: impl FnOnce() -> Ticket<(usize, String)>,
+) {
     assert_eq!(cluster.primary().await.unwrap(), R0);
     let no_acks = cluster.rule(|_, _, message| match message.body {
         Body::PrepareOk { .. } => Verdict::Drop,
@@ -139,7 +142,11 @@ async fn a_client_does_not_move_to_an_unrelated_group_during_an_outage() {
     drop(outage);
     sleep(ms(10_000)).await;
     assert_eq!(items(&own).await, [1]);
-    assert_eq!(client.query(Items).await, Ok(vec![1]), "a linearizable query misses the client's own write");
+    assert_eq!(
+        client.query(Items).await,
+        Ok(vec![1]),
+        "a linearizable query misses the client's own write"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,9 +156,17 @@ async fn one_frame_with_a_wrong_session_does_not_lock_out_its_owner() {
     owner.request(Write::Add(0)).await.unwrap();
     let one = 1_u64.to_le_bytes();
     // Request, generation 0, connection 1000, session (0, 1), number 1, acked_below 1, no trace, Add(0).
-    let body =
-        [&2_u32.to_le_bytes()[..], &[0; 4], &1000_u32.to_le_bytes(), &[0; 4], &one, &one, &one, &[0; 13]]
-            .concat();
+    let body = [
+        &2_u32.to_le_bytes()[..],
+        &[0; 4],
+        &1000_u32.to_le_bytes(),
+        &[0; 4],
+        &one,
+        &one,
+        &one,
+        &[0; 13],
+    ]
+    .concat();
     let mut stream = network.raw(R0).unwrap();
     stream
         .write_all(&[&hello().await[..], &(body.len() as u32).to_le_bytes(), &body].concat())
@@ -197,8 +212,8 @@ async fn a_client_that_every_port_refuses_says_why() {
 async fn and_serves_two_replicas_of_different_types() {
     let (ledger, _) = start(1, Config::default()).await;
     let counter = Cluster::in_process(1, Counter::default).await.unwrap();
-    let port =
-        ClientPort::new(&ledger.handle(R0).unwrap()).and(ClientPort::new(&counter.handle(R0).unwrap()));
+    let port = ClientPort::new(&ledger.handle(R0).unwrap())
+        .and(ClientPort::new(&counter.handle(R0).unwrap()));
     let network = Network::serving(move |_, stream| {
         tokio::spawn(port.serve(stream));
         Ok(())

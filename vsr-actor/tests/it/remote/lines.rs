@@ -10,7 +10,8 @@ use super::{
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{
-    ClientPort, Config, InProcessNetwork, RemoteClient, ReplicaBuilder, ReplicaId, RequestError, Verdict,
+    ClientPort, Config, InProcessNetwork, RemoteClient, ReplicaBuilder, ReplicaId, RequestError,
+    Verdict,
 };
 
 const R0: ReplicaId = ReplicaId(0);
@@ -31,7 +32,10 @@ async fn large_requests_replies_and_answers_cross_a_slow_line_once() {
     let client = settled(&network.over(&line)).await;
     assert_eq!(client.request(Write::Large(1, BYTES)).await.map(|reply| reply.1.len()), Ok(BYTES));
     assert_eq!(client.request(Write::Pad("x".repeat(BYTES))).await.map(drop), Ok(()));
-    assert_eq!(client.query(Report(BYTES, "x".repeat(BYTES))).await.map(|answer| answer.len()), Ok(BYTES));
+    assert_eq!(
+        client.query(Report(BYTES, "x".repeat(BYTES))).await.map(|answer| answer.len()),
+        Ok(BYTES)
+    );
     assert_eq!((line.carried() / BYTES, network.connections()), (4, 3));
 }
 
@@ -63,7 +67,8 @@ async fn a_reply_survives_a_refused_copy_of_its_request() {
     let network = super::edge_cases::only_r0(&cluster);
     let client = network.connect::<Ledger>().await.with_deadline(Duration::from_secs(60));
     client.request(Write::Add(0)).await.unwrap();
-    let no_answers = cluster.rule(|_, to, _| if to == R0 { Verdict::Drop } else { Verdict::Deliver });
+    let no_answers =
+        cluster.rule(|_, to, _| if to == R0 { Verdict::Drop } else { Verdict::Deliver });
     let ticket = client.try_submit(Write::Large(1, 300_000)).unwrap();
     sleep(ms(4000)).await;
     drop(no_answers);
@@ -81,8 +86,9 @@ async fn an_evicted_client_on_a_long_line_opens_a_new_session() {
             cluster.client().request(Write::Pad(String::new())).await.unwrap();
         }
         let mut delay = Some(delay);
-        network
-            .set_rule(move |frame| delay.take_if(|_| frame.is_request()).map_or(Fault::None, Fault::Delay));
+        network.set_rule(move |frame| {
+            delay.take_if(|_| frame.is_request()).map_or(Fault::None, Fault::Delay)
+        });
         assert_eq!(client.request(Write::Add(1)).await.map(|reply| reply.0), Ok(1));
     }
 }
@@ -103,13 +109,15 @@ async fn an_unknown_operation_fails_alone_on_a_long_line() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_only_one_replica_accepts_keeps_its_place() {
-    let (ids, peers, mut tasks) = ([0, 1, 2].map(ReplicaId), InProcessNetwork::default(), JoinSet::new());
+    let (ids, peers, mut tasks) =
+        ([0, 1, 2].map(ReplicaId), InProcessNetwork::default(), JoinSet::new());
     let mut replicas = Vec::new();
     for id in ids {
         let mut config = Config::default();
         config.limits.operation_bytes_max = if id == R0 { 1 << 20 } else { 1000 };
         let (transport, mut messages) = peers.connect(id, 1024);
-        let builder = ReplicaBuilder::new(id, ids, Ledger::default()).config(config).transport(transport);
+        let builder =
+            ReplicaBuilder::new(id, ids, Ledger::default()).config(config).transport(transport);
         let replica = builder.start().await.unwrap();
         replicas.push(replica.clone());
         tasks.spawn(async move {
@@ -119,14 +127,17 @@ async fn a_request_that_only_one_replica_accepts_keeps_its_place() {
         });
     }
     until(|| replicas.iter().all(|replica| replica.status().is_ready())).await;
-    let ports: Vec<_> = replicas.iter().map(|replica| with_queries(ClientPort::new(replica))).collect();
+    let ports: Vec<_> =
+        replicas.iter().map(|replica| with_queries(ClientPort::new(replica))).collect();
     let network = Network::serving(move |id, stream| {
         tokio::spawn(ports[id.0 as usize].serve(stream));
         Ok(())
     });
     let client = settled(&network).await;
     let mut delay = Some(ms(3500));
-    network.set_rule(move |frame| delay.take_if(|_| frame.is_request()).map_or(Fault::None, Fault::Delay));
+    network.set_rule(move |frame| {
+        delay.take_if(|_| frame.is_request()).map_or(Fault::None, Fault::Delay)
+    });
     assert_eq!(client.request(Write::Pad("x".repeat(2000))).await.map(drop), Ok(()));
     assert_eq!(client.request(Write::Add(1)).await.map(|reply| reply.0), Ok(1));
 }

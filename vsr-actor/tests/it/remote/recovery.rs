@@ -43,7 +43,9 @@ async fn with_an_outdated_address() -> (Arc<Cluster<Ledger>>, Network) {
         if id == OUTDATED {
             tokio::spawn(ClientPort::new(&other.handle(R0).unwrap()).serve(stream));
         } else {
-            tokio::spawn(ClientPort::new(&ours.handle(id).map_err(io::Error::other)?).serve(stream));
+            tokio::spawn(
+                ClientPort::new(&ours.handle(id).map_err(io::Error::other)?).serve(stream),
+            );
         }
         Ok(())
     });
@@ -109,19 +111,18 @@ async fn a_pipeline_through_a_backup_survives_a_lost_message() {
     let (cluster, _) = start(3, config).await;
     let port = with_queries(ClientPort::new(&cluster.handle(R2).unwrap()));
     let network = Network::serving(move |id, stream| {
-        (id == R0).then(|| drop(tokio::spawn(port.serve(stream)))).ok_or(io::ErrorKind::NotFound.into())
+        (id == R0)
+            .then(|| drop(tokio::spawn(port.serve(stream))))
+            .ok_or(io::ErrorKind::NotFound.into())
     });
     let client = network.connect::<Ledger>().await.with_deadline(ms(60_000));
     for item in 0..100 {
         client.request(Write::Add(item)).await.unwrap();
     }
     let _delay = cluster.rule(|_, _, _| Verdict::Delay(ms(1)));
-    let loss =
-        cluster.rule(
-            |_, _, message| {
-                if matches!(message.body, Body::Request(_)) { Verdict::Drop } else { Verdict::Deliver }
-            },
-        );
+    let loss = cluster.rule(|_, _, message| {
+        if matches!(message.body, Body::Request(_)) { Verdict::Drop } else { Verdict::Deliver }
+    });
     let mut tickets = vec![client.try_submit(Write::Add(100)).unwrap()];
     sleep(ms(30)).await;
     drop(loss);
@@ -137,7 +138,8 @@ async fn a_lazy_client_waits_for_its_servers_and_takes_their_limits() {
     let client = network.connect_with(RemoteClient::<Ledger>::builder().lazy()).await.unwrap();
     let error = client.request(Write::Add(99)).await.unwrap_err();
     assert!(matches!(error, RequestError::NoPrimary { .. }), "{error}");
-    let tickets: Vec<_> = (0..20).map(|item| client.try_submit(Write::Add(item)).unwrap()).collect();
+    let tickets: Vec<_> =
+        (0..20).map(|item| client.try_submit(Write::Add(item)).unwrap()).collect();
     let too_large = client.try_submit(Write::Pad("x".repeat(2000))).unwrap();
 
     let mut config = Config::default();
@@ -154,9 +156,13 @@ async fn a_lazy_client_waits_for_its_servers_and_takes_their_limits() {
 #[tokio::test(start_paused = true)]
 async fn a_lazy_client_says_why_it_is_refused() {
     let (_cluster, network) = start(1, Config::default()).await;
-    let client = network.connect_with(RemoteClient::<Ledger>::builder().name("Bank").lazy()).await.unwrap();
+    let client =
+        network.connect_with(RemoteClient::<Ledger>::builder().name("Bank").lazy()).await.unwrap();
     let error = client.request(Write::Add(1)).await.unwrap_err();
-    assert!(matches!(&error, RequestError::Refused { reason } if reason.contains("Bank")), "{error}");
+    assert!(
+        matches!(&error, RequestError::Refused { reason } if reason.contains("Bank")),
+        "{error}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,7 +171,8 @@ async fn a_large_request_leaves_a_replica_that_refuses_it() {
     cluster.await_convergence().await.unwrap();
     let mut clients = Vec::new();
     for item in 0..3 {
-        let client = network.balanced().over(&super::line::Line::new(100, ms(20))).connect::<Ledger>().await;
+        let client =
+            network.balanced().over(&super::line::Line::new(100, ms(20))).connect::<Ledger>().await;
         client.request(Write::Add(item)).await.unwrap();
         clients.push(client.with_deadline(ms(60_000)));
     }

@@ -16,8 +16,8 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 use vsr_actor::{
-    ClientPort, Cluster, Config, Outcome, Record, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError,
-    TraceContext, Verdict, vsr_core::ClusterId,
+    ClientPort, Cluster, Config, Outcome, Record, ReplicaBuilder, ReplicaId, Replies, ReplyTo,
+    RequestError, TraceContext, Verdict, vsr_core::ClusterId,
 };
 
 /// Evicts all sessions of a group that keeps two.
@@ -63,8 +63,9 @@ async fn a_reply_that_the_user_holds_back_is_not_taken_as_not_executed() {
         }
     }
     let id = ReplicaId(0);
-    let replica =
-        ReplicaBuilder::new(id, [id], Ledger::default()).config(config(2)).replies(Slow(Vec::new()));
+    let replica = ReplicaBuilder::new(id, [id], Ledger::default())
+        .config(config(2))
+        .replies(Slow(Vec::new()));
     let replica = replica.start().await.unwrap();
     let port = ClientPort::new(&replica);
     let network = Network::serving(move |_, stream| {
@@ -107,8 +108,10 @@ async fn a_late_frame_of_an_old_connection_does_not_take_the_replies() {
     let (cluster, network) = start(3, config(2)).await;
     let mut builder_config = vsr_actor::ClientConfig::default();
     // A resend would take the session back, and hide where the reply went.
-    (builder_config.retry_min, builder_config.retry_max) = (Duration::from_secs(2), Duration::from_secs(2));
-    let client = network.connect_with(vsr_actor::RemoteClient::<Ledger>::builder().config(builder_config));
+    (builder_config.retry_min, builder_config.retry_max) =
+        (Duration::from_secs(2), Duration::from_secs(2));
+    let client =
+        network.connect_with(vsr_actor::RemoteClient::<Ledger>::builder().config(builder_config));
     let client = client.await.unwrap();
     client.request(Write::Add(0)).await.unwrap();
     let (late, mut is_first) = (Duration::from_secs(3), true);
@@ -175,7 +178,9 @@ async fn a_group_that_was_founded_again_never_gets_an_old_session() {
     network.heal();
     network.lead_to(&new, with_queries);
     assert_eq!(in_flight.await.unwrap_err().outcome(), Outcome::Unknown);
-    for error in [client.request(Write::Add(3)).await.unwrap_err(), client.query(Items).await.unwrap_err()] {
+    for error in
+        [client.request(Write::Add(3)).await.unwrap_err(), client.query(Items).await.unwrap_err()]
+    {
         assert!(
             matches!(&error, RequestError::Refused { reason } if reason.contains("another group")),
             "{error}"
@@ -196,9 +201,15 @@ async fn another_cluster_is_refused() {
     until(|| client.primary_hint().is_none()).await;
     assert_eq!(client.request(Write::Add(1)).await.unwrap_err().outcome(), Outcome::NotExecuted);
     assert!(items(&new).await.is_empty());
-    let pinned =
-        network.connect_with(vsr_actor::RemoteClient::<Ledger>::builder().cluster(ClusterId(1))).await;
-    assert!(pinned.unwrap_err().to_string().contains("belongs to cluster-9, but this client to cluster-1"));
+    let pinned = network
+        .connect_with(vsr_actor::RemoteClient::<Ledger>::builder().cluster(ClusterId(1)))
+        .await;
+    assert!(
+        pinned
+            .unwrap_err()
+            .to_string()
+            .contains("belongs to cluster-9, but this client to cluster-1")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,7 +244,10 @@ async fn requests_go_to_the_primary_over_one_connection_and_follow_it() {
         sleep(Duration::from_millis(200)).await;
         let record = used.clone();
         network.set_rule(move |frame| {
-            record.lock().unwrap().extend(frame.is_request().then_some((frame.replica, frame.connection)));
+            record
+                .lock()
+                .unwrap()
+                .extend(frame.is_request().then_some((frame.replica, frame.connection)));
             Fault::None
         });
         for item in 0..10 {
@@ -253,7 +267,8 @@ async fn a_deadline_can_be_resolved_and_queries_have_four_consistencies() {
     client.request(Write::Add(4)).await.unwrap();
     let cut = cluster.rule(|_, _, _| Verdict::Drop);
     let hurried = client.with_deadline(Duration::from_millis(50));
-    let request = hurried.request(Write::Add(5)).await.unwrap_err().request().expect("the outcome is open");
+    let request =
+        hurried.request(Write::Add(5)).await.unwrap_err().request().expect("the outcome is open");
     assert!(matches!(hurried.query(Items).await, Err(RequestError::NoPrimary { .. })));
     assert!(matches!(hurried.query_leased(Items).await, Err(RequestError::NoPrimary { .. })));
     assert_eq!(hurried.query_stale(Items).await.unwrap().value, [4]);
@@ -278,7 +293,8 @@ async fn the_trace_context_reaches_the_replicas() {
             .any(|(name, id)| *name == "trace_id" && id.to_string().ends_with("abc"));
         count.fetch_add(has_trace.into(), Ordering::Relaxed);
     };
-    let cluster = Arc::new(Cluster::builder(3, Ledger::default).observer(observer).start().await.unwrap());
+    let cluster =
+        Arc::new(Cluster::builder(3, Ledger::default).observer(observer).start().await.unwrap());
     let client = Network::new(&cluster, with_queries).connect::<Ledger>().await;
     client.request(Write::Add(1)).await.unwrap();
     assert_eq!(seen.load(Ordering::Relaxed), 0);

@@ -98,7 +98,10 @@ impl Worker {
             let is_rejected = matches!(result, Err(RequestError::Rejected { .. }));
             let is_as_expected = if is_item.is_some() { result.is_ok() } else { is_rejected };
             assert!(is_as_expected || self.weather == Weather::Storm, "{item} got {result:?}");
-            assert!(if is_item.is_some() { !is_rejected } else { result.is_err() }, "{item} got {result:?}");
+            assert!(
+                if is_item.is_some() { !is_rejected } else { result.is_err() },
+                "{item} got {result:?}"
+            );
             if is_item == Some(true) {
                 self.results.insert(item, result);
             }
@@ -108,8 +111,12 @@ impl Worker {
     async fn read(&mut self, client: &RemoteClient<NewerLedger>) {
         if self.random.below(12) == 0 {
             let bytes = self.large();
-            let answer = client.query(Report(bytes, String::new())).await.map(|answer| answer.len());
-            assert!(answer == Ok(bytes) || self.weather == Weather::Storm, "a query got {answer:?}");
+            let answer =
+                client.query(Report(bytes, String::new())).await.map(|answer| answer.len());
+            assert!(
+                answer == Ok(bytes) || self.weather == Weather::Storm,
+                "a query got {answer:?}"
+            );
         }
         match client.query(Items).await {
             Ok(seen) => {
@@ -197,7 +204,8 @@ async fn storm(cluster: &mut Arc<Cluster<Ledger>>, network: &Network, random: &m
             let mut config = config(2);
             config.cluster = ClusterId(random.below(u64::MAX));
             let state = Ledger(items(cluster).await);
-            let copy = Cluster::builder(3, move || state.clone()).config(config).seed(random.below(99));
+            let copy =
+                Cluster::builder(3, move || state.clone()).config(config).seed(random.below(99));
             *cluster = Arc::new(copy.start().await.unwrap());
             network.lead_to(cluster, with_queries);
         }
@@ -214,8 +222,12 @@ struct Run {
 
 async fn run(seed: u64) -> Run {
     let mut random = Random(seed);
-    let weather =
-        random.pick(&[Weather::ShortLivedClients, Weather::Handovers, Weather::Storm, Weather::Storm]);
+    let weather = random.pick(&[
+        Weather::ShortLivedClients,
+        Weather::Handovers,
+        Weather::Storm,
+        Weather::Storm,
+    ]);
     let sessions_max = if weather == Weather::Storm { 2 } else { 6 };
     let (mut cluster, network) = start(3, config(sessions_max)).await;
     let (first, between_replicas) = (cluster.clone(), random.millis(4));
@@ -223,10 +235,21 @@ async fn run(seed: u64) -> Run {
     let mut workers = Vec::new();
     for index in 0..2 + random.below(3) {
         let line = Line::new(random.pick(&[1, 4, 1000]), ms(random.pick(&[0, 2, 40, 120, 500])));
-        let network = if random.below(3) == 0 { network.balanced() } else { network.clone() }.over(&line);
-        let (client, random) = (connect_newer(&network).await.unwrap(), Random(random.below(u64::MAX)));
+        let network =
+            if random.below(3) == 0 { network.balanced() } else { network.clone() }.over(&line);
+        let (client, random) =
+            (connect_newer(&network).await.unwrap(), Random(random.below(u64::MAX)));
         let (first, results) = (index * PER_CLIENT, Results::new());
-        workers.push(Worker { network, line, client, random, weather, first, results, useful_bytes: 0 });
+        workers.push(Worker {
+            network,
+            line,
+            client,
+            random,
+            weather,
+            first,
+            results,
+            useful_bytes: 0,
+        });
     }
     let (trace, began) = (Arc::new(Mutex::new(DefaultHasher::new())), Instant::now());
     let (frames, mut faults, rarity) = (trace.clone(), Random(!seed), random.pick(&[30, 100, 400]));
@@ -259,9 +282,14 @@ async fn run(seed: u64) -> Run {
     }
     let mut workers = working.join_all().await;
     // After an eviction, the requests in flight are sent again.
-    for Worker { line, useful_bytes, .. } in workers.iter().filter(|_| weather == Weather::ShortLivedClients)
+    for Worker { line, useful_bytes, .. } in
+        workers.iter().filter(|_| weather == Weather::ShortLivedClients)
     {
-        assert!(line.carried() < 3 * useful_bytes + 100_000, "{} bytes for {useful_bytes}", line.carried());
+        assert!(
+            line.carried() < 3 * useful_bytes + 100_000,
+            "{} bytes for {useful_bytes}",
+            line.carried()
+        );
     }
     network.heal();
     // Long enough for half-open connections to time out, and for abandoned requests to be executed.
@@ -273,26 +301,33 @@ async fn run(seed: u64) -> Run {
         worker.recover().await;
     }
     cluster.heal();
-    let (results, log) = (workers.into_iter().flat_map(|it| it.results).collect(), items(&cluster).await);
+    let (results, log) =
+        (workers.into_iter().flat_map(|it| it.results).collect(), items(&cluster).await);
     check(&results, &log);
     Run { results, log, trace: trace.lock().unwrap().finish() }
 }
 
 fn run_alone(seed: u64) -> Option<Run> {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let runtime =
+        || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let run = std::panic::catch_unwind(|| runtime().unwrap().block_on(run(seed)));
-    run.inspect_err(|_| println!("seed {seed} failed: VSR_SEED={seed} VSR_SEEDS=1 runs it again")).ok()
+    run.inspect_err(|_| println!("seed {seed} failed: VSR_SEED={seed} VSR_SEEDS=1 runs it again"))
+        .ok()
 }
 
 /// `VSR_SEEDS=2000` runs more seeds, and `VSR_SEED` sets the first one.
 #[test]
 fn no_request_is_executed_twice_no_error_is_false_and_every_client_makes_progress() {
-    let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().expect("a number"));
-    let (first, count, mut kinds) = (number("VSR_SEED", 0), number("VSR_SEEDS", 40), BTreeMap::new());
+    let number =
+        |name, default| std::env::var(name).map_or(default, |it| it.parse().expect("a number"));
+    let (first, count, mut kinds) =
+        (number("VSR_SEED", 0), number("VSR_SEEDS", 40), BTreeMap::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    let share = |start| (start..first + count).step_by(threads).filter_map(run_alone).collect::<Vec<_>>();
+    let share =
+        |start| (start..first + count).step_by(threads).filter_map(run_alone).collect::<Vec<_>>();
     let runs: Vec<_> = thread::scope(|scope| {
-        let shares: Vec<_> = (first..).take(threads).map(|start| scope.spawn(move || share(start))).collect();
+        let shares: Vec<_> =
+            (first..).take(threads).map(|start| scope.spawn(move || share(start))).collect();
         shares.into_iter().flat_map(|share| share.join().unwrap()).collect()
     });
     assert_eq!(runs.len() as u64, count, "seeds that passed");

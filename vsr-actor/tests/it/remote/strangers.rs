@@ -18,7 +18,15 @@ fn frame(parts: &[&[u8]]) -> Vec<u8> {
 fn request(slot: u32, session: u64, number: u64, operation: &[u8]) -> Vec<u8> {
     let (tag, stamp, no_trace) = (2_u32.to_le_bytes(), [0; 8], [0]);
     let session = [&slot.to_le_bytes()[..], &session.to_le_bytes()].concat();
-    frame(&[&tag, &stamp, &session, &number.to_le_bytes(), &number.to_le_bytes(), &no_trace, operation])
+    frame(&[
+        &tag,
+        &stamp,
+        &session,
+        &number.to_le_bytes(),
+        &number.to_le_bytes(),
+        &no_trace,
+        operation,
+    ])
 }
 
 fn add(item: u64) -> Vec<u8> {
@@ -28,9 +36,11 @@ fn add(item: u64) -> Vec<u8> {
 /// Returns the bytes with which a real client begins.
 pub(super) async fn hello() -> Vec<u8> {
     let (sender, mut streams) = tokio::sync::mpsc::unbounded_channel();
-    let network = Network::serving(move |_, stream| sender.send(stream).map_err(std::io::Error::other));
+    let network =
+        Network::serving(move |_, stream| sender.send(stream).map_err(std::io::Error::other));
     let read = async {
-        let (mut stream, mut bytes): (DuplexStream, _) = (streams.recv().await.unwrap(), vec![0; 12]);
+        let (mut stream, mut bytes): (DuplexStream, _) =
+            (streams.recv().await.unwrap(), vec![0; 12]);
         stream.read_exact(&mut bytes).await.unwrap();
         bytes.resize(12 + u32::from_le_bytes(bytes[8..].try_into().unwrap()) as usize, 0);
         stream.read_exact(&mut bytes[12..]).await.unwrap();
@@ -54,7 +64,10 @@ pub(super) async fn register(network: &Network, clients: std::ops::Range<u8>) {
 async fn answer_to(network: &Network, bytes: &[u8]) -> String {
     let (mut stream, mut answer) = (network.raw(R0).unwrap(), Vec::new());
     stream.write_all(bytes).await.unwrap();
-    timeout(Duration::from_secs(20), stream.read_to_end(&mut answer)).await.expect("it closes").unwrap();
+    timeout(Duration::from_secs(20), stream.read_to_end(&mut answer))
+        .await
+        .expect("it closes")
+        .unwrap();
     String::from_utf8_lossy(&answer).into()
 }
 
@@ -90,7 +103,9 @@ async fn violations_are_refused_with_a_reason_and_disturb_no_other_client() {
         assert!(answer.contains(reason), "{reason}: {answer:?}");
         assert_eq!(client.request(Write::Add(item)).await.unwrap().0, item as usize);
     }
-    assert!(cluster.statuses().iter().all(|it| it.health.is_running() && it.protocol.sessions == 1));
+    assert!(
+        cluster.statuses().iter().all(|it| it.health.is_running() && it.protocol.sessions == 1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,8 +115,8 @@ async fn invented_sessions_do_not_displace_real_ones() {
     for item in 0..3 {
         client.request(Write::Add(item)).await.unwrap();
     }
-    let invented =
-        [(0, 2), (0, u64::MAX), (5, 3), (u32::MAX, 1)].map(|(slot, it)| request(slot, it, 1, &add(99)));
+    let invented = [(0, 2), (0, u64::MAX), (5, 3), (u32::MAX, 1)]
+        .map(|(slot, it)| request(slot, it, 1, &add(99)));
     answer_to(&network, &[hello().await, invented.concat()].concat()).await;
     client.request(Write::Add(3)).await.unwrap();
     assert_eq!(items(&cluster).await, [0, 1, 2, 3]);
@@ -142,7 +157,8 @@ async fn a_client_that_never_reads_is_disconnected_after_a_bounded_backlog() {
     let (began, mut sent) = (Instant::now(), 0_u64);
     loop {
         sent += 1;
-        let large = [&1_u32.to_le_bytes()[..], &sent.to_le_bytes(), &(1_u64 << 20).to_le_bytes()].concat();
+        let large =
+            [&1_u32.to_le_bytes()[..], &sent.to_le_bytes(), &(1_u64 << 20).to_le_bytes()].concat();
         if stream.write_all(&request(0, 1, sent, &large)).await.is_err() {
             break;
         }
@@ -179,11 +195,20 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
 async fn a_server_of_another_protocol_or_none_at_all_is_explained() {
     let network = Network::serving(|_, _| Err(std::io::ErrorKind::ConnectionRefused.into()));
     let error = network.connect_with(RemoteClient::<Ledger>::builder()).await.unwrap_err();
-    assert_eq!(error.to_string(), "cannot connect to any replica within 10s: R0: connection refused");
+    assert_eq!(
+        error.to_string(),
+        "cannot connect to any replica within 10s: R0: connection refused"
+    );
     let error = RemoteClient::<Ledger>::over([R0], |_| async {
         Ok(tokio::io::join(&b"-ERR unknown command\r\n"[..], tokio::io::sink()))
     });
-    assert!(error.await.unwrap_err().to_string().contains("the server does not speak the client protocol"));
+    assert!(
+        error
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("the server does not speak the client protocol")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,12 +218,17 @@ async fn requests_that_are_never_answered_do_not_pile_up_at_a_backup() {
     let (cluster, network) = start(3, config).await;
     register(&network, 0..1).await;
     cluster.await_convergence().await.unwrap();
-    let (mut stream, backup) = (network.raw(ReplicaId(1)).unwrap(), cluster.handle(ReplicaId(1)).unwrap());
+    let (mut stream, backup) =
+        (network.raw(ReplicaId(1)).unwrap(), cluster.handle(ReplicaId(1)).unwrap());
     stream.write_all(&hello().await).await.unwrap();
     // The backup forwards them, and the primary ignores them.
     for number in 100..200 {
         stream.write_all(&request(0, 1, number, &add(1))).await.unwrap();
         sleep(Duration::from_millis(1)).await;
     }
-    assert_eq!(backup.dump().await.unwrap().waiting_requests, 17, "four windows and the last batch");
+    assert_eq!(
+        backup.dump().await.unwrap().waiting_requests,
+        17,
+        "four windows and the last batch"
+    );
 }

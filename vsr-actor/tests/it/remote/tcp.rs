@@ -12,8 +12,8 @@ use tokio::{
 };
 use tokio_stream::StreamExt;
 use vsr_actor::{
-    ClientListener, ClientPort, ClientSecurity, ConnectError, FileLog, Handle, RemoteClient, ReplicaBuilder,
-    ReplicaId, StaticAddresses, Tcp, TcpConfig, prelude::*, vsr_core::ClusterId,
+    ClientListener, ClientPort, ClientSecurity, ConnectError, FileLog, Handle, RemoteClient,
+    ReplicaBuilder, ReplicaId, StaticAddresses, Tcp, TcpConfig, prelude::*, vsr_core::ClusterId,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -43,9 +43,11 @@ async fn three_servers() -> Vec<(Tcp, Handle<Ledger>, ClientListener)> {
         ids.into_iter().zip(sockets.iter().map(|(peer, _)| peer.local_addr().unwrap())).collect();
     let mut servers = Vec::new();
     for (id, (peer, client)) in ids.into_iter().zip(sockets) {
-        let tcp = Tcp::listen(peer, TcpConfig::new(id, ids), StaticAddresses::new(peers.clone())).unwrap();
+        let tcp = Tcp::listen(peer, TcpConfig::new(id, ids), StaticAddresses::new(peers.clone()))
+            .unwrap();
         let replica = tcp.start(ReplicaBuilder::new(id, ids, Ledger::default())).await.unwrap();
-        let listener = with_queries(ClientPort::new(&replica)).listen_on(client, ClientSecurity::none());
+        let listener =
+            with_queries(ClientPort::new(&replica)).listen_on(client, ClientSecurity::none());
         servers.push((tcp, replica, listener.unwrap()));
     }
     servers
@@ -73,8 +75,10 @@ async fn one_address_is_enough_after_the_members_have_changed() {
     let servers = three_servers().await;
     let first = &servers[0].1;
     first.client().with_deadline(PATIENCE).query(Items).await.unwrap();
-    let at = |(tcp, replica, _): &(Tcp, Handle<Ledger>, _)| (replica.id(), tcp.local_addr().to_string());
-    let change = servers.iter().map(at).fold(first.members().now.change(), |it, (id, at)| it.at(id, at));
+    let at =
+        |(tcp, replica, _): &(Tcp, Handle<Ledger>, _)| (replica.id(), tcp.local_addr().to_string());
+    let change =
+        servers.iter().map(at).fold(first.members().now.change(), |it, (id, at)| it.at(id, at));
     first.change(change).await.unwrap();
     survives_the_loss_of_its_seed(servers).await;
 }
@@ -83,7 +87,8 @@ async fn one_address_is_enough_after_the_members_have_changed() {
 async fn a_port_that_shuts_down_answers_what_it_has_admitted() {
     let cluster = Cluster::in_process(3, Ledger::default).await.unwrap();
     let primary = cluster.handle(cluster.primary().await.unwrap()).unwrap();
-    let listener = ClientPort::new(&primary).listen("127.0.0.1:0", ClientSecurity::none()).await.unwrap();
+    let listener =
+        ClientPort::new(&primary).listen("127.0.0.1:0", ClientSecurity::none()).await.unwrap();
     let client = connect(listener.local_addr()).await;
     client.request(Write::Add(0)).await.unwrap();
     let (before, mut status) = (primary.status().protocol.op, primary.watch_status());
@@ -108,8 +113,9 @@ async fn slow_handshakes_are_not_aborted_by_later_ones() {
     // The port accepts connections in order, so it now has all of them.
     connect(listener.local_addr()).await;
     let oldest = Arc::new(Mutex::new(Some(silent.remove(0))));
-    let dial =
-        move |_| std::future::ready(oldest.lock().unwrap().take().ok_or(std::io::ErrorKind::NotFound.into()));
+    let dial = move |_| {
+        std::future::ready(oldest.lock().unwrap().take().ok_or(std::io::ErrorKind::NotFound.into()))
+    };
     RemoteClient::<Ledger>::over([ReplicaId(0)], dial).await.unwrap();
 }
 
@@ -120,7 +126,8 @@ async fn a_client_learns_the_address_of_each_new_member() {
     for _ in 0..4 {
         sockets.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
     }
-    let addresses: Vec<_> = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
+    let addresses: Vec<_> =
+        sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
     let mut open = |id| {
         let addresses = addresses.clone();
         let port = ClientPort::new(&cluster.handle(id).unwrap());
@@ -136,7 +143,9 @@ async fn a_client_learns_the_address_of_each_new_member() {
         // The port announces the new member before it sends this reply.
         client.request(Write::Pad(String::new())).await.unwrap();
         cluster.remove(ReplicaId(old)).await.unwrap();
-        timeout(PATIENCE, async { while primaries.next().await.unwrap().replica != new {} }).await.unwrap();
+        timeout(PATIENCE, async { while primaries.next().await.unwrap().replica != new {} })
+            .await
+            .unwrap();
         std::mem::replace(&mut listener, next).shutdown().await;
         assert_eq!(client.request(Write::Add(old.into())).await.unwrap().0, old as usize);
     }
@@ -149,8 +158,9 @@ async fn a_client_continues_in_a_forced_group_and_refuses_a_restored_one() {
     let start = async |name: &str, cluster| {
         let mut config = vsr_actor::Config::default();
         config.cluster = ClusterId(cluster);
-        let builder =
-            ReplicaBuilder::new(id, [id], Ledger::default()).config(config).data_dir(directory.join(name));
+        let builder = ReplicaBuilder::new(id, [id], Ledger::default())
+            .config(config)
+            .data_dir(directory.join(name));
         let replica = builder.start().await.unwrap();
         *current.lock().unwrap() = Some(replica.clone());
         replica
@@ -172,7 +182,10 @@ async fn a_client_continues_in_a_forced_group_and_refuses_a_restored_one() {
     replica.shutdown().await.unwrap();
 
     let restored = FileLog::new(directory.join("second"));
-    restored.force_from(directory.join("backup"), id, ClusterId(1), Ledger::default()).await.unwrap();
+    restored
+        .force_from(directory.join("backup"), id, ClusterId(1), Ledger::default())
+        .await
+        .unwrap();
     let replica = start("second", 1).await;
     assert!(client.with_deadline(Duration::from_millis(500)).request(Write::Add(4)).await.is_err());
     let client = connect(listener.local_addr()).await;
@@ -184,7 +197,8 @@ async fn a_client_continues_in_a_forced_group_and_refuses_a_restored_one() {
 #[tokio::test]
 async fn a_malformed_address_fails_at_once() {
     for address in ["", "a", "a:", ":7500", "a:70000", "http://a:7500", "a:7500,b:7500"] {
-        let error = RemoteClient::<Ledger>::connect([address], ClientSecurity::none()).await.unwrap_err();
+        let error =
+            RemoteClient::<Ledger>::connect([address], ClientSecurity::none()).await.unwrap_err();
         assert_eq!(error, ConnectError::Address { address: address.into() });
     }
     let none = RemoteClient::<Ledger>::connect([""; 0], ClientSecurity::none()).await;

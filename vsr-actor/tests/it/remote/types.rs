@@ -21,7 +21,10 @@ impl<O: Payload, R: Payload, const NAMED: bool> StateMachine for Idea<O, R, NAME
 
 type Reply = (usize, String);
 
-async fn connect<M: StateMachine>(network: &Network, name: &str) -> Result<RemoteClient<M>, String> {
+async fn connect<M: StateMachine>(
+    network: &Network,
+    name: &str,
+) -> Result<RemoteClient<M>, String> {
     network.connect_with(RemoteClient::builder().name(name)).await.map_err(|error| {
         assert!(matches!(error, ConnectError::Refused { .. }), "{error}");
         error.to_string()
@@ -74,7 +77,9 @@ async fn an_operation_that_does_not_decode_fails_alone() {
     }
     assert_eq!(items(&cluster).await, (0..30).filter(|item| item % 3 != 1).collect::<Vec<_>>());
     cluster.await_convergence().await.unwrap();
-    assert!(cluster.statuses().iter().all(|it| it.health.is_running() && it.protocol.sessions == 1));
+    assert!(
+        cluster.statuses().iter().all(|it| it.health.is_running() && it.protocol.sessions == 1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,13 +154,22 @@ async fn with_names_the_order_may_differ_and_the_port_checks_versions_and_depth(
     let network = Network::new(&cluster, |port| port);
     let client = connect::<Idea<Other, u64, true>>(&network, "Named").await.unwrap();
     assert_eq!(client.request(Other::Move { down: 1, up: 5 }).await, Ok(4));
-    assert_eq!(client.request(Other::Reset).await, Err(RequestError::NotInForce { needed: 1, in_force: 0 }));
-    assert!(connect::<Idea<Other, u64>>(&network, "Named").await.unwrap_err().contains("different types"));
+    assert_eq!(
+        client.request(Other::Reset).await,
+        Err(RequestError::NotInForce { needed: 1, in_force: 0 })
+    );
+    assert!(
+        connect::<Idea<Other, u64>>(&network, "Named")
+            .await
+            .unwrap_err()
+            .contains("different types")
+    );
 
     // A custom encoding bypasses the client's own checks.
     let raw = connect::<Idea<vsr_actor::Raw, u64, true>>(&network, "Named").await.unwrap();
     let deep =
-        [b"\xff\xc1\xc1\xff".to_vec(), b"\x81\xa6Nested".repeat(100_000), b"\xa5Reset".to_vec()].concat();
+        [b"\xff\xc1\xc1\xff".to_vec(), b"\x81\xa6Nested".repeat(100_000), b"\xa5Reset".to_vec()]
+            .concat();
     for bytes in [deep, vec![1, 0, 0, 0], vec![]] {
         let rejected = raw.request(vsr_actor::Raw(bytes.into())).await;
         assert!(matches!(rejected, Err(RequestError::Rejected { .. })), "{rejected:?}");
@@ -189,8 +203,10 @@ async fn an_operation_without_names_cannot_stop_a_release_with_other_types() {
         }
     }
     let directory = crate::common::Directory::new();
-    let cluster =
-        Cluster::builder(1, || Bank::<Deposit>(0, PhantomData)).data_dir(&directory.0).start().await;
+    let cluster = Cluster::builder(1, || Bank::<Deposit>(0, PhantomData))
+        .data_dir(&directory.0)
+        .start()
+        .await;
     let cluster = Arc::new(cluster.unwrap());
     cluster.primary().await.unwrap();
     let network = Network::new(&cluster, |port| port.name("Bank"));
@@ -198,6 +214,12 @@ async fn an_operation_without_names_cannot_stop_a_release_with_other_types() {
     assert_eq!(client.request(Deposit { cents: 5 }).await, Ok(1));
     // A graceful stop would take a snapshot, and leave nothing to replay.
     cluster.crash(vsr_actor::ReplicaId(0)).await.unwrap();
-    let next = Cluster::builder(1, || Bank::<WithMemo>(0, PhantomData)).data_dir(&directory.0).start().await;
-    assert_eq!(next.unwrap().client().request(WithMemo { cents: 1, memo: String::new() }).await, Ok(2));
+    let next = Cluster::builder(1, || Bank::<WithMemo>(0, PhantomData))
+        .data_dir(&directory.0)
+        .start()
+        .await;
+    assert_eq!(
+        next.unwrap().client().request(WithMemo { cents: 1, memo: String::new() }).await,
+        Ok(2)
+    );
 }

@@ -13,7 +13,8 @@ use tokio::{
     time::{Instant, advance},
 };
 use vsr_actor::{
-    Cluster, InProcessNetwork, LogStorage, MemoryStorage, Message, ReplicaBuilder, ReplicaId, Transport,
+    Cluster, InProcessNetwork, LogStorage, MemoryStorage, Message, ReplicaBuilder, ReplicaId,
+    Transport,
     vsr_core::{Body, OpNumber},
 };
 use vsr_test_support::{Disk, Fault};
@@ -47,7 +48,11 @@ impl Transport for Watched {
         match &message.body {
             Body::PrepareOk { .. } if self.sent.cut.load(Ordering::Relaxed) => return,
             Body::Prepare { entry, .. } => {
-                self.sent.proposals.lock().expect("nobody panics").push((entry.first(), entry.len()));
+                self.sent
+                    .proposals
+                    .lock()
+                    .expect("nobody panics")
+                    .push((entry.first(), entry.len()));
             }
             _ => {}
         }
@@ -58,7 +63,8 @@ impl Transport for Watched {
 /// How many operations the proposals have while no acknowledgement arrives: as long as time stands still, and
 /// a little later. Twelve requests come one by one.
 async fn proposals<S: LogStorage>(storage: fn() -> S) -> [Vec<usize>; 2] {
-    let (network, sent, ids) = (InProcessNetwork::default(), Sent::default(), [0, 1, 2].map(ReplicaId));
+    let (network, sent, ids) =
+        (InProcessNetwork::default(), Sent::default(), [0, 1, 2].map(ReplicaId));
     let (mut replicas, mut pumps) = (Vec::new(), JoinSet::new());
     for id in ids {
         let (way, mut arrived) = network.connect(id, 1024);
@@ -161,7 +167,8 @@ async fn a_burst_that_is_larger_than_the_queue_does_not_wait_for_a_retry() {
     let client = cluster.client();
     client.request(Ask::Read).await.expect("the group is healthy");
     let began = Instant::now();
-    let submit = |_| client.try_submit(Ask::Pad(vec![0; 1000])).expect("the window has a free place");
+    let submit =
+        |_| client.try_submit(Ask::Pad(vec![0; 1000])).expect("the window has a free place");
     for ticket in (0..40).map(submit).collect::<Vec<_>>() {
         ticket.await.expect("the group is healthy");
     }

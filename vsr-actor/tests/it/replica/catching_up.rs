@@ -32,10 +32,15 @@ async fn a_transfer_finishes_although_it_outlasts_the_log() {
         client.request(0).await.unwrap();
     }
     let _slow = cluster.rule(|from, to, _| {
-        if from == LATE || to == LATE { Verdict::Delay(Duration::from_millis(5)) } else { Verdict::Deliver }
+        if from == LATE || to == LATE {
+            Verdict::Delay(Duration::from_millis(5))
+        } else {
+            Verdict::Deliver
+        }
     });
     cluster.restart(LATE).await.unwrap();
-    let (began, applied) = (Instant::now(), |id| cluster.handle(id).unwrap().status().protocol.applied.0);
+    let (began, applied) =
+        (Instant::now(), |id| cluster.handle(id).unwrap().status().protocol.applied.0);
     while applied(LATE) + 30 < applied(ReplicaId(0)) {
         assert!(began.elapsed() < Duration::from_secs(5), "it is at op {}", applied(LATE));
         client.request(0).await.unwrap();

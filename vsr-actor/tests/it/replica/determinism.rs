@@ -54,11 +54,21 @@ async fn biased(replies: u64, state: u64, shows_state: bool) -> Cluster<Sum> {
     let started = Arc::new(AtomicU64::new(0));
     let machine = move || {
         let biased = u64::from(started.fetch_add(1, Ordering::Relaxed) == 1);
-        Sum { total: 0, bias_of_replies: replies * biased, bias_of_state: state * biased, shows_state }
+        Sum {
+            total: 0,
+            bias_of_replies: replies * biased,
+            bias_of_state: state * biased,
+            shows_state,
+        }
     };
     let mut config = Config::default();
     config.replicated.digest_interval_ops = 10;
-    Cluster::builder(3, machine).config(config).seed(1).start().await.expect("the configuration is valid")
+    Cluster::builder(3, machine)
+        .config(config)
+        .seed(1)
+        .start()
+        .await
+        .expect("the configuration is valid")
 }
 
 async fn the_biased_one_stops(cluster: Cluster<Sum>) {
@@ -67,13 +77,17 @@ async fn the_biased_one_stops(cluster: Cluster<Sum>) {
         client.request(add).await.expect("a group of three serves");
     }
     let biased = cluster.handle(ReplicaId(1)).expect("it was started");
-    let Err(ReplicaError::Fenced(StopReason::NotDeterministic { after, until })) = biased.join().await else {
+    let Err(ReplicaError::Fenced(StopReason::NotDeterministic { after, until })) =
+        biased.join().await
+    else {
         panic!("it is found out")
     };
     assert_eq!((after, until), (OpNumber(0), OpNumber(10)), "the first range in which it differed");
     client.request(1).await.expect("the others go on");
     for id in [0, 2] {
-        assert!(cluster.handle(ReplicaId(id)).expect("it was started").status().health.is_running());
+        assert!(
+            cluster.handle(ReplicaId(id)).expect("it was started").status().health.is_running()
+        );
     }
 }
 

@@ -4,8 +4,8 @@ use crate::common::{Journal, add, deliver, read};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::timeout};
 use vsr_actor::{
-    Appended, Handle, Health, InProcessNetwork, LogStorage, MemoryStorage, Persisted, ReplicaBuilder,
-    ReplicaError, ReplicaId, StorageError,
+    Appended, Handle, Health, InProcessNetwork, LogStorage, MemoryStorage, Persisted,
+    ReplicaBuilder, ReplicaError, ReplicaId, StorageError,
     vsr_core::{OpNumber, Restored, StopReason, Write},
 };
 

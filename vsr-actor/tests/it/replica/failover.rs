@@ -133,13 +133,14 @@ async fn a_bad_network_costs_time_and_nothing_else() {
     let cluster = cluster(3).await;
     let client = cluster.client();
     let count = std::sync::atomic::AtomicU64::new(0);
-    let rule =
-        cluster.rule(move |_, _, _| match count.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % 7 {
+    let rule = cluster.rule(move |_, _, _| {
+        match count.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % 7 {
             1 | 4 => Verdict::Drop,
             2 => Verdict::Duplicate,
             5 => Verdict::Delay(std::time::Duration::from_millis(30)),
             _ => Verdict::Deliver,
-        });
+        }
+    });
     for item in 0..100 {
         add(&client, item).await.expect("some messages arrive");
     }
@@ -252,11 +253,12 @@ async fn a_client_of_the_primary_goes_back_to_it_though_no_view_starts() {
 async fn a_resumed_backup_handles_queued_messages_before_its_primary_timeout() {
     let votes = Arc::new(AtomicUsize::new(0));
     let seen = votes.clone();
-    let cluster = Cluster::builder(3, Journal::default).observer(move |record: &vsr_actor::Record<'_>| {
-        if record.name() == "vsr.view_change.vote_cast" {
-            seen.fetch_add(1, Ordering::Relaxed);
-        }
-    });
+    let cluster =
+        Cluster::builder(3, Journal::default).observer(move |record: &vsr_actor::Record<'_>| {
+            if record.name() == "vsr.view_change.vote_cast" {
+                seen.fetch_add(1, Ordering::Relaxed);
+            }
+        });
     let cluster = cluster.start().await.expect("a valid configuration");
     let primary = cluster.primary().await.expect("a primary");
     let backups: Vec<_> = cluster.ids().iter().copied().filter(|id| *id != primary).collect();

@@ -8,8 +8,8 @@ use tokio::{
     time::{Instant, sleep},
 };
 use vsr_actor::{
-    Appended, Config, Health, LogStorage, MemoryStorage, Persisted, ReplicaBuilder, ReplicaError, ReplicaId,
-    Replies, ReplyTo, RequestError, StatusName, StorageError, Transport, Verdict,
+    Appended, Config, Health, LogStorage, MemoryStorage, Persisted, ReplicaBuilder, ReplicaError,
+    ReplicaId, Replies, ReplyTo, RequestError, StatusName, StorageError, Transport, Verdict,
     vsr_core::{Incarnation, Message, Restored, Write},
 };
 use vsr_test_support::{Disk, Fault};
@@ -112,7 +112,8 @@ async fn a_replica_that_stands_still_can_be_shut_down() {
 #[tokio::test(start_paused = true)]
 async fn the_last_handle_takes_the_replica_with_it() {
     let id = ReplicaId(0);
-    let replica = ReplicaBuilder::new(id, [id], Journal::default()).start().await.expect("it starts");
+    let replica =
+        ReplicaBuilder::new(id, [id], Journal::default()).start().await.expect("it starts");
     let client = replica.client();
     assert_eq!(add(&client, 1).await, Ok(1));
     let mut status = replica.watch_status();
@@ -126,7 +127,8 @@ async fn the_last_handle_takes_the_replica_with_it() {
 async fn a_restarted_replica_continues_from_its_storage() {
     let id = ReplicaId(0);
     let storage = MemoryStorage::default();
-    let start = || ReplicaBuilder::new(id, [id], Journal::default()).storage(storage.clone()).start();
+    let start =
+        || ReplicaBuilder::new(id, [id], Journal::default()).storage(storage.clone()).start();
     let replica = start().await.expect("it starts");
     assert_eq!(add(&replica.client(), 1).await, Ok(1));
     replica.shutdown().await.expect("it runs");
@@ -223,7 +225,10 @@ impl LogStorage for Failing {
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
         self.1 += 1;
         if self.1 == 3 {
-            return Err(StorageError::caused_by("cannot write the log", std::io::Error::other("disk full")));
+            return Err(StorageError::caused_by(
+                "cannot write the log",
+                std::io::Error::other("disk full"),
+            ));
         }
         self.0.append(write)
     }
@@ -233,14 +238,20 @@ impl LogStorage for Failing {
 async fn a_storage_that_fails_stops_the_replica_with_its_error() {
     let id = ReplicaId(0);
     let storage = Failing(MemoryStorage::default(), 0);
-    let replica =
-        ReplicaBuilder::new(id, [id], Journal::default()).storage(storage).start().await.expect("it starts");
+    let replica = ReplicaBuilder::new(id, [id], Journal::default())
+        .storage(storage)
+        .start()
+        .await
+        .expect("it starts");
     let client = replica.client();
     let _ = add(&client, 1).await;
     let _ = add(&client, 2).await;
     let joined = replica.join().await;
     let Err(ReplicaError::Storage(error)) = joined else { panic!("{joined:?}") };
-    assert_eq!(std::error::Error::source(&error).map(ToString::to_string), Some("disk full".into()));
+    assert_eq!(
+        std::error::Error::source(&error).map(ToString::to_string),
+        Some("disk full".into())
+    );
 }
 
 /// A replica that finds its storage empty is another one than before, and must not pass for that: its seed

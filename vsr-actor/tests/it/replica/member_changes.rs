@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 use vsr_actor::{
-    ChangeError, Handle, Membership, Message, Node, NodeNetwork, NodeTransport, ReplicaBuilder, ReplicaId,
-    Transport,
+    ChangeError, Handle, Membership, Message, Node, NodeNetwork, NodeTransport, ReplicaBuilder,
+    ReplicaId, Transport,
     doc_example::Counter,
     vsr_core::{Body, GroupId},
 };
@@ -29,7 +29,9 @@ struct Watched {
 impl Transport for Watched {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         let is_proposal = matches!(message.body, Body::Prepare { .. });
-        if is_proposal && std::mem::take(&mut self.log.lock().expect("no panic").fails_at_next_proposal) {
+        if is_proposal
+            && std::mem::take(&mut self.log.lock().expect("no panic").fails_at_next_proposal)
+        {
             self.network.disconnect(message.from);
         }
         self.inner.send_vsr(to, message);
@@ -51,8 +53,11 @@ struct Group {
 impl Group {
     async fn start() -> Self {
         let (network, log) = (NodeNetwork::default(), Arc::<Mutex<Log>>::default());
-        let watched =
-            Watched { inner: network.transport(IDS[0]), network: network.clone(), log: log.clone() };
+        let watched = Watched {
+            inner: network.transport(IDS[0]),
+            network: network.clone(),
+            log: log.clone(),
+        };
         let nodes = [Node::new(IDS[0], watched), network.node(IDS[1]), network.node(IDS[2])];
         network.connect(&nodes[0]);
         let mut replicas = Vec::new();
@@ -85,7 +90,10 @@ async fn a_change_that_a_view_change_dropped_is_an_error() {
         while !status.latest().protocol.is_primary {
             status.next().await.expect("it runs");
         }
-        second.change(second.members().now.change().at(IDS[1], "other:1")).await.expect("two are left");
+        second
+            .change(second.members().now.change().at(IDS[1], "other:1"))
+            .await
+            .expect("two are left");
         group.network.connect(&group.nodes[0]);
     };
     let (removed, ()) = tokio::join!(removal, other_change);

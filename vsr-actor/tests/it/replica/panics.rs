@@ -2,8 +2,8 @@
 
 use crate::common::{Ask, add, cluster};
 use vsr_actor::{
-    Appended, ClusterError, Health, LogStorage, Message, Outcome, Persisted, ReplicaBuilder, ReplicaError,
-    ReplicaId, Replies, ReplyTo, RequestError, StorageError, Transport,
+    Appended, ClusterError, Health, LogStorage, Message, Outcome, Persisted, ReplicaBuilder,
+    ReplicaError, ReplicaId, Replies, ReplyTo, RequestError, StorageError, Transport,
     doc_example::Counter,
     prelude::*,
     vsr_core::{OpNumber, Restored, Write},
@@ -24,7 +24,9 @@ async fn a_panic_poisons_every_replica_at_the_same_operation() {
     // third is alone then.
     let poisoned = async |id: u32| {
         let handle = cluster.handle(ReplicaId(id)).expect("it was started");
-        let Err(ReplicaError::Poisoned { op, reason }) = handle.join().await else { panic!("R{id} goes on") };
+        let Err(ReplicaError::Poisoned { op, reason }) = handle.join().await else {
+            panic!("R{id} goes on")
+        };
         assert!(reason.contains("asked to"), "{reason}");
         assert!(matches!(handle.status().health, Health::Failed(ReplicaError::Poisoned { .. })));
         (id, op)
@@ -66,7 +68,8 @@ impl vsr_actor::Payload for Even {
     }
 
     fn decode(from: bytes::Bytes) -> Result<Self, vsr_actor::PayloadError> {
-        let wrong = |why: &str| vsr_actor::PayloadError { wanted: "an even number", why: why.into() };
+        let wrong =
+            |why: &str| vsr_actor::PayloadError { wanted: "an even number", why: why.into() };
         match from.first() {
             Some(byte) if byte % 2 == 0 => Ok(Self(*byte)),
             _ => Err(wrong("it is odd")),
@@ -133,22 +136,39 @@ impl LogStorage for Broken {
 #[tokio::test(start_paused = true)]
 async fn a_panic_of_another_callback_stops_the_replica_and_names_it() {
     let id = ReplicaId(0);
-    let replica =
-        ReplicaBuilder::new(id, [id, ReplicaId(1)], Counter::default()).transport(Broken).start().await;
+    let replica = ReplicaBuilder::new(id, [id, ReplicaId(1)], Counter::default())
+        .transport(Broken)
+        .start()
+        .await;
     let joined = replica.expect("it starts").join().await;
-    assert!(matches!(&joined, Err(ReplicaError::Callback { callback: "send_vsr", .. })), "{joined:?}");
+    assert!(
+        matches!(&joined, Err(ReplicaError::Callback { callback: "send_vsr", .. })),
+        "{joined:?}"
+    );
 
-    let replica =
-        ReplicaBuilder::new(id, [id], Counter::default()).replies(Broken).start().await.expect("it starts");
+    let replica = ReplicaBuilder::new(id, [id], Counter::default())
+        .replies(Broken)
+        .start()
+        .await
+        .expect("it starts");
     let asked = replica.client().request(1).await;
     assert!(matches!(asked, Err(RequestError::Stopped { outcome: Outcome::Unknown })), "{asked:?}");
     let joined = replica.join().await;
-    assert!(matches!(&joined, Err(ReplicaError::Callback { callback: "send_reply", .. })), "{joined:?}");
+    assert!(
+        matches!(&joined, Err(ReplicaError::Callback { callback: "send_reply", .. })),
+        "{joined:?}"
+    );
 
-    let replica =
-        ReplicaBuilder::new(id, [id], Counter::default()).storage(Broken).start().await.expect("it starts");
+    let replica = ReplicaBuilder::new(id, [id], Counter::default())
+        .storage(Broken)
+        .start()
+        .await
+        .expect("it starts");
     let joined = replica.join().await;
-    assert!(matches!(&joined, Err(ReplicaError::Callback { callback: "append", .. })), "{joined:?}");
+    assert!(
+        matches!(&joined, Err(ReplicaError::Callback { callback: "append", .. })),
+        "{joined:?}"
+    );
 }
 
 /// Panics at operations below zero, and whenever it is dropped.

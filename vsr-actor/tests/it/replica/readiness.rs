@@ -54,7 +54,9 @@ async fn a_replica_is_ready_exactly_when_it_can_serve_requests() {
     cluster.isolate(third).expect("it is there");
     cluster.restart(third).await.expect("its storage is whole");
     let again = handle(third);
-    assert!(again.status().health.is_running() && !again.status().is_ready() && !serves(&again).await);
+    assert!(
+        again.status().health.is_running() && !again.status().is_ready() && !serves(&again).await
+    );
     cluster.heal();
     until(&again, None).await;
     assert!(serves(&again).await);
@@ -66,7 +68,8 @@ async fn a_replica_is_ready_exactly_when_it_can_serve_requests() {
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_forming_its_group_runs_and_is_not_ready() {
     let (id, members) = (ReplicaId(0), (0..3).map(ReplicaId));
-    let replica = ReplicaBuilder::new(id, members, Journal::default()).start().await.expect("it is new");
+    let replica =
+        ReplicaBuilder::new(id, members, Journal::default()).start().await.expect("it is new");
     let status = replica.status();
     assert!(matches!(status.health, Health::Running));
     assert!(matches!(status.readiness(), Err(NotReady::Protocol(Unready::Forming))), "{status}");

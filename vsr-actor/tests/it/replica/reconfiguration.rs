@@ -7,8 +7,8 @@ use tokio::{
     time::{Instant, advance, sleep},
 };
 use vsr_actor::{
-    ChangeError, Cluster, FileLog, Handle, ReplicaBuilder, ReplicaError, ReplicaId, StaticAddresses, Tcp,
-    TcpConfig,
+    ChangeError, Cluster, FileLog, Handle, ReplicaBuilder, ReplicaError, ReplicaId,
+    StaticAddresses, Tcp, TcpConfig,
     doc_example::Counter,
     vsr_core::{StartError, StopReason},
 };
@@ -35,7 +35,8 @@ async fn start_as(id: ReplicaId, peers: &[&Machine], builder: ReplicaBuilder<Cou
     let address = listener.local_addr().expect("it listens");
     let book: Vec<_> = peers.iter().map(|it| (it.replica.id(), it.address)).collect();
     let config = TcpConfig::new(id, book.iter().map(|(id, _)| *id).chain([id]));
-    let tcp = Tcp::listen(listener, config, StaticAddresses::new(book)).expect("the configuration is valid");
+    let tcp = Tcp::listen(listener, config, StaticAddresses::new(book))
+        .expect("the configuration is valid");
     let replica = tcp.start(builder).await.expect("it starts");
     Machine { tcp, replica, address }
 }
@@ -43,7 +44,8 @@ async fn start_as(id: ReplicaId, peers: &[&Machine], builder: ReplicaBuilder<Cou
 async fn add(primary: &Machine, new: &Machine) {
     let (id, place) = (new.replica.id(), new.address.to_string());
     let now = primary.replica.members().now;
-    let change = now.change().learner(id, place).at(primary.replica.id(), primary.address.to_string());
+    let change =
+        now.change().learner(id, place).at(primary.replica.id(), primary.address.to_string());
     let now = primary.replica.change(change).await.expect("it asks for admission");
     let mut watch = new.replica.watch_status();
     while watch.latest().protocol.applied < primary.replica.status().protocol.applied {
@@ -64,7 +66,8 @@ async fn a_group_grows_over_sockets_and_survives_its_founder() {
     add(&first, &third).await;
     assert_eq!(third.replica.client().request(2).await.expect("it is a member"), 3);
     let now = first.replica.members().now;
-    let next = first.replica.change(now.change().without(ReplicaId(0))).await.expect("two are left");
+    let next =
+        first.replica.change(now.change().without(ReplicaId(0))).await.expect("two are left");
     assert_eq!(next.members.len(), 2);
     let ended = first.replica.join().await.expect_err("the group does without it");
     assert!(matches!(ended, ReplicaError::Fenced(StopReason::Removed { .. })), "{ended:?}");
@@ -80,7 +83,8 @@ async fn a_group_grows_over_sockets_and_survives_its_founder() {
 async fn a_storage_that_was_removed_is_not_started_again() {
     let directory = Directory::new();
     let id = ReplicaId(0);
-    let founder = || ReplicaBuilder::new(id, [id], Counter::default()).storage(FileLog::new(&directory.0));
+    let founder =
+        || ReplicaBuilder::new(id, [id], Counter::default()).storage(FileLog::new(&directory.0));
     let first = start_as(id, &[], founder()).await;
     let second = start(1, &[&first], true).await;
     add(&first, &second).await;
@@ -97,7 +101,10 @@ async fn a_replica_that_has_not_contacted_the_group_cannot_be_added() {
     first.replica.client().request(1).await.expect("the group is formed by then");
     let now = first.replica.members().now;
     let missing = now.change().learner(ReplicaId(7), "127.0.0.1:1");
-    assert_eq!(first.replica.change(missing).await, Err(ChangeError::NotHeard { id: ReplicaId(7) }));
+    assert_eq!(
+        first.replica.change(missing).await,
+        Err(ChangeError::NotHeard { id: ReplicaId(7) })
+    );
     assert_eq!(first.replica.members().now, now);
 }
 

@@ -100,7 +100,9 @@ async fn replicas_stop_with_memory_lost_when_too_many_have_lost_their_logs() {
         for id in lost {
             let ended = cluster.handle(ReplicaId(*id)).expect("it was started").join().await;
             let Err(ReplicaError::Fenced(StopReason::MemoryLost { recovering, .. })) = ended else {
-                panic!("of {replicas} replicas {lost:?} lost their logs, and {id} ends with {ended:?}")
+                panic!(
+                    "of {replicas} replicas {lost:?} lost their logs, and {id} ends with {ended:?}"
+                )
             };
             assert!(recovering.iter().map(|id| id.0).eq(lost.iter().copied()), "{recovering:?}");
         }
@@ -114,8 +116,13 @@ async fn a_wiped_storage_is_refused_with_what_to_do() {
     add(&client, 1).await.expect("a quorum has its log");
     cluster.crash(R1).await.expect("it runs");
     cluster.wipe(R1).expect("it is down");
-    let Err(ClusterError::Replica { error, .. }) = cluster.restart(R1).await else { panic!("a stranger") };
-    assert!(matches!(error, ReplicaError::Fenced(StopReason::StrangeIncarnation { .. })), "{error:?}");
+    let Err(ClusterError::Replica { error, .. }) = cluster.restart(R1).await else {
+        panic!("a stranger")
+    };
+    assert!(
+        matches!(error, ReplicaError::Fenced(StopReason::StrangeIncarnation { .. })),
+        "{error:?}"
+    );
     let text = error.to_string();
     assert!(text.contains("restore it if its latest contents still exist"), "{error}");
     assert_eq!(add(&client, 2).await, Ok(2), "the others go on");

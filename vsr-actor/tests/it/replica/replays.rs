@@ -28,7 +28,9 @@ impl<const FEE: u64, const VERSION: u32> StateMachine for Bank<FEE, VERSION> {
     }
 }
 
-async fn alone<M: StateMachine + Default>(directory: &Directory) -> Result<Cluster<M>, ClusterError> {
+async fn alone<M: StateMachine + Default>(
+    directory: &Directory,
+) -> Result<Cluster<M>, ClusterError> {
     Cluster::builder(1, M::default).data_dir(&directory.0).start().await
 }
 
@@ -219,7 +221,8 @@ async fn replicas_whose_hash_maps_have_one_order_by_chance_do_not_outvote_the_th
     for _ in 0..10 {
         let mut config = vsr_actor::Config::default();
         config.replicated.digest_interval_ops = 4;
-        let cluster = Cluster::builder(3, Balances::<0>::default).config(config).start().await.unwrap();
+        let cluster =
+            Cluster::builder(3, Balances::<0>::default).config(config).start().await.unwrap();
         let client = cluster.client();
         for account in [0, 0, 1, 1, 1] {
             client.request(account).await.unwrap();

@@ -26,7 +26,9 @@ impl Machines {
 
     async fn seed(&mut self, directory: &Directory) -> Handle<Counter> {
         let (id, log) = (IDS[0], FileLog::new(&directory.0));
-        log.seed(id, &Config::default(), Counter { total: 100 }).await.expect("the directory is empty");
+        log.seed(id, &Config::default(), Counter { total: 100 })
+            .await
+            .expect("the directory is empty");
         self.start(id, ReplicaBuilder::new(id, [id], Counter::default()).storage(log)).await
     }
 }
@@ -38,8 +40,12 @@ async fn a_second_seed_is_suspended_and_the_living_group_keeps_serving() {
     assert_eq!(founder.client().request(0).await, Ok(100));
     let mut others = Vec::new();
     for id in [IDS[1], IDS[2]] {
-        others.push(machines.start(id, ReplicaBuilder::join(id, [IDS[0]], Counter::default())).await);
-        let now = founder.change(founder.members().now.change().learner(id, "")).await.expect("it has asked");
+        others
+            .push(machines.start(id, ReplicaBuilder::join(id, [IDS[0]], Counter::default())).await);
+        let now = founder
+            .change(founder.members().now.change().learner(id, ""))
+            .await
+            .expect("it has asked");
         let op = founder.status().protocol.op;
         let mut status = others[others.len() - 1].watch_status();
         while status.latest().protocol.applied < op {
@@ -55,7 +61,10 @@ async fn a_second_seed_is_suspended_and_the_living_group_keeps_serving() {
     let mut status = again.watch_status();
     while status.latest().protocol.unready != Some(Unready::Rival) {
         status.next().await.expect("it keeps running");
-        assert!(others.iter().all(|it| it.status().health.is_running()), "the living group has stopped");
+        assert!(
+            others.iter().all(|it| it.status().health.is_running()),
+            "the living group has stopped"
+        );
     }
     assert_eq!(others[1].client().request(1).await, Ok(102));
     assert!(history.is_some() && others[1].members().now.history() == history);
@@ -67,7 +76,10 @@ async fn a_voter_that_crashed_a_moment_ago_does_not_count_for_a_change() {
     let cluster = Cluster::in_process(3, Counter::default).await.expect("it starts");
     let primary = cluster.handle(cluster.primary().await.expect("it has one")).expect("it runs");
     // After a first change no version check delays the next one.
-    primary.change(primary.members().now.change().at(IDS[0], "here:1")).await.expect("all are running");
+    primary
+        .change(primary.members().now.change().at(IDS[0], "here:1"))
+        .await
+        .expect("all are running");
     assert_eq!(cluster.client().request(1).await, Ok(1));
     let backups: Vec<_> = IDS.into_iter().filter(|it| *it != primary.id()).collect();
     cluster.crash(backups[0]).await.expect("it was running");
@@ -79,9 +91,11 @@ async fn a_voter_that_crashed_a_moment_ago_does_not_count_for_a_change() {
 #[tokio::test(start_paused = true)]
 async fn an_applicant_that_stopped_a_moment_ago_is_not_admitted() {
     let mut machines = Machines::default();
-    let founder = machines.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], Counter::default())).await;
+    let founder =
+        machines.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], Counter::default())).await;
     assert_eq!(founder.client().request(1).await, Ok(1));
-    let applicant = machines.start(IDS[1], ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default())).await;
+    let applicant =
+        machines.start(IDS[1], ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default())).await;
     let mut members = founder.watch_members();
     while members.latest().outside.is_empty() {
         members.next().await.expect("it runs");

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 use vsr_actor::{
-    Client, Cluster, Commit, Config, FileLog, Handle, Node, ReplicaBuilder, ReplicaId, RequestId, Restart,
-    StateMachine, Supervisor, Verdict, vsr_core::Body,
+    Client, Cluster, Commit, Config, FileLog, Handle, Node, ReplicaBuilder, ReplicaId, RequestId,
+    Restart, StateMachine, Supervisor, Verdict, vsr_core::Body,
 };
 
 fn any<T>() -> T {
@@ -40,10 +40,16 @@ fn futures_are_send<M: StateMachine>(
         let _ = (node.stop(any()).await, node.shutdown().await);
         let _ = node.start::<M>(any(), any()).await;
         let _ = node.reopen::<M>(|stored| stored.builder(any())).await;
-        let _ = any::<Supervisor>().start("", any::<Restart>(), || any::<ReplicaBuilder<M>>().start()).await;
+        let _ = any::<Supervisor>()
+            .start("", any::<Restart>(), || any::<ReplicaBuilder<M>>().start())
+            .await;
         let _ = any::<FileLog>().force::<M>(any()).await;
         let _ = Cluster::<M>::in_process(3, any).await;
-        let _ = (cluster.primary().await, cluster.await_convergence().await, cluster.crash(any()).await);
+        let _ = (
+            cluster.primary().await,
+            cluster.await_convergence().await,
+            cluster.crash(any()).await,
+        );
         let _ = (cluster.restart(any()).await, cluster.running(any()).await, cluster.add().await);
         let _ = (cluster.remove(any()).await, cluster.replace(any()).await);
         let _ = cluster.shutdown().await;
@@ -75,13 +81,17 @@ const PRIMARY: ReplicaId = ReplicaId(0);
 async fn answers_while_the_backup_applies(before: impl AsyncFnOnce(&Cluster<Held>, &Client<Held>)) {
     let mut config = Config::default();
     config.heartbeat_timeout = Duration::from_secs(600);
-    let cluster =
-        Cluster::builder(2, Held::default).config(config).start().await.expect("a valid configuration");
+    let cluster = Cluster::builder(2, Held::default)
+        .config(config)
+        .start()
+        .await
+        .expect("a valid configuration");
     // The backup hears of a commit with the next proposal only.
     let _rule = cluster.rule(|_, _, message| {
         if matches!(message.body, Body::Commit { .. }) { Verdict::Drop } else { Verdict::Deliver }
     });
-    let [client, backup] = [PRIMARY, ReplicaId(1)].map(|id| cluster.handle(id).expect("it runs").client());
+    let [client, backup] =
+        [PRIMARY, ReplicaId(1)].map(|id| cluster.handle(id).expect("it runs").client());
     before(&cluster, &client).await;
     let lock = backup.read_stale(|held| held.0.clone()).await.expect("it runs").value;
     let _held = lock.write().expect("nobody panics");
@@ -93,7 +103,8 @@ async fn the_primary_answers_while_a_backup_applies_the_batch_before() {
     answers_while_the_backup_applies(async |cluster, client| {
         // No session is opened before both are there, so they become one entry.
         cluster.isolate(PRIMARY).expect("it runs");
-        let batch = [Duration::ZERO; 2].map(|time| client.try_submit(time).expect("the window has room"));
+        let batch =
+            [Duration::ZERO; 2].map(|time| client.try_submit(time).expect("the window has room"));
         cluster.heal();
         for ticket in batch {
             assert_eq!(ticket.await, Ok(()));

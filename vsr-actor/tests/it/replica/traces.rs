@@ -19,8 +19,8 @@ async fn the_trace_of_a_caller_goes_into_the_log() {
     let proposed = seen.clone();
     let _watch = cluster.rule(move |_, _, message| {
         if let Body::Prepare { entry, .. } = &message.body {
-            let requests =
-                (0..entry.len()).filter(|index| matches!(entry.origin(*index), Origin::Request { .. }));
+            let requests = (0..entry.len())
+                .filter(|index| matches!(entry.origin(*index), Origin::Request { .. }));
             let traces = requests.map(|index| entry.trace(index).map(TraceContext::trace_id));
             proposed.lock().expect("nobody panics with it").extend(traces);
         }

@@ -139,7 +139,8 @@ struct Large(i64);
 
 /// The state's part at an index.
 fn part(total: i64, index: usize) -> [u8; 4096] {
-    static COUNTING: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=255).cycle().take(4096 + 255).collect());
+    static COUNTING: LazyLock<Vec<u8>> =
+        LazyLock::new(|| (0..=255).cycle().take(4096 + 255).collect());
     let first = (total as usize).wrapping_mul(31).wrapping_add(index * 7) % 256;
     *COUNTING[first..].first_chunk().unwrap()
 }
@@ -206,7 +207,12 @@ impl Group {
         Self { network, postmen, storages: Default::default(), tell, told }
     }
 
-    async fn start(&mut self, id: ReplicaId, members: &[ReplicaId], config: Config) -> Handle<Large> {
+    async fn start(
+        &mut self,
+        id: ReplicaId,
+        members: &[ReplicaId],
+        config: Config,
+    ) -> Handle<Large> {
         let (transport, mut arrivals) = self.network.connect(id, 1024);
         let tell = self.tell.clone();
         let observer = move |record: &Record<'_>| {
@@ -281,9 +287,13 @@ async fn no_more_than_a_few_chunks_of_a_state_are_in_memory() {
     let late = group.start(IDS[2], &IDS, config()).await;
     catches_up(&late).await;
     group.hears("vsr.state_transfer.snapshot_installed").await;
-    let sent = group.disks(0).read.load(Ordering::Relaxed) + group.disks(1).read.load(Ordering::Relaxed);
+    let sent =
+        group.disks(0).read.load(Ordering::Relaxed) + group.disks(1).read.load(Ordering::Relaxed);
     assert!(sent >= STATE_BYTES, "it was sent from a disk");
-    assert!(group.disks(2).read.load(Ordering::Relaxed) >= STATE_BYTES, "and restored from another");
+    assert!(
+        group.disks(2).read.load(Ordering::Relaxed) >= STATE_BYTES,
+        "and restored from another"
+    );
     assert_eq!(client.request(1).await, Ok(11));
     // A replica that is started again reads its own.
     late.shutdown().await.expect("it runs");

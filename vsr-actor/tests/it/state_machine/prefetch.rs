@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use std::sync::{Arc, Mutex};
-use vsr_actor::{Handle, Payload, PayloadError, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*};
+use vsr_actor::{
+    Handle, Payload, PayloadError, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*,
+};
 
 const UNREADABLE: u8 = 200;
 const PANICS: u8 = 201;
@@ -82,7 +84,8 @@ async fn operations_are_shown_once_and_applied_in_their_order() {
         let replica = start(&echo).await;
         let client = replica.client();
         for numbers in [0..1, 1..10, 10..12] {
-            let submit = |number| (number, client.try_submit(Number(number)).expect("there is room"));
+            let submit =
+                |number| (number, client.try_submit(Number(number)).expect("there is room"));
             for (number, ticket) in numbers.map(submit).collect::<Vec<_>>() {
                 assert!(ticket.await.expect("it is answered") == vec![number; reply_bytes]);
             }
@@ -100,7 +103,8 @@ async fn an_operation_that_cannot_be_read_fails_when_those_before_it_are_applied
         let replica = start(&echo).await;
         let client = replica.client();
         client.request(Number(0)).await.expect("the session is open");
-        let _tickets = [1, 2, bad, 3].map(|number| client.try_submit(Number(number)).expect("there is room"));
+        let _tickets =
+            [1, 2, bad, 3].map(|number| client.try_submit(Number(number)).expect("there is room"));
         let Err(ReplicaError::Poisoned { op, reason }) = replica.join().await else {
             panic!("{bad} was applied")
         };
@@ -115,6 +119,7 @@ async fn an_operation_that_cannot_be_read_fails_when_those_before_it_are_applied
 async fn a_panic_of_the_hint_stops_nothing() {
     let replica = start(&Echo { reply_bytes: 1, ..Echo::default() }).await;
     let client = replica.client();
-    let (first, second) = tokio::join!(client.request(Number(1)), client.request(Number(NOT_TO_BE_SHOWN)));
+    let (first, second) =
+        tokio::join!(client.request(Number(1)), client.request(Number(NOT_TO_BE_SHOWN)));
     assert_eq!((first, second), (Ok(vec![1]), Ok(vec![NOT_TO_BE_SHOWN])));
 }

@@ -7,7 +7,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 use vsr_actor::{
-    Config, Frozen, Handle, Health, MemoryStorage, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*,
+    Config, Frozen, Handle, Health, MemoryStorage, ReplicaBuilder, ReplicaError, ReplicaId,
+    prelude::*,
 };
 
 /// Too much to be restored at once.
@@ -59,7 +60,10 @@ impl StateMachine for Adder {
 /// An actor: none of its callbacks may run before it has its state.
 impl VsrServer for Adder {}
 
-async fn start(storage: &MemoryStorage, during: impl Fn() -> bool + Send + Sync + 'static) -> Handle<Adder> {
+async fn start(
+    storage: &MemoryStorage,
+    during: impl Fn() -> bool + Send + Sync + 'static,
+) -> Handle<Adder> {
     let mut config = Config::default();
     config.limits.snapshot_interval_ops = 4;
     config.limits.log_keep_ops = 0;
@@ -93,8 +97,9 @@ fn gate() -> (Gate, impl Fn() -> bool + Send + Sync + 'static) {
     let (tell, begun) = mpsc::unbounded_channel();
     let (go_on, wait) = thread::channel();
     let wait = Mutex::new(wait);
-    let during =
-        move || tell.send(()).is_ok() && wait.lock().is_ok_and(|wait| wait.recv_timeout(PATIENCE).is_ok());
+    let during = move || {
+        tell.send(()).is_ok() && wait.lock().is_ok_and(|wait| wait.recv_timeout(PATIENCE).is_ok())
+    };
     (Gate { begun, go_on }, during)
 }
 
@@ -118,7 +123,11 @@ async fn other_tasks_run_while_a_large_state_is_restored_and_its_clients_wait() 
     gate.go_on.send(()).expect("it waits");
     let read = read.await.expect("it does not panic").expect("it runs");
     assert!(read.value >= 4, "{read:?}: at least the state of the snapshot");
-    assert_eq!(asked.await.expect("it does not panic"), Ok(11), "what follows the snapshot came after it");
+    assert_eq!(
+        asked.await.expect("it does not panic"),
+        Ok(11),
+        "what follows the snapshot came after it"
+    );
     replica.shutdown().await.expect("nothing went wrong");
 }
 

@@ -71,7 +71,11 @@ impl<const CLONES: bool> Serialize for Sum<CLONES> {
         assert!(self.total != POISON, "cannot encode");
         let is_closed = |closed: &mut Vec<usize>| closed.contains(index);
         if is_closed(&mut gate.closed.lock().unwrap()) {
-            assert_ne!(*runtime, Some(std::thread::current().id()), "this would block the replica's task");
+            assert_ne!(
+                *runtime,
+                Some(std::thread::current().id()),
+                "this would block the replica's task"
+            );
             gate.waiting.fetch_add(1, Ordering::SeqCst);
             drop(gate.opened.wait_while(gate.closed.lock().unwrap(), is_closed));
         }
@@ -84,7 +88,8 @@ const POISON: u64 = 1_000_000;
 impl<const CLONES: bool> StateMachine for Sum<CLONES> {
     type Operation = u64;
     type Reply = u64;
-    const CLONE_FOR_SNAPSHOT: Option<fn(&Self) -> Self> = if CLONES { Some(Self::clone) } else { None };
+    const CLONE_FOR_SNAPSHOT: Option<fn(&Self) -> Self> =
+        if CLONES { Some(Self::clone) } else { None };
 
     fn handle_commit(&mut self, _: &Commit, add: u64) -> u64 {
         self.total += add;
@@ -112,8 +117,11 @@ fn config() -> Config {
     config
 }
 
-fn factory<const CLONES: bool>(gate: &Arc<Gate>) -> impl Fn() -> Sum<CLONES> + Send + Sync + 'static {
-    let (gate, started, runtime) = (gate.clone(), AtomicUsize::new(0), Some(std::thread::current().id()));
+fn factory<const CLONES: bool>(
+    gate: &Arc<Gate>,
+) -> impl Fn() -> Sum<CLONES> + Send + Sync + 'static {
+    let (gate, started, runtime) =
+        (gate.clone(), AtomicUsize::new(0), Some(std::thread::current().id()));
     move || {
         let index = started.fetch_add(1, Ordering::Relaxed);
         Sum { total: 0, local: Local { gate: gate.clone(), index, runtime } }
@@ -148,18 +156,27 @@ fn views<M: StateMachine>(cluster: &Cluster<M>) -> Vec<u64> {
     cluster.statuses().iter().map(|status| status.protocol.view.0).collect()
 }
 
-async fn survives_a_long_encoding(builder: ClusterBuilder<Sum<false>>, gate: &Arc<Gate>, is_server: bool) {
+async fn survives_a_long_encoding(
+    builder: ClusterBuilder<Sum<false>>,
+    gate: &Arc<Gate>,
+    is_server: bool,
+) {
     let (cluster, client, closed) = encoding(builder, gate).await;
     let (before, server) = (views(&cluster), cluster.handle(ReplicaId(1)).unwrap().server());
     let mut request = pin!(client.request(1));
     let mut read = pin!(client.read_linearizable(|sum| sum.total));
-    let (mut stale, mut call) = (pin!(client.read_stale(|sum| sum.total)), pin!(server.call(Total)));
+    let (mut stale, mut call) =
+        (pin!(client.read_stale(|sum| sum.total)), pin!(server.call(Total)));
     for _ in 0..30 {
         assert!(is_pending(request.as_mut()).await && is_pending(read.as_mut()).await);
-        assert!(is_pending(stale.as_mut()).await && (!is_server || is_pending(call.as_mut()).await));
+        assert!(
+            is_pending(stale.as_mut()).await && (!is_server || is_pending(call.as_mut()).await)
+        );
         pass(Duration::from_millis(100)).await;
     }
-    assert!(cluster.statuses().iter().all(|it| (it.protocol.commit.0, it.protocol.applied.0) == (5, 4)));
+    assert!(
+        cluster.statuses().iter().all(|it| (it.protocol.commit.0, it.protocol.applied.0) == (5, 4))
+    );
 
     drop(closed);
     assert_eq!(request.await, Ok(4));
@@ -185,7 +202,8 @@ async fn a_slow_snapshot_of_a_server_causes_no_failover() {
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_crashes_during_the_encoding_is_replaced_afterwards() {
     let gate = Arc::default();
-    let (cluster, client, closed) = encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
+    let (cluster, client, closed) =
+        encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
     let ticket = client.submit(1).await.unwrap();
     pass(Duration::from_millis(100)).await;
     cluster.crash(ReplicaId(0)).await.unwrap();
@@ -198,7 +216,8 @@ async fn a_primary_that_crashes_during_the_encoding_is_replaced_afterwards() {
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_has_finished_its_snapshot_first_may_be_busy_for_a_while() {
     let gate = Arc::default();
-    let (cluster, client, closed) = encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
+    let (cluster, client, closed) =
+        encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
     let before = views(&cluster);
     cluster.pause(ReplicaId(0)).unwrap();
     pass(Duration::from_secs(2)).await;
@@ -210,7 +229,8 @@ async fn a_primary_that_has_finished_its_snapshot_first_may_be_busy_for_a_while(
 #[tokio::test(start_paused = true)]
 async fn with_a_clone_callers_do_not_wait_and_the_snapshot_has_the_earlier_state() {
     let gate = Arc::default();
-    let (cluster, client, closed) = encoding(Cluster::builder(3, factory::<true>(&gate)), &gate).await;
+    let (cluster, client, closed) =
+        encoding(Cluster::builder(3, factory::<true>(&gate)), &gate).await;
     assert_eq!(client.request(1).await, Ok(4));
     assert_eq!(client.read_linearizable(|sum| sum.total).await, Ok(4));
     drop(closed);
@@ -228,7 +248,8 @@ async fn with_a_clone_callers_do_not_wait_and_the_snapshot_has_the_earlier_state
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_falls_behind_while_it_encodes_installs_a_snapshot_afterwards() {
     let gate = Arc::default();
-    let cluster = Cluster::builder(3, factory::<false>(&gate)).config(config()).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, factory::<false>(&gate)).config(config()).start().await.unwrap();
     let (client, closed, lagging) = (cluster.client(), gate.close(&[2]), ReplicaId(2));
     for total in 1..=30 {
         assert_eq!(client.request(1).await, Ok(total));
@@ -258,7 +279,8 @@ async fn a_replica_that_falls_behind_while_it_encodes_installs_a_snapshot_afterw
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_waits_for_the_state_machine() {
     let gate = Arc::default();
-    let (cluster, _client, closed) = encoding(Cluster::server_builder(3, factory(&gate)), &gate).await;
+    let (cluster, _client, closed) =
+        encoding(Cluster::server_builder(3, factory(&gate)), &gate).await;
     let replica = cluster.handle(ReplicaId(2)).unwrap();
     let mut shutdown = pin!(replica.shutdown());
     for _ in 0..2 {
@@ -293,7 +315,8 @@ async fn a_slow_backup_of_the_primary_causes_no_failover() {
 #[tokio::test(start_paused = true)]
 async fn a_panic_while_encoding_stops_the_replica() {
     async fn poison<const CLONES: bool>() -> Result<(), ReplicaError> {
-        let cluster = Cluster::builder(1, Sum::<CLONES>::default).config(config()).start().await.unwrap();
+        let cluster =
+            Cluster::builder(1, Sum::<CLONES>::default).config(config()).start().await.unwrap();
         let client = cluster.client();
         for add in [0, 0, POISON] {
             client.request(add).await.unwrap();
@@ -317,7 +340,8 @@ async fn advice<const CLONES: bool>() -> &'static str {
             seen.lock().unwrap().push(*advice);
         }
     };
-    let cluster = Cluster::builder(1, Sum::<CLONES>::default).config(config).observer(observer).start().await;
+    let cluster =
+        Cluster::builder(1, Sum::<CLONES>::default).config(config).observer(observer).start().await;
     let cluster = cluster.unwrap();
     let client = cluster.client();
     while cluster.statuses()[0].protocol.snapshot.0 < 20 {
@@ -356,7 +380,8 @@ impl VsrServer for Wrapper {
 
 #[tokio::test(start_paused = true)]
 async fn an_override_of_send_vsr_still_sees_every_message() {
-    let cluster = Cluster::server_builder(3, Wrapper::default).config(config()).start().await.unwrap();
+    let cluster =
+        Cluster::server_builder(3, Wrapper::default).config(config()).start().await.unwrap();
     let client = cluster.handle(cluster.primary().await.unwrap()).unwrap().client();
     for _ in 0..20 {
         let before = client.read_stale(|wrapper| wrapper.sent).await.unwrap().value;
@@ -385,7 +410,9 @@ impl StateMachine for Text {
 }
 
 /// Returns two replicas that have a snapshot of this size, their client, and the count of applied operations.
-async fn with_snapshot_of(bytes: usize) -> (Cluster<Text>, vsr_actor::Client<Text>, Arc<AtomicUsize>) {
+async fn with_snapshot_of(
+    bytes: usize,
+) -> (Cluster<Text>, vsr_actor::Client<Text>, Arc<AtomicUsize>) {
     let applied = Arc::<AtomicUsize>::default();
     let shared = applied.clone();
     let text = move || Text { text: String::new(), applied: shared.clone() };
@@ -414,7 +441,8 @@ async fn with_a_large_state_the_backups_apply_each_operation_while_the_primary_d
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_a_large_state_the_task_of_a_transport_can_send_the_commit_before_the_primary_applies() {
+async fn with_a_large_state_the_task_of_a_transport_can_send_the_commit_before_the_primary_applies()
+{
     let (cluster, client, applied) = with_snapshot_of(16 << 20).await;
     let (before, (sent, mut to_send)) =
         (applied.load(Ordering::Relaxed), tokio::sync::mpsc::unbounded_channel());
@@ -434,8 +462,9 @@ async fn with_a_large_state_the_task_of_a_transport_can_send_the_commit_before_t
 fn callers_that_occupy_the_blocking_pool_are_served_across_a_snapshot() {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(1).max_blocking_threads(1).enable_time().build().unwrap();
-    let cluster =
-        runtime.block_on(Cluster::builder(1, Sum::<false>::default).config(config()).start()).unwrap();
+    let cluster = runtime
+        .block_on(Cluster::builder(1, Sum::<false>::default).config(config()).start())
+        .unwrap();
     let (client, handle) = (cluster.client(), runtime.handle().clone());
     let caller = runtime.spawn_blocking(move || {
         for total in 1..=6 {
@@ -448,7 +477,8 @@ fn callers_that_occupy_the_blocking_pool_are_served_across_a_snapshot() {
 #[tokio::test(start_paused = true)]
 async fn a_primary_that_is_cut_off_is_not_ready_while_it_encodes() {
     let gate = Arc::default();
-    let cluster = Cluster::builder(3, factory::<false>(&gate)).config(config()).start().await.unwrap();
+    let cluster =
+        Cluster::builder(3, factory::<false>(&gate)).config(config()).start().await.unwrap();
     let (client, _closed) = (cluster.client(), gate.close(&[0]));
     for _ in 0..3 {
         client.request(1).await.unwrap();

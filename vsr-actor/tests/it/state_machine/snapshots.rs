@@ -66,7 +66,8 @@ async fn commits_continue_while_a_snapshot_is_written() {
         Ok(())
     });
     let id = ReplicaId(0);
-    let replica = ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
+    let replica =
+        ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
     let client = replica.client();
     for n in 1..=20 {
         assert_eq!(client.request(1).await, Ok(n));
@@ -88,7 +89,8 @@ async fn a_snapshot_that_cannot_be_written_stops_the_replica_and_says_why() {
     let fails = Adder::new(|| Err(io::Error::other("no room")));
     for (adder, wanted) in [(panics, "no paper"), (fails, "no room")] {
         let id = ReplicaId(0);
-        let replica = ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
+        let replica =
+            ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
         let client = replica.client();
         while client.request(1).await.is_ok() {}
         let joined = replica.join().await;
@@ -108,7 +110,8 @@ async fn a_replica_that_is_gone_does_not_wait_for_its_snapshot() {
         Ok(())
     });
     let id = ReplicaId(0);
-    let replica = ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
+    let replica =
+        ReplicaBuilder::new(id, [id], adder).config(config()).start().await.expect("it starts");
     for _ in 0..8 {
         replica.client().request(1).await.expect("it runs");
     }
@@ -148,7 +151,8 @@ async fn a_shutdown_cancels_the_snapshot_in_progress() {
     let ((release, released), (tell, told)) = (mpsc::channel(), mpsc::channel());
     let long = Long(Arc::new(Mutex::new(released)), tell);
     let id = ReplicaId(0);
-    let replica = ReplicaBuilder::new(id, [id], long).config(config()).start().await.expect("it starts");
+    let replica =
+        ReplicaBuilder::new(id, [id], long).config(config()).start().await.expect("it starts");
     for _ in 0..4 {
         replica.client().request(()).await.expect("it runs");
     }

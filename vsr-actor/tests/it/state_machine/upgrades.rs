@@ -130,17 +130,34 @@ async fn a_group_is_upgraded_one_replica_at_a_time() {
         for _ in 0..20 {
             paid += 1;
             let client = new[upgraded].client();
-            assert_eq!(client.request(pay_now(1)).await, Ok(Some(paid)), "after {upgraded} upgrades");
+            assert_eq!(
+                client.request(pay_now(1)).await,
+                Ok(Some(paid)),
+                "after {upgraded} upgrades"
+            );
             paid += 1;
             assert_eq!(old[0].client().request(pay(1)).await, Ok(Some(paid)));
         }
-        let told = new[upgraded].client().try_submit(second::Ask::Fees).expect_err("not everybody knows it");
+        let told = new[upgraded]
+            .client()
+            .try_submit(second::Ask::Fees)
+            .expect_err("not everybody knows it");
         assert_eq!(told, RequestError::NotInForce { needed: 1, in_force: 0 });
     }
     // It waits for the version, and is the first to see it.
-    assert_eq!(new[0].client().request(second::Ask::Fees).await, Ok(Some(0)), "the old version took no fees");
+    assert_eq!(
+        new[0].client().request(second::Ask::Fees).await,
+        Ok(Some(0)),
+        "the old version took no fees"
+    );
     assert_eq!(new[2].client().request(pay_now(5)).await, Ok(Some(paid + 4)), "the new one does");
-    assert!(new.iter().any(|replica| replica.members().programs.iter().all(|(_, version)| *version == 1)));
+    assert!(
+        new.iter().any(|replica| replica
+            .members()
+            .programs
+            .iter()
+            .all(|(_, version)| *version == 1))
+    );
     assert_eq!(new[0].members().now.version, 1);
     for replica in new {
         replica.shutdown().await.expect("it ends in order");
@@ -181,7 +198,8 @@ impl StateMachine for Moved {
 #[tokio::test]
 async fn a_program_that_would_read_something_else_does_not_start() {
     let (directory, id) = (Directory::new(), IDS[0]);
-    let replica = ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
+    let replica =
+        ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
     let replica = replica.expect("the directory is new");
     assert_eq!(read(&replica.client()).await, [0; 0]);
     replica.shutdown().await.expect("it ends in order");
@@ -189,7 +207,8 @@ async fn a_program_that_would_read_something_else_does_not_start() {
     let told = moved().await.expect_err("`Read` would be `Clear`").to_string();
     assert!(told.contains("`Read` in `Operation` was number 2 and is number 3"), "{told}");
     // Nothing was changed: the former program goes on.
-    let replica = ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
+    let replica =
+        ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
     replica.expect("it is as it was").shutdown().await.expect("it ends in order");
 }
 
@@ -210,11 +229,13 @@ impl StateMachine for Hasty {
 #[tokio::test]
 async fn named_encoding_does_not_allow_renumbering_variants_stored_without_names() {
     let (directory, id) = (Directory::new(), IDS[0]);
-    let replica = ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
+    let replica =
+        ReplicaBuilder::new(id, [id], Journal::default()).data_dir(&directory.0).start().await;
     let replica = replica.expect("the directory is new");
     assert_eq!(read(&replica.client()).await, [0; 0]);
     replica.shutdown().await.expect("it ends in order");
-    let hasty = ReplicaBuilder::new(id, [id], Hasty::default()).data_dir(&directory.0).start().await;
+    let hasty =
+        ReplicaBuilder::new(id, [id], Hasty::default()).data_dir(&directory.0).start().await;
     let told = hasty.expect_err("`Read` would be `Clear`").to_string();
     assert!(told.contains("`Read` in `Operation` was number 2 and is number 3"), "{told}");
 }
@@ -286,7 +307,9 @@ fn named_encoding_supports_tagged_untagged_flattened_and_omitted_fields() {
         #[serde(flatten)]
         more: BTreeMap<String, u32>,
     }
-    fn goes<T: Serialize + DeserializeOwned + Clone + PartialEq + std::fmt::Debug + Send + 'static>(
+    fn goes<
+        T: Serialize + DeserializeOwned + Clone + PartialEq + std::fmt::Debug + Send + 'static,
+    >(
         values: impl IntoIterator<Item = T>,
     ) {
         for value in values {
@@ -308,7 +331,8 @@ fn named_encoding_supports_tagged_untagged_flattened_and_omitted_fields() {
 
 #[test]
 fn a_value_that_named_encoding_cannot_represent_is_refused_with_the_reason() {
-    let told = carried::<_, Option<Option<u8>>>(&Some(None::<u8>)).expect_err("it would be read as None");
+    let told =
+        carried::<_, Option<Option<u8>>>(&Some(None::<u8>)).expect_err("it would be read as None");
     assert!(told.contains("`Some` with empty content"), "{told}");
     #[derive(Serialize, Deserialize)]
     struct Forgetful {
@@ -316,14 +340,19 @@ fn a_value_that_named_encoding_cannot_represent_is_refused_with_the_reason() {
         #[serde(skip_deserializing)]
         lost: u32,
     }
-    let told = carried::<_, Forgetful>(&Forgetful { kept: 1, lost: 2 }).err().expect("`lost` is not read");
+    let told =
+        carried::<_, Forgetful>(&Forgetful { kept: 1, lost: 2 }).err().expect("`lost` is not read");
     assert!(told.contains("`lost` is encoded but never decoded"), "{told}");
     #[derive(Serialize, Deserialize)]
     struct Demanding {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         items: Vec<u8>,
     }
-    assert_eq!(carried::<_, Demanding>(&Demanding { items: vec![1] }).map(|it| it.items), Ok(vec![1]));
-    let told = carried::<_, Demanding>(&Demanding { items: vec![] }).err().expect("it has no default");
+    assert_eq!(
+        carried::<_, Demanding>(&Demanding { items: vec![1] }).map(|it| it.items),
+        Ok(vec![1])
+    );
+    let told =
+        carried::<_, Demanding>(&Demanding { items: vec![] }).err().expect("it has no default");
     assert!(told.contains("items") && told.contains("#[serde(default)]"), "{told}");
 }

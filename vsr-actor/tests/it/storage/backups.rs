@@ -2,7 +2,9 @@
 
 use crate::common::{Directory, Journal, add, cluster, read};
 use std::{fs, sync::mpsc};
-use vsr_actor::{Backup, BackupError, Config, FileLog, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
+use vsr_actor::{
+    Backup, BackupError, Config, FileLog, ReplicaBuilder, ReplicaId, vsr_core::ClusterId,
+};
 
 const ID: ReplicaId = ReplicaId(7);
 
@@ -35,7 +37,8 @@ async fn a_backup_of_a_running_group_begins_another() {
     handle.backup(&taken, take).await.expect_err("the name was taken while the state was written");
     assert_eq!(fs::read(&taken).expect("it is still there"), b"foreign");
     fs::remove_file(taken).expect("it exists");
-    let nowhere = handle.backup(scratch.0.join("no/such"), |_| ()).await.expect_err("there is no directory");
+    let nowhere =
+        handle.backup(scratch.0.join("no/such"), |_| ()).await.expect_err("there is no directory");
     assert!(nowhere.to_string().contains("no/such"), "{}", &nowhere);
 
     // All that was answered before, though it was made at a backup, and nothing later.
@@ -44,8 +47,11 @@ async fn a_backup_of_a_running_group_begins_another() {
     let log = FileLog::new(&directory);
     let same = log.force_from(&file, ID, written.cluster, Journal::default()).await;
     same.expect_err("the group is alive");
-    log.force_from(&file, ID, ClusterId(8), Journal::default()).await.expect("the directory is empty");
-    let start = || ReplicaBuilder::new(ID, [ID], Journal::default()).config(other()).data_dir(&directory);
+    log.force_from(&file, ID, ClusterId(8), Journal::default())
+        .await
+        .expect("the directory is empty");
+    let start =
+        || ReplicaBuilder::new(ID, [ID], Journal::default()).config(other()).data_dir(&directory);
     let restored = start().start().await.expect("it is whole");
     let expected: Vec<_> = (1..=100).collect();
     assert_eq!(read(&restored.client()).await, expected);
@@ -66,7 +72,12 @@ async fn verify_rejects_a_damaged_backup_and_accepts_an_intact_backup() {
     let file = scratch.0.join("backup");
     let group = cluster(1).await;
     add(&group.client(), 1).await.expect("it is alone");
-    group.handle(group.ids()[0]).expect("it runs").backup(&file, |_| ()).await.expect("it is alone");
+    group
+        .handle(group.ids()[0])
+        .expect("it runs")
+        .backup(&file, |_| ())
+        .await
+        .expect("it is alone");
     let good = fs::read(&file).expect("it was written");
     // The rest of the first sector is not used.
     let used = (0..160).chain(512..good.len());
@@ -103,7 +114,8 @@ async fn a_seeded_group_starts_with_the_given_state() {
     let machine = || (1..=10_000).collect::<Journal>();
     log.seed(ID, &other(), machine()).await.expect("the directory is empty");
     log.seed(ID, &other(), machine()).await.expect_err("there is a group already");
-    let first = ReplicaBuilder::new(ID, [ID], Journal::default()).config(other()).data_dir(&scratch.0);
+    let first =
+        ReplicaBuilder::new(ID, [ID], Journal::default()).config(other()).data_dir(&scratch.0);
     let first = first.start().await.expect("it is whole");
     add(&first.client(), 10_001).await.expect("it is alone");
     let all: Vec<_> = (1..=10_001).collect();

@@ -3,7 +3,8 @@
 use crate::common::{Ask, Directory, Journal, add, read};
 use std::path::Path;
 use vsr_actor::{
-    Cluster, Config, FileLog, Handle, LogStorage, Persisted, ReplicaBuilder, ReplicaError, ReplicaId,
+    Cluster, Config, FileLog, Handle, LogStorage, Persisted, ReplicaBuilder, ReplicaError,
+    ReplicaId,
     vsr_core::{Entry, LogState},
 };
 
@@ -43,8 +44,11 @@ async fn a_cluster_comes_back_from_its_directories() {
 #[tokio::test]
 async fn a_lost_or_damaged_log_is_recovered_and_a_wiped_replica_is_rejected() {
     let directory = Directory::new();
-    let cluster =
-        Cluster::builder(3, Journal::default).data_dir(&directory.0).start().await.expect("it is new");
+    let cluster = Cluster::builder(3, Journal::default)
+        .data_dir(&directory.0)
+        .start()
+        .await
+        .expect("it is new");
     for item in 0..5 {
         add(&cluster.client(), item).await.expect("there is a quorum");
     }
@@ -78,8 +82,11 @@ async fn a_lost_or_damaged_log_is_recovered_and_a_wiped_replica_is_rejected() {
 #[tokio::test]
 async fn a_replica_started_from_an_older_copy_of_its_directory_recovers_its_log() {
     let directory = Directory::new();
-    let cluster =
-        Cluster::builder(3, Journal::default).data_dir(&directory.0).start().await.expect("it is new");
+    let cluster = Cluster::builder(3, Journal::default)
+        .data_dir(&directory.0)
+        .start()
+        .await
+        .expect("it is new");
     let id = cluster.ids()[2];
     let add_five = async |from| {
         for item in from..from + 5 {
@@ -104,7 +111,10 @@ async fn a_replica_started_from_an_older_copy_of_its_directory_recovers_its_log(
     cluster.restart(id).await.expect("log and record fit together");
     cluster.await_convergence().await.expect("it gets its log anew");
     let status = cluster.handle(id).expect("it runs").status();
-    assert!(status.protocol.view > view, "it leaves all views that it can have forgotten: {status}");
+    assert!(
+        status.protocol.view > view,
+        "it leaves all views that it can have forgotten: {status}"
+    );
     cluster.crash(cluster.primary().await.expect("a primary")).await.expect("it runs");
     assert_eq!(read(&cluster.client()).await, (0..10).collect::<Vec<_>>());
 }
@@ -148,7 +158,10 @@ async fn another_replicas_directory_is_refused() {
     let directory = Directory::new();
     alone(&directory.0).await.expect("it is new").shutdown().await.expect("nothing failed");
     let other = ReplicaId(1);
-    let error = ReplicaBuilder::new(other, [other], Journal::default()).data_dir(&directory.0).start().await;
+    let error = ReplicaBuilder::new(other, [other], Journal::default())
+        .data_dir(&directory.0)
+        .start()
+        .await;
     let error = error.expect_err("it is replica 0's").to_string();
     assert!(error.contains("R0") && error.contains("R1"), "{error}");
 }
@@ -168,7 +181,8 @@ async fn a_write_may_be_larger_than_a_segment() {
     let mut storage = FileLog::new(&directory.0);
     let restored = storage.open(Persisted::default()).await.expect("it is free");
     assert_eq!(restored.log, LogState::Intact);
-    let sizes: Vec<_> = restored.entries.iter().map(Entry::bytes).filter(|bytes| *bytes > 50).collect();
+    let sizes: Vec<_> =
+        restored.entries.iter().map(Entry::bytes).filter(|bytes| *bytes > 50).collect();
     assert!(sizes[0] > 3 << 20 && sizes[1] > 100 << 10 && sizes.len() == 2, "{sizes:?}");
     drop(storage);
     assert_eq!(read(&start().await.expect("it is good").client()).await, [0; 0]);
@@ -189,12 +203,14 @@ async fn a_group_keeps_the_limits_it_was_formed_with() {
     add(&cluster.client(), 0).await.expect("there is a quorum");
     cluster.shutdown().await.expect("nothing failed");
     for (window, sessions_max, lease_ms) in [(1024, 1024, 400), (1, 2, 0)] {
-        let cluster = start(window, sessions_max, lease_ms).await.expect("the directories are good");
+        let cluster =
+            start(window, sessions_max, lease_ms).await.expect("the directories are good");
         let client = cluster.client();
         let before = read(&client).await.len() as u64;
         let mut tickets = Vec::new();
         for item in 0..16 {
-            tickets.push(client.submit(Ask::Add(item)).await.expect("it takes them, four at a time"));
+            tickets
+                .push(client.submit(Ask::Add(item)).await.expect("it takes them, four at a time"));
         }
         for (index, ticket) in tickets.into_iter().enumerate() {
             assert_eq!(ticket.await.expect("there is a quorum"), [before + index as u64 + 1]);
@@ -207,8 +223,11 @@ async fn a_group_keeps_the_limits_it_was_formed_with() {
 #[tokio::test(start_paused = true)]
 async fn a_paused_clock_waits_for_the_disk() {
     let directory = Directory::new();
-    let cluster =
-        Cluster::builder(3, Journal::default).data_dir(&directory.0).start().await.expect("it is new");
+    let cluster = Cluster::builder(3, Journal::default)
+        .data_dir(&directory.0)
+        .start()
+        .await
+        .expect("it is new");
     let primary = cluster.primary().await.expect("it is formed");
     let view = || cluster.handle(primary).expect("it runs").status().protocol.view;
     let (first, began) = (view(), tokio::time::Instant::now());

@@ -17,11 +17,13 @@ impl Group {
     async fn start() -> Self {
         let (network, ids, mut pumps) =
             (InProcessNetwork::default(), [0, 1, 2].map(ReplicaId), JoinSet::new());
-        let (mut replicas, disks) = (Vec::new(), vec![Disk::default(), Disk::default(), Disk::default()]);
+        let (mut replicas, disks) =
+            (Vec::new(), vec![Disk::default(), Disk::default(), Disk::default()]);
         for (id, disk) in ids.into_iter().zip(&disks) {
             let (transport, mut arrived) = network.connect(id, 1024);
-            let builder =
-                ReplicaBuilder::new(id, ids, Journal::default()).transport(transport).storage(disk.clone());
+            let builder = ReplicaBuilder::new(id, ids, Journal::default())
+                .transport(transport)
+                .storage(disk.clone());
             let replica = builder.start().await.expect("it is new");
             replicas.push(replica.clone());
             pumps.spawn(async move {

@@ -12,7 +12,8 @@ use std::{
 };
 use tokio::{task::yield_now, time::timeout};
 use vsr_actor::{
-    Durability, ErrorChain, FileLog, Handle, LogStorage, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*,
+    Durability, ErrorChain, FileLog, Handle, LogStorage, ReplicaBuilder, ReplicaError, ReplicaId,
+    prelude::*,
 };
 use vsr_test_support::{Disk, Fault};
 
@@ -116,7 +117,10 @@ fn is_child_with_few_descriptors(test: &str) -> bool {
     }
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -n 128 && exec \"$0\" --exact \"storage::volumes::$1\""]);
-    command.arg(std::env::current_exe().expect("it runs")).arg(test).env("HAS_FEW_DESCRIPTORS", "1");
+    command
+        .arg(std::env::current_exe().expect("it runs"))
+        .arg(test)
+        .env("HAS_FEW_DESCRIPTORS", "1");
     let output = command.output().expect("there is a shell");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("ok. 1 passed"), "{text}");
@@ -167,7 +171,8 @@ async fn a_shutdown_gives_up_the_writes_of_a_stalled_storage() {
         let data = Directory::new();
         let replica = serving(FileLog::new(&data.0)).await;
         let client = replica.client();
-        let writing = tokio::spawn(async move { while client.request(operation(1)).await.is_ok() {} });
+        let writing =
+            tokio::spawn(async move { while client.request(operation(1)).await.is_ok() {} });
         let taken = stall(&replica).await;
         timeout(PATIENCE, replica.shutdown()).await.expect("it ends").expect("nothing was lost");
         writing.abort();
@@ -181,8 +186,10 @@ fn a_disk_that_hangs_under_the_types_file_blocks_no_other_replica() {
     let (hanging, healthy) = (Directory::new(), Directory::new());
     let (paths, (tell, told)) = ([hanging.0.clone(), healthy.0.clone()], mpsc::channel());
     thread::spawn(move || {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it is small");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("it is small");
         runtime.block_on(async {
             let (one, other) =
                 (serving(FileLog::new(&paths[0])).await, serving(FileLog::new(&paths[1])).await);
@@ -193,7 +200,8 @@ fn a_disk_that_hangs_under_the_types_file_blocks_no_other_replica() {
             for _ in 0..20 {
                 other.client().request(Operation::Add(1)).await.expect("its disk works");
             }
-            tell.send(one.client().read_linearizable(|total| total.0).await).expect("the test waits");
+            tell.send(one.client().read_linearizable(|total| total.0).await)
+                .expect("the test waits");
         });
     });
     assert_eq!(told.recv_timeout(PATIENCE), Ok(Ok(3)));
@@ -232,7 +240,10 @@ async fn a_group_of_one_is_damaged_after_a_power_loss_until_it_is_forced() {
 async fn a_missing_segment_or_snapshot_is_damage() {
     for prefix in ["log-", "snapshot-"] {
         let data = Directory::new();
-        FileLog::new(&data.0).seed(ID, &vsr_actor::Config::default(), Total(1)).await.expect("it is new");
+        FileLog::new(&data.0)
+            .seed(ID, &vsr_actor::Config::default(), Total(1))
+            .await
+            .expect("it is new");
         data.files("", prefix).iter().for_each(|file| fs::remove_file(file).expect("it exists"));
         let found = FileLog::new(&data.0).inspect().expect("it is readable").expect("it was used");
         assert!(found.damage.is_some(), "{prefix}");

@@ -106,8 +106,11 @@ impl<'a> History<'a> {
         // Either `hold_version` or a remaining old replica keeps the version inactive.
         let replicas = self.random.pick(&[1, 2, 3, 3, 3]);
         self.configure(replicas == 3);
-        let deployed =
-            if replicas == 3 { self.deploy(release).await } else { self.roll(release, replicas).await };
+        let deployed = if replicas == 3 {
+            self.deploy(release).await
+        } else {
+            self.roll(release, replicas).await
+        };
 
         match deployed {
             Ok(()) => {
@@ -150,7 +153,8 @@ impl<'a> History<'a> {
             sleep(SECOND / 10).await;
         }
 
-        let mut texts = vec![self.group.report(), format!("{:?}", self.group.system().stats().await)];
+        let mut texts =
+            vec![self.group.report(), format!("{:?}", self.group.system().stats().await)];
         texts.extend(self.dead_letters().await.into_iter().map(|letter| letter.reason));
         for key in self.model.keys() {
             let read = self.caller(self.group.voters[0]).read(key).await;
@@ -184,7 +188,11 @@ impl<'a> History<'a> {
     }
 
     async fn deploy(&mut self, release: u32) -> Result<(), String> {
-        if self.random.below(2) == 0 { self.roll(release, 3).await } else { self.restart_all(release).await }
+        if self.random.below(2) == 0 {
+            self.roll(release, 3).await
+        } else {
+            self.restart_all(release).await
+        }
     }
 
     async fn restart_all(&mut self, release: u32) -> Result<(), String> {
@@ -223,7 +231,8 @@ impl<'a> History<'a> {
     fn draw_call(&mut self, release: u32) -> Call {
         let value = self.draw_value(release);
         let timer = Route::Timer { seconds: self.random.pick(&[1, 3, TIMER_SECONDS_MAX]) };
-        let route = self.random.pick(&[Route::Call, Route::Queue, timer, Route::Reply, Route::Then]);
+        let route =
+            self.random.pick(&[Route::Call, Route::Queue, timer, Route::Reply, Route::Then]);
 
         match self.random.below(4) {
             0 => Call::Deposit(1 + self.random.below(500)),
@@ -233,7 +242,8 @@ impl<'a> History<'a> {
     }
 
     fn draw_value(&mut self, release: u32) -> Value {
-        let mut values = Value::all(self.random.pick(&[0, 0, 1, 500]), self.random.pick(&["", "ada", "elm"]));
+        let mut values =
+            Value::all(self.random.pick(&[0, 0, 1, 500]), self.random.pick(&["", "ada", "elm"]));
         values.retain(|value| value.exists_in(release) && (self.uses_fax || *value != Value::Fax));
 
         // A primary may ignore a field that it has removed in a call from an older binary.
@@ -246,7 +256,10 @@ impl<'a> History<'a> {
     async fn call(&mut self, id: ReplicaId, key: String, call: Call) {
         let caller = self.caller(id);
         let outcome = caller.call(&key, call).await;
-        self.log.push(format!("  {key} through {id} of release {}: {call:?} -> {outcome:?}", caller.release));
+        self.log.push(format!(
+            "  {key} through {id} of release {}: {call:?} -> {outcome:?}",
+            caller.release
+        ));
         self.tally.calls += 1;
         self.tally.acknowledged += u64::from(outcome.is_ok());
 
@@ -275,8 +288,12 @@ impl<'a> History<'a> {
     async fn dead_letters(&self) -> Vec<DeadLetter> {
         let mut letters = Vec::<DeadLetter>::new();
         loop {
-            let page =
-                self.group.system().dead_letters(letters.last().map(|letter| letter.id)).await.unwrap();
+            let page = self
+                .group
+                .system()
+                .dead_letters(letters.last().map(|letter| letter.id))
+                .await
+                .unwrap();
             if page.is_empty() {
                 return letters;
             }
@@ -311,8 +328,9 @@ impl<'a> History<'a> {
 
         let letters = self.dead_letters().await;
         for Checked { key, arrived, missing } in self.check_accounts().await {
-            let explains =
-                |letter: &&DeadLetter| letter.to.key() == key && self.model[&key].is_named_in(&letter.reason);
+            let explains = |letter: &&DeadLetter| {
+                letter.to.key() == key && self.model[&key].is_named_in(&letter.reason)
+            };
             let explained = letters.iter().filter(explains).count();
             assert!(
                 missing.len() <= explained,
@@ -321,7 +339,8 @@ impl<'a> History<'a> {
             self.tally.arrived += arrived;
         }
 
-        self.tally.entries += self.model.values().map(|expected| expected.entries.len() as u64).sum::<u64>();
+        self.tally.entries +=
+            self.model.values().map(|expected| expected.entries.len() as u64).sum::<u64>();
         self.tally.reached_release_4 += u64::from(self.active == 4);
     }
 }

@@ -31,8 +31,11 @@ struct Tally {
 
 /// Returns `None` if the history fails.
 fn run_seed(seed: u64) -> Option<Tally> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
     let mut log = Vec::new();
 
     let run = async { History::new(seed, &mut log).run().await };
@@ -40,14 +43,18 @@ fn run_seed(seed: u64) -> Option<Tally> {
     if let Err(panic) = &outcome {
         // The panic's own output is mixed with that of other seeds.
         log.extend(panic.downcast_ref::<String>().cloned());
-        println!("VSR_SEED={seed} VSR_SEEDS=1 has failed after this history:\n  {}", log.join("\n  "));
+        println!(
+            "VSR_SEED={seed} VSR_SEEDS=1 has failed after this history:\n  {}",
+            log.join("\n  ")
+        );
     }
     outcome.ok()
 }
 
 /// Returns the tallies of the seeds that pass.
 fn run_seeds(seeds: Range<u64>) -> Vec<Tally> {
-    let share = |index| seeds.clone().skip(index).step_by(THREADS).filter_map(run_seed).collect::<Vec<_>>();
+    let share =
+        |index| seeds.clone().skip(index).step_by(THREADS).filter_map(run_seed).collect::<Vec<_>>();
 
     thread::scope(|scope| {
         let threads: Vec<_> = (0..THREADS).map(|index| scope.spawn(move || share(index))).collect();

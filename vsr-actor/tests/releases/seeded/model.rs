@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns whether `text` has one of `names` as a whole word.
 pub(super) fn mentions(text: &str, names: &[&str]) -> bool {
-    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').any(|word| names.contains(&word))
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+        .any(|word| names.contains(&word))
 }
 
 /// The entries of an account that has no wrong value.
@@ -53,9 +54,14 @@ impl Expected {
     /// Checks an account that the active `release` has read.
     pub(super) fn check(&self, key: &str, account: &Json, release: u32) -> Checked {
         let balance = if release < 2 { ("euros", self.euros) } else { ("cents", self.euros * 100) };
-        let bonus = if release < 3 { ("stamps", self.deposits) } else { ("miles", self.deposits * 10) };
+        let bonus =
+            if release < 3 { ("stamps", self.deposits) } else { ("miles", self.deposits * 10) };
         for (field, amount) in [balance, bonus] {
-            assert!(account[field] == amount, "{key} has {} {field} instead of {amount}", account[field]);
+            assert!(
+                account[field] == amount,
+                "{key} has {} {field} instead of {amount}",
+                account[field]
+            );
         }
 
         for value in self.fields.values() {
@@ -68,8 +74,11 @@ impl Expected {
         }
 
         let arrived = entries.values().filter(|entry| entry.get("Ok").is_some()).count() as u64;
-        let missing =
-            self.entries.keys().copied().filter(|number| !entries.contains_key(&number.to_string()));
+        let missing = self
+            .entries
+            .keys()
+            .copied()
+            .filter(|number| !entries.contains_key(&number.to_string()));
         Checked { key: key.to_owned(), arrived, missing: missing.collect() }
     }
 

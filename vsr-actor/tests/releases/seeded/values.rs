@@ -50,7 +50,10 @@ impl Value {
 
     /// Returns whether the account itself has this field too.
     pub(super) fn is_top_level(self) -> bool {
-        matches!(self, Self::Owner(_) | Self::Good | Self::Stolen | Self::Overdraft(_) | Self::Voucher(_))
+        matches!(
+            self,
+            Self::Owner(_) | Self::Good | Self::Stolen | Self::Overdraft(_) | Self::Voucher(_)
+        )
     }
 
     /// Returns the field as a JSON pointer, and its content.

@@ -15,15 +15,21 @@ impl Replica {
         if matches!(self.mode, Mode::Stopped) {
             return;
         }
-        let (applied, emitted, op) = (self.commits.last_applied(), self.commits.emitted(), self.log.op());
+        let (applied, emitted, op) =
+            (self.commits.last_applied(), self.commits.emitted(), self.log.op());
         assert!(applied <= emitted, "nothing is applied before it was given to the host");
         assert!(emitted <= self.commit, "nothing is given to the host before it is committed");
         assert!(self.commit <= op, "the commit-number never passes the op-number");
         assert!(self.log.base() <= emitted, "nothing is trimmed before it was applied");
-        assert!(self.log.point_at(self.commit).is_some(), "the commit-number is the end of an entry");
+        assert!(
+            self.log.point_at(self.commit).is_some(),
+            "the commit-number is the end of an entry"
+        );
         assert!(self.log_view <= self.view, "the log is of no later view than the replica");
         assert!(
-            self.start_op <= op || self.log_view < self.view || matches!(self.mode, Mode::Recovering(_)),
+            self.start_op <= op
+                || self.log_view < self.view
+                || matches!(self.mode, Mode::Recovering(_)),
             "the log reaches the op at which its view started"
         );
         assert!(self.durability.view() <= self.view, "the durable view is not above the view");
@@ -33,7 +39,11 @@ impl Replica {
         assert!(self.log.base() <= snapshot, "the log begins at or below a snapshot");
         match &self.mode {
             Mode::Primary(primary) => {
-                assert_eq!(self.primary_of(self.view), self.roles.me, "the view decides who is primary");
+                assert_eq!(
+                    self.primary_of(self.view),
+                    self.roles.me,
+                    "the view decides who is primary"
+                );
                 assert_eq!(self.log_view, self.view, "normal means: with the log of the view");
                 assert!(primary.queue.len() <= self.queue_max(), "the queue is within its bounds");
                 let bytes: usize = self.log.entries_after(self.commit).map(Entry::bytes).sum();
@@ -42,16 +52,23 @@ impl Replica {
                     bytes,
                     "the pipeline's bytes are those of the uncommitted entries"
                 );
-                let durable =
-                    self.durability.log_view() == Some(self.view) && self.durability.op() >= self.start_op;
+                let durable = self.durability.log_view() == Some(self.view)
+                    && self.durability.op() >= self.start_op;
                 assert!(!primary.announced || durable, "a view is announced when it is durable");
             }
             Mode::Backup(_) => {
-                assert_ne!(self.primary_of(self.view), self.roles.me, "the view decides who is primary");
+                assert_ne!(
+                    self.primary_of(self.view),
+                    self.roles.me,
+                    "the view decides who is primary"
+                );
                 assert_eq!(self.log_view, self.view, "normal means: with the log of the view");
             }
             Mode::ViewChange(_) => {
-                assert!(self.log_view < self.view, "a view change is towards a view not yet started")
+                assert!(
+                    self.log_view < self.view,
+                    "a view change is towards a view not yet started"
+                )
             }
             Mode::Recovering(recovering) => {
                 let held = if recovering.keeps_committed { self.commit } else { OpNumber(0) };
@@ -64,12 +81,16 @@ impl Replica {
             assert!(transfer.view >= self.view, "no transfer of a view that is over");
         }
         if let Some(incoming) = &self.incoming {
-            assert!(incoming.held() <= incoming.header().bytes(), "no more arrives than was announced");
+            assert!(
+                incoming.held() <= incoming.header().bytes(),
+                "no more arrives than was announced"
+            );
             let bytes_max = self.config.limits.snapshot_bytes_max;
             assert!(incoming.header().bytes() <= bytes_max, "what arrives is within its bound");
         }
         // A reconfiguration entry may exceed the pipeline limit.
-        let pipeline_max = self.config.limits.pipeline_ops_max + u64::from(self.log.ends_with_boundary());
+        let pipeline_max =
+            self.config.limits.pipeline_ops_max + u64::from(self.log.ends_with_boundary());
         assert!(op.0 - self.commit.0 <= pipeline_max, "the uncommitted log is within its bounds");
         self.reads.check(matches!(self.mode, Mode::Primary(_) | Mode::Backup(_)));
         self.sessions.check();

@@ -85,9 +85,11 @@ impl Replica {
             out: _,
             appended,
         } = self;
-        (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
+        (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op)
+            .hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
-        (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served).hash(hasher);
+        (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served)
+            .hash(hasher);
         log_source.hash(hasher);
         (durability, credits, reads, pause).hash(hasher);
         (timers.failure_at.is_some(), next_tick, leaving, appended).hash(hasher);

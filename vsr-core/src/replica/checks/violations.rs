@@ -87,7 +87,8 @@ impl Replica {
     /// Moves the write after the effects that depend on it.
     pub(crate) fn write_last_if_mutated(&mut self) {
         if self.mutated(Mutation::WriteLast)
-            && let Some(at) = self.out.iter().rposition(|effect| matches!(effect, Effect::Append(_)))
+            && let Some(at) =
+                self.out.iter().rposition(|effect| matches!(effect, Effect::Append(_)))
         {
             self.out[at..].rotate_left(1);
         }
@@ -95,7 +96,8 @@ impl Replica {
 
     /// Acknowledges what is staged as if it were in the log.
     pub(crate) fn acknowledge_staged_if_mutated(&mut self) {
-        if let Some(transfer) = self.transfer.as_ref().filter(|_| self.mutated(Mutation::AckStaged)) {
+        if let Some(transfer) = self.transfer.as_ref().filter(|_| self.mutated(Mutation::AckStaged))
+        {
             let (view, op, hash) = (transfer.view, transfer.staged.op(), transfer.staged.hash());
             self.send(self.primary_of(view), Body::PrepareOk { op, hash });
             if let Some(Effect::Send { message, .. }) = self.out.last_mut() {

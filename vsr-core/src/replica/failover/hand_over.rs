@@ -58,17 +58,28 @@ impl Replica {
         result
     }
 
-    pub(crate) fn choose_successor(&mut self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
-        if to == Some(self.config.replica) && matches!(self.mode, Mode::Backup(_)) && self.has_vote() {
+    pub(crate) fn choose_successor(
+        &mut self,
+        to: Option<ReplicaId>,
+    ) -> Result<ReplicaId, HandOverError> {
+        if to == Some(self.config.replica)
+            && matches!(self.mode, Mode::Backup(_))
+            && self.has_vote()
+        {
             let (primary, end) = (self.primary_of(self.view), self.log.end());
             let (view, after, hash) = (self.view, end.op, end.hash);
             if self.durability.view() == view {
-                self.send(primary, Body::GetState { view, after, hash, nonce: WANTS_TO_LEAD, held: None });
+                self.send(
+                    primary,
+                    Body::GetState { view, after, hash, nonce: WANTS_TO_LEAD, held: None },
+                );
             }
             return Ok(self.config.replica);
         }
         if !self.is_primary() {
-            return Err(HandOverError::NotPrimary { primary: self.id_of(self.primary_of(self.view)) });
+            return Err(HandOverError::NotPrimary {
+                primary: self.id_of(self.primary_of(self.view)),
+            });
         }
         if to == Some(self.config.replica) {
             return Ok(self.config.replica);
@@ -77,15 +88,21 @@ impl Replica {
         // A voter that has not answered in this view yet must acknowledge the log before it gets the role, so
         // it cannot be a dead one.
         let is_new = |place: usize| {
-            primary.progress[place].heard.is_none() || self.switched_off(RuleSwitch::HandOverToSilent)
+            primary.progress[place].heard.is_none()
+                || self.switched_off(RuleSwitch::HandOverToSilent)
         };
-        let may_lead = |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
+        let may_lead =
+            |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
         let voters = self.other_voters().filter(may_lead);
         let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
         // Among equally up-to-date voters, choose the next in view order.
         let turn = |place: usize| (place < self.roles.me, place);
         let best = meant.max_by_key(|place| {
-            (Reverse(self.rank_of_binary(*place)), primary.progress[*place].acked, Reverse(turn(*place)))
+            (
+                Reverse(self.rank_of_binary(*place)),
+                primary.progress[*place].acked,
+                Reverse(turn(*place)),
+            )
         });
         let Some(successor) = best else {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));

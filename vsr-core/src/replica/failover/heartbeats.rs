@@ -30,7 +30,9 @@ impl Replica {
         self.resume_if_no_view_change();
         self.choose_pace();
         self.check_peers();
-        if (self.lacks_quorum() || self.storage_blocks_group()) && !self.mutated(Mutation::NoAbdication) {
+        if (self.lacks_quorum() || self.storage_blocks_group())
+            && !self.mutated(Mutation::NoAbdication)
+        {
             self.abdicate();
         }
         self.update_tolerance();
@@ -59,7 +61,9 @@ impl Replica {
     /// Whether a write has been pending for so much time that the storage may never complete it.
     pub(crate) fn storage_hangs(&self) -> bool {
         let bound = || self.config.heartbeat_timeout * 2;
-        self.durability.waiting_since().is_some_and(|since| self.now.monotonic >= since.after(bound()))
+        self.durability
+            .waiting_since()
+            .is_some_and(|since| self.now.monotonic >= since.after(bound()))
     }
 
     /// A primary with a hung storage soon cannot propose, so it should step down. If the other storages hang
@@ -68,7 +72,9 @@ impl Replica {
         let Mode::Primary(primary) = &self.mode else { return false };
         let pause = self.config.heartbeat_timeout * WENT_ON_TIMEOUTS;
         let tried = primary.went_on_at.is_some_and(|at| self.now.monotonic < at.after(pause));
-        self.storage_hangs() && !tried && (self.others_keep_up() || self.mutated(Mutation::AbdicateForNobody))
+        self.storage_hangs()
+            && !tried
+            && (self.others_keep_up() || self.mutated(Mutation::AbdicateForNobody))
     }
 
     /// Whether operations are waiting for the local storage while a quorum of other replicas keeps up.
@@ -85,19 +91,23 @@ impl Replica {
 
     /// Resumes leading after stepping down, if the others cannot start a new view (rule C18).
     fn resume_if_no_view_change(&mut self) {
-        let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
+        let (now, timeout, quorum) =
+            (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
         let voters = self.roles.voters;
         let stays = self.leaving || self.mutated(Mutation::AbdicateForGood);
         let voted = |voter: usize| self.votes.stands(voter, self.roles.me, now, timeout);
         let Mode::Primary(primary) = &mut self.mode else { return };
         let follows = |voter: usize| {
             let heard = primary.progress[voter].heard;
-            heard.is_some_and(|it| it >= primary.abdicated_at.after(timeout) && now < it.after(timeout))
+            heard.is_some_and(|it| {
+                it >= primary.abdicated_at.after(timeout) && now < it.after(timeout)
+            })
         };
         let follow = (0..voters).filter(|it| follows(*it)).count();
         // The count includes this replica's own vote.
         let here = (0..voters).filter(|it| follows(*it) || voted(*it)).count();
-        let failed_attempts = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
+        let failed_attempts =
+            now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
         if primary.abdicated && !stays && (follow + 1 >= quorum || failed_attempts) {
             primary.abdicated = false;
             primary.went_on_at = Some(now);
@@ -126,13 +136,15 @@ impl Replica {
     pub(crate) fn on_leave(&mut self) {
         self.leaving = true;
         let leads = matches!(&self.mode, Mode::Primary(primary) if !primary.abdicated);
-        if leads && (self.mutated(Mutation::LeaveToAnybody) || self.choose_successor(None).is_err()) {
+        if leads && (self.mutated(Mutation::LeaveToAnybody) || self.choose_successor(None).is_err())
+        {
             self.abdicate();
         }
     }
 
     pub(crate) fn broadcast_commit(&mut self, heartbeat: bool) {
-        let commit = if self.mutated(Mutation::HeartbeatWithoutCommit) { OpNumber(0) } else { self.commit };
+        let commit =
+            if self.mutated(Mutation::HeartbeatWithoutCommit) { OpNumber(0) } else { self.commit };
         let heard = self.heard_peers();
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.beat += 1;
@@ -155,7 +167,8 @@ impl Replica {
     pub(crate) fn notify_commit(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         let untold = primary.commit_sent.min(self.commit);
-        let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
+        let waited_for =
+            untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
         let untold_max = if self.has_large_state() { 0 } else { self.config.limits.untold_ops_max };
         // Counts only this view's operations, because a new primary has sent no commit-number yet.
         let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0) > untold_max

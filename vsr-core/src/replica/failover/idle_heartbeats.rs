@@ -38,7 +38,8 @@ impl Replica {
     /// Schedules the next heartbeat. The interval starts to grow one timeout after the last work. By then
     /// every backup has finished or dropped its pending work, and knows the commit-number.
     pub(crate) fn choose_pace(&mut self) {
-        let idle = self.is_idle() && (self.all_answered() || self.mutated(Mutation::QuietThoughUnanswered));
+        let idle = self.is_idle()
+            && (self.all_answered() || self.mutated(Mutation::QuietThoughUnanswered));
         let (now, timeout, pace_max) =
             (self.now.monotonic, self.config.heartbeat_timeout, self.slowest_pace());
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -61,7 +62,8 @@ impl Replica {
             return pace_max;
         }
         let timeout = self.config.heartbeat_timeout;
-        let is_in_time = |pace: &u8| self.now.monotonic.after(timeout * (1 << pace)) <= self.tick_at();
+        let is_in_time =
+            |pace: &u8| self.now.monotonic.after(timeout * (1 << pace)) <= self.tick_at();
         (1..=pace_max).take_while(is_in_time).last().unwrap_or(0)
     }
 
@@ -83,7 +85,9 @@ impl Replica {
     /// Returns the pace that a heartbeat announces. It is one step ahead if the interval may grow next, so
     /// that one lost heartbeat causes no timeout.
     pub(crate) fn promised_pace(&self) -> u8 {
-        let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.slowest_pace()) else { return 0 };
+        let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.slowest_pace()) else {
+            return 0;
+        };
         let Pace { doublings, busy_at } = primary.pace;
         let next = self.now.monotonic.after(self.config.interval_at(doublings));
         let may_grow = next >= busy_at.after(self.config.heartbeat_timeout) && self.is_idle();
@@ -185,7 +189,9 @@ impl Replica {
             return Err(Ignored::NewerView);
         }
         match &self.mode {
-            Mode::Primary(primary) if primary.announced && !primary.abdicated => self.resume_heartbeats(),
+            Mode::Primary(primary) if primary.announced && !primary.abdicated => {
+                self.resume_heartbeats()
+            }
             Mode::Backup(backup) if backup.pace > 0 => self.expect_normal_interval(),
             _ => {}
         }
@@ -206,7 +212,9 @@ impl Replica {
     /// How long this replica waits for its primary, without jitter.
     pub(crate) fn primary_timeout(&self) -> Duration {
         match &self.mode {
-            Mode::Backup(backup) if backup.pace > 0 => self.config.heartbeat_timeout * (1 << backup.pace),
+            Mode::Backup(backup) if backup.pace > 0 => {
+                self.config.heartbeat_timeout * (1 << backup.pace)
+            }
             _ => self.config.heartbeat_timeout,
         }
     }

@@ -87,15 +87,21 @@ impl Replica {
     pub(crate) fn probe_links(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let is_due = self.links.checked_at.is_none_or(|at| now >= at.after(interval / 2));
-        if !self.config.probes_links || !is_due || !self.is_member() || self.durability.view() < self.view {
+        if !self.config.probes_links
+            || !is_due
+            || !self.is_member()
+            || self.durability.view() < self.view
+        {
             return;
         }
         self.links.checked_at = Some(now);
         let primary = self.primary_of(self.view);
-        let starts_round = self.links.round_at.is_none_or(|at| now >= at.after(self.primary_timeout()));
+        let starts_round =
+            self.links.round_at.is_none_or(|at| now >= at.after(self.primary_timeout()));
         if starts_round {
             self.links.own &= !self.links.pending;
-            self.links.pending = self.others().filter(|it| *it != primary).fold(0, |set, it| set | 1 << it);
+            self.links.pending =
+                self.others().filter(|it| *it != primary).fold(0, |set, it| set | 1 << it);
             self.links.round_at = Some(now);
         }
         // Unanswered pings are repeated, so a lost message is not taken for a broken link.
@@ -151,11 +157,18 @@ impl Replica {
     /// missing.
     pub(crate) fn are_linked(&self, one: usize, other: usize) -> bool {
         let primary = self.primary_of(self.view);
-        if one == other || one == primary || other == primary || self.switched_off(RuleSwitch::AssumeLinks) {
+        if one == other
+            || one == primary
+            || other == primary
+            || self.switched_off(RuleSwitch::AssumeLinks)
+        {
             return true;
         }
         let says = |from: usize, of: usize| self.row_of(from).map(|row| has(row, of));
-        matches!((says(one, other), says(other, one)), (Some(true), Some(true) | None) | (None, Some(true)))
+        matches!(
+            (says(one, other), says(other, one)),
+            (Some(true), Some(true) | None) | (None, Some(true))
+        )
     }
 
     pub(crate) fn update_tolerance(&mut self) {
@@ -177,18 +190,22 @@ impl Replica {
             (0..self.replicas()).partition(|it| *it == self.roles.me || has(self.peers.up(), *it));
         // A voter can lead while it reaches a quorum (rule C17). If more than `failures` voters each reach
         // `failures` more than a quorum, one of them survives with a quorum, whichever voters fail.
-        let reached = |one: &usize| up.iter().filter(|other| self.are_linked(*one, **other)).count();
+        let reached =
+            |one: &usize| up.iter().filter(|other| self.are_linked(*one, **other)).count();
         let reached: Vec<usize> = up.iter().map(reached).collect();
         let survives = |failures: &usize| {
             reached.iter().filter(|it| **it >= self.quorum() + failures).count() > *failures
         };
         let pairs = up.iter().flat_map(|one| up.iter().map(move |other| (*one, *other)));
-        let missing = pairs
-            .filter(|(one, other)| self.id_of(*one) < self.id_of(*other) && !self.are_linked(*one, *other));
+        let missing = pairs.filter(|(one, other)| {
+            self.id_of(*one) < self.id_of(*other) && !self.are_linked(*one, *other)
+        });
         Some(FaultTolerance {
             failures: (0..up.len()).take_while(survives).last()?,
             unreachable: down.iter().map(|it| self.id_of(*it)).collect(),
-            missing_links: missing.map(|(one, other)| (self.id_of(one), self.id_of(other))).collect(),
+            missing_links: missing
+                .map(|(one, other)| (self.id_of(one), self.id_of(other)))
+                .collect(),
         })
     }
 }

@@ -86,7 +86,8 @@ impl Replica {
         if !primary.announced {
             return;
         }
-        let patient = self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
+        let patient =
+            self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
         self.set_up(if patient { self.peers.up | up } else { up });
     }
 
@@ -121,16 +122,17 @@ impl Replica {
     pub(crate) fn is_heard(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let timeout = self.config.heartbeat_timeout;
-        primary.progress[index]
-            .heard
-            .is_some_and(|heard| self.now.monotonic < heard.after(timeout) || heard >= primary.beat_at)
+        primary.progress[index].heard.is_some_and(|heard| {
+            self.now.monotonic < heard.after(timeout) || heard >= primary.beat_at
+        })
     }
 
     /// Whether all reachable backups have answered the last heartbeat.
     pub(crate) fn all_answered(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
-        let answered =
-            |index: usize| primary.progress[index].heard.is_some_and(|heard| heard >= primary.beat_at);
+        let answered = |index: usize| {
+            primary.progress[index].heard.is_some_and(|heard| heard >= primary.beat_at)
+        };
         self.others().all(|index| self.peers.up & bit(index) == 0 || answered(index))
     }
 
@@ -143,7 +145,8 @@ impl Replica {
     /// Whether a backup is reachable, or is still within its grace period.
     pub(crate) fn is_awaited(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
-        let patient = self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
+        let patient =
+            self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
         patient || self.is_heard(index)
     }
 

@@ -52,7 +52,9 @@ impl Replica {
     pub(crate) fn next_timer(&self) -> Time {
         let never = Time(u64::MAX);
         let repeat_at = if self.has_to_repeat() { self.timers.repeat_at } else { never };
-        repeat_at.min(self.timers.failure_at.unwrap_or(never)).min(self.timers.snapshot_at.unwrap_or(never))
+        repeat_at
+            .min(self.timers.failure_at.unwrap_or(never))
+            .min(self.timers.snapshot_at.unwrap_or(never))
     }
 
     /// Reports that the host was blocked for `time`, until `now`, while applying an operation. Call it before
@@ -63,7 +65,8 @@ impl Replica {
     pub fn was_held(&mut self, now: Now, time: Duration) {
         match &mut self.mode {
             Mode::Backup(_) => {
-                self.timers.failure_at = self.timers.failure_at.map(|failure_at| failure_at.after(time));
+                self.timers.failure_at =
+                    self.timers.failure_at.map(|failure_at| failure_at.after(time));
             }
             Mode::Primary(primary) => primary.listening_since = now.monotonic,
             _ => {}
@@ -188,7 +191,8 @@ impl Replica {
             return;
         }
         let wait = self.with_backoff(timeout);
-        let withheld = matches!(self.mode, Mode::ViewChange(_)) && !self.mutated(Mutation::HurryUnderLease);
+        let withheld =
+            matches!(self.mode, Mode::ViewChange(_)) && !self.mutated(Mutation::HurryUnderLease);
         let from = if withheld { self.timers.bound_until } else { Time(0) };
         self.timers.failure_at = Some(self.now.monotonic.max(from).after(wait));
     }

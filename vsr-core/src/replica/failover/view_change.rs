@@ -133,11 +133,16 @@ impl Replica {
 
     /// A vote needs a durable view (rule F1) and, after a loss, a durable recovered log (rule F8).
     fn may_vote(&self) -> bool {
-        let has_log = self.durability.log_view().is_some() || self.mutated(Mutation::VoteWhileRecovering);
+        let has_log =
+            self.durability.log_view().is_some() || self.mutated(Mutation::VoteWhileRecovering);
         self.durability.view() >= self.view && has_log
     }
 
-    pub(crate) fn on_start_view_change(&mut self, from: usize, view: ViewNumber) -> Result<(), Ignored> {
+    pub(crate) fn on_start_view_change(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+    ) -> Result<(), Ignored> {
         if view < self.view {
             self.answer_left_behind(from);
             return Err(Ignored::OldView);
@@ -168,7 +173,8 @@ impl Replica {
 
     pub(crate) fn count_votes(&self) -> usize {
         let timeout = self.config.heartbeat_timeout;
-        let timeout = if self.mutated(Mutation::VotesNeverExpire) { Duration::MAX } else { timeout };
+        let timeout =
+            if self.mutated(Mutation::VotesNeverExpire) { Duration::MAX } else { timeout };
         self.votes.count(self.roles.voters, self.roles.me, self.now.monotonic, timeout)
     }
 
@@ -187,7 +193,8 @@ impl Replica {
 
     fn tally(&mut self) {
         let needed = if self.mutated(Mutation::EnterViewAlone) { 1 } else { self.quorum() };
-        if self.count_votes() >= needed && self.view.next().is_within_bounds() && !self.is_stalled() {
+        if self.count_votes() >= needed && self.view.next().is_within_bounds() && !self.is_stalled()
+        {
             self.enter_view(self.view.next());
         }
     }
@@ -266,7 +273,9 @@ impl Replica {
             self.other_voters().for_each(|voter| self.send_log_to(voter));
         } else if to != self.roles.me {
             self.send_log_to(to);
-        } else if change.logs[self.roles.me].is_none() || self.mutated(Mutation::CountDuplicateVotes) {
+        } else if change.logs[self.roles.me].is_none()
+            || self.mutated(Mutation::CountDuplicateVotes)
+        {
             let log = self.own_log();
             self.note_log(self.roles.me, log);
         }
@@ -277,9 +286,12 @@ impl Replica {
     /// move on. The receivers may ignore the log itself.
     pub(crate) fn call_for_logs(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
-        let leads = self.primary_of(self.view) == self.roles.me && self.log_is_durable() && !self.is_bound();
+        let leads = self.primary_of(self.view) == self.roles.me
+            && self.log_is_durable()
+            && !self.is_bound();
         if leads && !self.mutated(Mutation::LeadInSecret) {
-            let missing: Vec<_> = self.other_voters().filter(|other| change.logs[*other].is_none()).collect();
+            let missing: Vec<_> =
+                self.other_voters().filter(|other| change.logs[*other].is_none()).collect();
             missing.into_iter().for_each(|other| self.send_log_to(other));
         }
     }
@@ -305,8 +317,10 @@ impl Replica {
     }
 
     fn own_log(&self) -> DoViewChange {
-        let commit =
-            self.log.point_at(self.commit).expect("the commit-number is the end of an entry that is held");
+        let commit = self
+            .log
+            .point_at(self.commit)
+            .expect("the commit-number is the end of an entry that is held");
         let suffix = self.log.suffix(commit, self.log.op(), usize::MAX);
         DoViewChange { log_view: self.log_view, timestamp: self.log.end().timestamp, suffix }
     }
@@ -319,7 +333,9 @@ impl Replica {
         let while_bound = self.mutated(Mutation::AnswerWhileBound);
         match &self.mode {
             Mode::Primary(primary) if primary.announced => self.send_start_view(from),
-            _ if self.votes.has(self.roles.me) && self.may_vote() => self.send(from, Body::StartViewChange),
+            _ if self.votes.has(self.roles.me) && self.may_vote() => {
+                self.send(from, Body::StartViewChange)
+            }
             Mode::ViewChange(_) if self.log_is_durable() && (!self.is_bound() || while_bound) => {
                 self.send_log_to(from);
             }
@@ -344,7 +360,8 @@ impl Replica {
             if self.mutated(Mutation::IgnoreHigherVotes) {
                 return Err(Ignored::NewerView);
             }
-            let was_led = matches!(self.mode, Mode::Backup(_)) && from == self.primary_of(self.view);
+            let was_led =
+                matches!(self.mode, Mode::Backup(_)) && from == self.primary_of(self.view);
             if was_led && !self.mutated(Mutation::BoundAfterHandOver) {
                 // The primary has left its view, so its lease is over (rule R9).
                 self.timers.bound_until = Time(0);
@@ -416,11 +433,15 @@ impl Replica {
     /// because it may have the only complete log.
     fn choose_log(&mut self) {
         let (me, quorum) = (self.roles.me, self.quorum());
-        let (more, fewer) = (self.mutated(Mutation::WantMoreLogs), self.mutated(Mutation::WaitForNoLog));
+        let (more, fewer) =
+            (self.mutated(Mutation::WantMoreLogs), self.mutated(Mutation::WaitForNoLog));
         let least = if more { quorum } else { logs_needed(self.replicas()) };
         let by_op = self.mutated(Mutation::ChooseByOp);
-        let base_max =
-            if self.mutated(Mutation::ChooseWhatJoins) { self.log.op() } else { OpNumber(u64::MAX) };
+        let base_max = if self.mutated(Mutation::ChooseWhatJoins) {
+            self.log.op()
+        } else {
+            OpNumber(u64::MAX)
+        };
         let Mode::ViewChange(change) = &mut self.mode else { return };
         if change.chosen.is_some() {
             return;
@@ -441,7 +462,8 @@ impl Replica {
         let best = |(_, log): &(usize, &DoViewChange)| {
             (if by_op { ViewNumber(0) } else { log.log_view }, log.suffix.op())
         };
-        let logs = change.logs.iter().enumerate().filter_map(|(i, log)| log.as_ref().map(|log| (i, log)));
+        let logs =
+            change.logs.iter().enumerate().filter_map(|(i, log)| log.as_ref().map(|log| (i, log)));
         let logs = logs.filter(|(_, log)| log.suffix.base <= base_max);
         change.chosen = logs.max_by_key(best).map(|(index, _)| index);
         #[cfg(feature = "inject")]
@@ -470,7 +492,8 @@ impl Replica {
         let logs = || change.logs.iter().flatten();
         // Time must not go back behind any received log, whichever was chosen (rule B8).
         let forgets = self.mutated(Mutation::ForgetTimeOfLogs);
-        let timestamp = logs().map(|log| log.timestamp).max().filter(|_| !forgets).unwrap_or_default();
+        let timestamp =
+            logs().map(|log| log.timestamp).max().filter(|_| !forgets).unwrap_or_default();
         let commit = logs().map(|log| log.suffix.base).max().unwrap_or_default();
         let lowest = logs().map(|log| log.suffix.base).min().unwrap_or_default();
         if !self.install_log(transfer) {
@@ -487,7 +510,8 @@ impl Replica {
 
     /// The view starts when its record and its log are durable here (rule C7).
     pub(crate) fn announce_if_durable(&mut self) {
-        let ready = self.durability.log_view() == Some(self.view) && self.durability.op() >= self.start_op
+        let ready = self.durability.log_view() == Some(self.view)
+            && self.durability.op() >= self.start_op
             || self.mutated(Mutation::StartViewBeforePersisted);
         let Mode::Primary(primary) = &mut self.mode else { return };
         if primary.announced || !ready {
@@ -535,7 +559,11 @@ impl Replica {
         } else if view == self.view && !matches!(self.mode, Mode::ViewChange(_)) {
             return Err(Ignored::AlreadyStarted);
         }
-        self.observe(Event::StartViewReceived { from: self.id_of(from), view, op: body.suffix.op() });
+        self.observe(Event::StartViewReceived {
+            from: self.id_of(from),
+            view,
+            op: body.suffix.op(),
+        });
         if !self.begin_transfer(view, self.id_of(from)) {
             return Err(Ignored::OldView);
         }

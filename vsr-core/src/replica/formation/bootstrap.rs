@@ -139,7 +139,11 @@ impl Replica {
         }
         // This comes last, because a replica that replaces a lost disk will adopt the limits.
         if theirs.limits != self.config.replicated && !self.mutated(Mutation::IgnoreLimits) {
-            self.stop(StopReason::LimitsDiffer { peer, theirs: theirs.limits, ours: self.config.replicated });
+            self.stop(StopReason::LimitsDiffer {
+                peer,
+                theirs: theirs.limits,
+                ours: self.config.replicated,
+            });
             return Err(Ignored::Malformed);
         }
         Ok(())
@@ -153,7 +157,9 @@ impl Replica {
         let members = self.config.members.iter().zip(incarnations);
         self.membership = Some(Membership {
             epoch: EpochNumber(0),
-            members: members.map(|(id, incarnation)| Member { id: *id, incarnation: *incarnation }).collect(),
+            members: members
+                .map(|(id, incarnation)| Member { id: *id, incarnation: *incarnation })
+                .collect(),
             // The limits may have been copied from another group's membership.
             limits: crate::ReplicatedLimits { extras: Extras::NONE, ..self.config.replicated },
             ..Membership::default()

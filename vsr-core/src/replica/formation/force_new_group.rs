@@ -119,8 +119,11 @@ impl Remains {
         let mut are_limits_in_doubt = false;
         if record.is_removed() {
             let in_snapshot = snapshot.as_ref().and_then(|it| it.membership());
-            let logged =
-                entries.iter().filter_map(Entry::decides).chain(in_snapshot).max_by_key(|it| it.epoch);
+            let logged = entries
+                .iter()
+                .filter_map(Entry::decides)
+                .chain(in_snapshot)
+                .max_by_key(|it| it.epoch);
             // Release 34a88bf announced a force with the default limits, whatever those of the group were.
             are_limits_in_doubt = logged.is_none()
                 && membership.since.0 == 0
@@ -138,7 +141,8 @@ impl Remains {
             None if entries.is_empty() => (Sessions::new(membership.limits), membership.clone()),
             None => (Sessions::new(membership.limits), Membership::default()),
         };
-        let entries: Vec<Entry> = entries.into_iter().filter(|entry| entry.first() > base.op).collect();
+        let entries: Vec<Entry> =
+            entries.into_iter().filter(|entry| entry.first() > base.op).collect();
         let remains = Self {
             record,
             membership,
@@ -231,7 +235,8 @@ impl Remains {
     pub fn next_run(&mut self) -> Option<(Entry, Range<usize>)> {
         loop {
             let (entry, from) = self.rest.take().or_else(|| Some((self.entries.next()?, 0)))?;
-            let Some(begin) = (from..entry.len()).find(|index| self.executes(&entry, *index)) else {
+            let Some(begin) = (from..entry.len()).find(|index| self.executes(&entry, *index))
+            else {
                 continue;
             };
             let other = (begin + 1..entry.len()).find(|index| !self.executes(&entry, *index));
@@ -257,7 +262,8 @@ impl Remains {
                 false
             }
             Origin::Request { session, request, acked_below, checksum } => {
-                let begun = self.sessions.begin(session, request, acked_below, checksum, entry.op(index));
+                let begun =
+                    self.sessions.begin(session, request, acked_below, checksum, entry.op(index));
                 self.has_missed_session |= matches!(begun, Begin::NoSession);
                 matches!(begun, Begin::Execute)
             }
@@ -290,7 +296,8 @@ impl Remains {
                 History::new(identities.next())
             },
         ));
-        let mut epoch = EpochNumber(former.epoch.0 + if is_successor { EPOCHS_LEFT_OUT } else { 1 });
+        let mut epoch =
+            EpochNumber(former.epoch.0 + if is_successor { EPOCHS_LEFT_OUT } else { 1 });
         let mut since = OpNumber(end.op.0 + OPS_LEFT_OUT);
         if config.mutated(Mutation::ForceSameLife) {
             incarnation = self.record.incarnation;

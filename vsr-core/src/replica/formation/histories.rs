@@ -73,7 +73,9 @@ impl Replica {
     pub(crate) fn relation_to(&self, theirs: &Membership, sender: Member) -> Relation {
         // Until its group is formed, a replica has no history and no data to protect.
         let is_formed = self.durability.wanted_formation() == Formation::Formed;
-        let Some(ours) = self.membership.as_ref().filter(|_| is_formed) else { return Relation::Same };
+        let Some(ours) = self.membership.as_ref().filter(|_| is_formed) else {
+            return Relation::Same;
+        };
         match (ours.history(), theirs.history()) {
             _ if self.switched_off(RuleSwitch::OrderHistoriesByEpoch) => Relation::Same,
             (Some(own), Some(other)) if own.id() == other.id() => Relation::Same,
@@ -86,8 +88,14 @@ impl Replica {
 
     /// Founded groups, and those of earlier releases, have no history id. Incarnations are random, so one
     /// common member proves a common history.
-    fn relation_without_ids(&self, ours: &Membership, theirs: &Membership, sender: Member) -> Relation {
-        let is_known = |it: Member| ours.lists(it) || self.newest().is_some_and(|newest| newest.lists(it));
+    fn relation_without_ids(
+        &self,
+        ours: &Membership,
+        theirs: &Membership,
+        sender: Member,
+    ) -> Relation {
+        let is_known =
+            |it: Member| ours.lists(it) || self.newest().is_some_and(|newest| newest.lists(it));
         // An older membership has no effect here, whatever its origin.
         if theirs.epoch < ours.epoch || theirs.everybody().chain([sender]).any(is_known) {
             return Relation::Same;
@@ -154,7 +162,8 @@ impl Replica {
     /// Returns whether it is time to report this replica.
     fn note_foreign_replica(&mut self, id: ReplicaId, is_rival: bool) -> bool {
         let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
-        let known = self.foreign_replicas.iter().position(|it| (it.id, it.is_rival) == (id, is_rival));
+        let known =
+            self.foreign_replicas.iter().position(|it| (it.id, it.is_rival) == (id, is_rival));
         let before = known.map(|place| self.foreign_replicas.remove(place).reported);
         let reported = before.filter(|at| now < at.after(silence));
         if self.foreign_replicas.len() == REMEMBERED_MAX {
@@ -195,7 +204,8 @@ impl Replica {
     /// back.
     pub(crate) fn has_forked_from(&self, newer: &Membership) -> bool {
         let missed_the_end = self.is_sole_voter() && !self.epoch_is_closing();
-        (missed_the_end || self.commit > newer.since) && !self.switched_off(RuleSwitch::ServeFromFork)
+        (missed_the_end || self.commit > newer.since)
+            && !self.switched_off(RuleSwitch::ServeFromFork)
     }
 
     /// Stops permanently and keeps the log. The record lists this replica although it is not formed, which

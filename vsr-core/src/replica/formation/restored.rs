@@ -19,7 +19,9 @@ use alloc::vec::Vec;
 /// Checks that the storage belongs to this replica and has the configured members (rule P12). The stored
 /// replicated limits override the configured ones (rule P10).
 pub(crate) fn check_record(config: &mut Config, record: Record) -> Result<Record, StartError> {
-    if (record.cluster, record.group, record.replica) != (config.cluster, config.group, config.replica) {
+    if (record.cluster, record.group, record.replica)
+        != (config.cluster, config.group, config.replica)
+    {
         return Err(StartError::OtherReplica {
             found_cluster: record.cluster,
             found_group: record.group,
@@ -71,7 +73,8 @@ pub(crate) fn restore_replicated(
 ) -> Result<Replicated, StartError> {
     let broken = |what| StartError::Broken { at: snapshot.op(), what };
     let replicated = snapshot.replicated().ok_or(broken("the snapshot cannot be read"))?;
-    let fits = |now: &Membership| replicated.membership.epoch < now.epoch || replicated.membership == *now;
+    let fits =
+        |now: &Membership| replicated.membership.epoch < now.epoch || replicated.membership == *now;
     if !membership.is_some_and(fits) {
         return Err(broken("the snapshot belongs to another membership"));
     }
@@ -101,7 +104,10 @@ pub(crate) fn restore_log(snapshot: Point, entries: Vec<Entry>) -> Result<Log, S
     }
     match log.hash_at(snapshot.op) {
         Some(hash) if hash == snapshot.hash => Ok(log),
-        _ => Err(StartError::Broken { at: snapshot.op, what: "the log does not connect to the snapshot" }),
+        _ => Err(StartError::Broken {
+            at: snapshot.op,
+            what: "the log does not connect to the snapshot",
+        }),
     }
 }
 
@@ -114,20 +120,23 @@ mod tests {
     #[test]
     fn a_snapshot_of_the_storage_must_be_readable_and_of_the_same_membership() {
         let limits = ReplicatedLimits::default();
-        let membership = |epoch| Membership { epoch: EpochNumber(epoch), limits, ..Membership::default() };
+        let membership =
+            |epoch| Membership { epoch: EpochNumber(epoch), limits, ..Membership::default() };
         let at = Point { op: OpNumber(3), hash: Hash(1), timestamp: 1 };
         let snapshot = |protocol| Snapshot::new(at, protocol, Bytes::new().into());
         let replicated =
             Replicated { membership: membership(1), sessions: Sessions::new(limits), replies: 4 };
         let good = snapshot(replicated.encode());
         for epoch in [1, 2] {
-            let restored = restore_replicated(&good, Some(&membership(epoch))).expect("it is this group's");
+            let restored =
+                restore_replicated(&good, Some(&membership(epoch))).expect("it is this group's");
             assert_eq!((restored.sessions, restored.replies), (Sessions::new(limits), 4));
         }
         let broken = |what| Err(StartError::Broken { at: OpNumber(3), what });
         let other = restore_replicated(&good, Some(&membership(0)));
         assert_eq!(other, broken("the snapshot belongs to another membership"));
-        let unreadable = restore_replicated(&snapshot(Bytes::from_static(b"?")), Some(&membership(1)));
+        let unreadable =
+            restore_replicated(&snapshot(Bytes::from_static(b"?")), Some(&membership(1)));
         assert_eq!(unreadable, broken("the snapshot cannot be read"));
     }
 }

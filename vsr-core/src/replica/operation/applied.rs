@@ -28,7 +28,11 @@ impl Replica {
     /// # Panics
     /// Panics if `first` is not the next operation that needs a reply, or if there are more replies than the
     /// effect has operations left.
-    pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
+    pub fn applied_all<'a>(
+        &mut self,
+        first: OpNumber,
+        replies: impl IntoIterator<Item = &'a [u8]>,
+    ) {
         let mut ops = first.0..first.0 + self.commits.owed_from(first).range.len() as u64;
         for reply in replies {
             let op = ops.next().expect("there is a reply for each operation, and no other");
@@ -50,7 +54,8 @@ impl Replica {
             && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
         {
             let bytes_max = self.config.digested_reply_bytes;
-            self.digests.roll_all(first, unpacked(replies, ends).map(|reply| digested(reply, bytes_max)));
+            self.digests
+                .roll_all(first, unpacked(replies, ends).map(|reply| digested(reply, bytes_max)));
             self.commits.note_replies(ends.len());
         } else {
             self.applied_all(first, unpacked(replies, ends));

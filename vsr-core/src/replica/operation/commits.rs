@@ -165,8 +165,11 @@ impl Replica {
         let last = self.pause.stop_at.map_or(self.commit, |op| op.min(self.commit));
         while self.commits.emitted < last && room > 0 && !frozen {
             let next = self.commits.emitted.next();
-            let entry =
-                self.log.entry_with(next).expect("what is committed and not applied is in the log").clone();
+            let entry = self
+                .log
+                .entry_with(next)
+                .expect("what is committed and not applied is in the log")
+                .clone();
             self.commit_entry(&entry);
             room = room.saturating_sub(entry.len() as u64);
             self.commits.emitted = entry.last();
@@ -194,7 +197,9 @@ impl Replica {
                 let until = done + ((count - done - 1) as u64).min(digest_at - next.0) as usize;
                 self.sessions.begin_consecutive(entry.run(), done..until + 1, next)
             };
-            if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), entry.origin(done)) {
+            if consecutive == 0
+                && !self.commit_operation(next, entry.timestamp(done), entry.origin(done))
+            {
                 self.emit_run(entry, begin..done);
                 begin = done + 1;
             }
@@ -225,7 +230,10 @@ impl Replica {
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
                     let had_requests = op > OpNumber(1) && !self.logs_results_at(op);
                     self.activate_version(op, &next);
-                    if had_requests && next.logs_results() && !self.switched_off(RuleSwitch::KeepRequests) {
+                    if had_requests
+                        && next.logs_results()
+                        && !self.switched_off(RuleSwitch::KeepRequests)
+                    {
                         self.want_snapshot(op);
                     }
                 }
@@ -283,7 +291,8 @@ impl Replica {
     fn take_snapshot_if_due(&mut self, entry: &Entry) -> bool {
         let limits = &self.config.limits;
         let ops = entry.last().0 - self.commits.last_due.0;
-        if ops < limits.snapshot_interval_ops && self.commits.bytes_since_due < limits.snapshot_interval_bytes
+        if ops < limits.snapshot_interval_ops
+            && self.commits.bytes_since_due < limits.snapshot_interval_bytes
         {
             return false;
         }
@@ -351,7 +360,8 @@ impl Replica {
     pub(crate) fn take_snapshot_again(&mut self) {
         self.timers.snapshot_at = None;
         if !self.may_take_snapshot(self.commits.emitted) || self.pause.is_active {
-            self.timers.snapshot_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
+            self.timers.snapshot_at =
+                Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
         let latest = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
@@ -374,7 +384,8 @@ impl Replica {
     /// last.
     pub fn request_snapshot(&mut self) {
         let latest = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
-        if self.commits.emitted > latest && !self.snapshot_in_progress() && !self.snapshot_is_owed() {
+        if self.commits.emitted > latest && !self.snapshot_in_progress() && !self.snapshot_is_owed()
+        {
             self.timers.snapshot_at = Some(self.now.monotonic);
         }
     }
@@ -403,7 +414,8 @@ impl Replica {
     /// Estimates the size of a snapshot: that of the last one, and of the operations since.
     #[must_use]
     pub fn snapshot_bytes(&self) -> u64 {
-        self.snapshot.as_ref().map_or(0, |it| it.header().bytes()) + self.commits.bytes_since_snapshot
+        self.snapshot.as_ref().map_or(0, |it| it.header().bytes())
+            + self.commits.bytes_since_snapshot
     }
 
     fn want_snapshot(&mut self, op: OpNumber) {
@@ -433,14 +445,17 @@ impl Replica {
 
     /// Captures the session table, once all replies of the turn that froze the state have arrived.
     pub(crate) fn capture_sessions(&mut self) {
-        let Some(Writing { at, protocol: Protocol::Awaited }) = self.commits.writing else { return };
+        let Some(Writing { at, protocol: Protocol::Awaited }) = self.commits.writing else {
+            return;
+        };
         let Some(membership) = self.membership.clone() else { return };
         let sessions = if self.mutated(Mutation::SnapshotWithoutSessions) {
             Sessions::new(self.config.replicated)
         } else {
             self.sessions.share()
         };
-        let replies = if self.mutated(Mutation::DigestNotInSnapshot) { 0 } else { self.digests.rolling() };
+        let replies =
+            if self.mutated(Mutation::DigestNotInSnapshot) { 0 } else { self.digests.rolling() };
         let part = ProtocolPart::new(at, Replicated { membership, sessions, replies });
         self.commits.writing = Some(Writing { at, protocol: Protocol::Here(Box::new(part)) });
         if self.mutated(Mutation::TrimBeforeDurable) {
@@ -504,14 +519,15 @@ impl Replica {
     }
 
     pub(crate) fn on_snapshot_taken(&mut self, op: OpNumber, state: Result<State, BlobError>) {
-        let is_meant = |it: &mut Writing| it.at.op == op && !matches!(it.protocol, Protocol::Awaited);
+        let is_meant =
+            |it: &mut Writing| it.at.op == op && !matches!(it.protocol, Protocol::Awaited);
         let Some(Writing { protocol, .. }) = self.commits.writing.take_if(is_meant) else { return };
         let snapshot = state.and_then(|state| match protocol {
             Protocol::Here(part) => Ok(Arc::new(part.with(state))),
             Protocol::Done(snapshot) if *snapshot.state() == state => Ok(snapshot),
-            Protocol::Awaited | Protocol::Lent | Protocol::Done(_) => {
-                Err(BlobError::new("the host did not pass the assembled snapshot to `snapshot_written`"))
-            }
+            Protocol::Awaited | Protocol::Lent | Protocol::Done(_) => Err(BlobError::new(
+                "the host did not pass the assembled snapshot to `snapshot_written`",
+            )),
         });
         match snapshot {
             Ok(snapshot) => {
@@ -603,13 +619,17 @@ mod tests {
         let mut replica = started.expect("a valid configuration");
         assert!(settle(&mut replica, &mut effects).is_none());
         ask(&mut replica, Origin::Register { client: ClientId(1) }, Bytes::new(), &mut effects);
-        assert!(settle(&mut replica, &mut effects).is_none(), "the machine never sees a registration");
+        assert!(
+            settle(&mut replica, &mut effects).is_none(),
+            "the machine never sees a registration"
+        );
         let session = SessionId { slot: 0, number: OpNumber(1) };
         for number in 1..=3 {
             let operation = Bytes::from(vec![number as u8]);
             let request = RequestNumber(number);
             let checksum = checksum(&operation);
-            let origin = Origin::Request { session, request, acked_below: RequestNumber(1), checksum };
+            let origin =
+                Origin::Request { session, request, acked_below: RequestNumber(1), checksum };
             ask(&mut replica, origin, operation, &mut effects);
         }
         let entry = settle(&mut replica, &mut effects).expect("three operations");

@@ -117,8 +117,13 @@ impl Digests {
     }
 
     /// Calls `roll` for consecutive operations, starting at `first`.
-    pub(crate) fn roll_all<'a>(&mut self, first: OpNumber, replies: impl Iterator<Item = &'a [u8]>) {
-        self.rolling = replies.zip(first.0..).fold(self.rolling, |it, (reply, op)| rolled(it, op, reply));
+    pub(crate) fn roll_all<'a>(
+        &mut self,
+        first: OpNumber,
+        replies: impl Iterator<Item = &'a [u8]>,
+    ) {
+        self.rolling =
+            replies.zip(first.0..).fold(self.rolling, |it, (reply, op)| rolled(it, op, reply));
     }
 
     pub(crate) fn expect(&mut self, op: OpNumber) {
@@ -139,7 +144,11 @@ impl Digests {
     }
 
     fn keep(&mut self, op: OpNumber, digest: Option<Digest>) {
-        assert_eq!(self.due.pop_front(), Some(op), "digests are handed in once, in the order of the effects");
+        assert_eq!(
+            self.due.pop_front(),
+            Some(op),
+            "digests are handed in once, in the order of the effects"
+        );
         let Some(digest) = digest else { return };
         if self.own.len() == KEPT_MAX {
             self.own.pop_front();
@@ -151,10 +160,15 @@ impl Digests {
     /// Returns the size of the largest set of voters that agree on a digest other than `own`, and all
     /// replicas that differ from `own`.
     fn others_at(&self, own: &Digest, voters: usize) -> (usize, Vec<usize>) {
-        let differing = self.peers.iter().enumerate().filter(|(_, peer)| peer.agrees(own) == Some(false));
-        let (differ, said): (Vec<_>, Vec<_>) = differing.map(|(index, peer)| (index, peer.at(own))).unzip();
+        let differing =
+            self.peers.iter().enumerate().filter(|(_, peer)| peer.agrees(own) == Some(false));
+        let (differ, said): (Vec<_>, Vec<_>) =
+            differing.map(|(index, peer)| (index, peer.at(own))).unzip();
         let together = |digest: &Digest| {
-            differ.iter().filter(|it| **it < voters && self.peers[**it].agrees(digest) == Some(true)).count()
+            differ
+                .iter()
+                .filter(|it| **it < voters && self.peers[**it].agrees(digest) == Some(true))
+                .count()
         };
         (said.into_iter().flatten().map(together).max().unwrap_or(0), differ)
     }
@@ -188,8 +202,14 @@ impl Replica {
     ///
     /// # Panics
     /// Panics if `op` is not the next op-number that needs a digest.
-    pub fn digested_with_replies(&mut self, op: OpNumber, state: Option<u128>, replies: Option<ReplyDigest>) {
-        let digest = |ReplyDigest(replies)| Digest { op: OpNumber(op.0 | OF_INTERVAL), replies, state };
+    pub fn digested_with_replies(
+        &mut self,
+        op: OpNumber,
+        state: Option<u128>,
+        replies: Option<ReplyDigest>,
+    ) {
+        let digest =
+            |ReplyDigest(replies)| Digest { op: OpNumber(op.0 | OF_INTERVAL), replies, state };
         self.digests.keep(op, replies.map(digest));
     }
 
@@ -201,7 +221,9 @@ impl Replica {
     }
 
     fn may_send_digests(&self) -> bool {
-        self.durability.view() >= self.view && self.is_member() && !self.mutated(Mutation::KeepDigestsSecret)
+        self.durability.view() >= self.view
+            && self.is_member()
+            && !self.mutated(Mutation::KeepDigestsSecret)
     }
 
     fn digests_message(&self) -> Body {
@@ -222,7 +244,8 @@ impl Replica {
         if told.len() > KEPT_MAX || !told.windows(2).all(|pair| pair[0].op < pair[1].op) {
             return Err(Ignored::Malformed);
         }
-        let answers = self.may_send_digests() && !self.switched_off(RuleSwitch::TellDigestsOnlyAtFirst);
+        let answers =
+            self.may_send_digests() && !self.switched_off(RuleSwitch::TellDigestsOnlyAtFirst);
         let (now, Digests { own, peers, sends_left, .. }) = (self.now.monotonic, &mut self.digests);
         let peer = &mut peers[from];
         peer.told = told;
@@ -254,7 +277,8 @@ impl Replica {
         let mut first = vec![None; peers.len()];
         let mut outvoted = None;
         let Digests { own, peers, .. } = &self.digests;
-        let in_doubt = |digest: &&Digest| peers.iter().any(|peer| peer.agrees(digest) == Some(false));
+        let in_doubt =
+            |digest: &&Digest| peers.iter().any(|peer| peer.agrees(digest) == Some(false));
         for digest in own.iter().filter(in_doubt) {
             let (together, differ) = self.digests.others_at(digest, self.roles.voters);
             for peer in differ {
@@ -265,7 +289,8 @@ impl Replica {
             }
         }
         if let Some(until) = outvoted {
-            let after = self.digests.peers.iter().map(|peer| peer.agreed).filter(|agreed| *agreed < until);
+            let after =
+                self.digests.peers.iter().map(|peer| peer.agreed).filter(|agreed| *agreed < until);
             let after = after.max().unwrap_or_default();
             return self.stop(StopReason::NotDeterministic { after, until });
         }

@@ -102,7 +102,8 @@ impl Replica {
         let (left, skipped, may_evict) = self.plan_work(&run, done);
         let timestamp = self.replicated_now();
         self.compare_clocks(timestamp);
-        let (since, keeps) = (self.now.monotonic, self.switched_off(RuleSwitch::KeepUnloggedResults));
+        let (since, keeps) =
+            (self.now.monotonic, self.switched_off(RuleSwitch::KeepUnloggedResults));
         let execution = self.execution()?;
         execution.taken = Some((run.clone(), done));
         execution.lent = Some(Lent { since, may_evict });
@@ -143,7 +144,9 @@ impl Replica {
                     skipped.push(end);
                 }
                 _ if may_evict => break,
-                Origin::Request { session, .. } if self.sessions.last(session).is_none() => skipped.push(end),
+                Origin::Request { session, .. } if self.sessions.last(session).is_none() => {
+                    skipped.push(end)
+                }
                 _ => {}
             }
             end += 1;
@@ -163,12 +166,14 @@ impl Replica {
         let Work { run, left, timestamp, bytes, items, .. } = work;
         let Some(last) = items.len().checked_sub(1) else { return };
         self.time.follow(timestamp.saturating_add(last as u64), lent.since);
-        if lent.may_evict && items.iter().any(|(_, index)| index.is_some_and(|it| is_registration(&run, it)))
+        if lent.may_evict
+            && items.iter().any(|(_, index)| index.is_some_and(|it| is_registration(&run, it)))
         {
             execution.barrier = OpNumber(log_end.0 + items.len() as u64);
         }
         if primary.forwarded_through > log_end {
-            primary.forwarded_through.0 += items.iter().filter(|(_, index)| index.is_none()).count() as u64;
+            primary.forwarded_through.0 +=
+                items.iter().filter(|(_, index)| index.is_none()).count() as u64;
         }
         let (mut rest, mut body) = (&items[..], &bytes[..]);
         while !rest.is_empty() {
@@ -199,7 +204,8 @@ impl Replica {
     /// Proposes the waiting results, as far as the pipeline, the log and the storage have capacity.
     pub(crate) fn propose_results(&mut self) {
         while self.next_results_fit() && !self.has_no_room() {
-            let Some((run, timestamp)) = self.execution().and_then(|it| it.results.pop_front()) else {
+            let Some((run, timestamp)) = self.execution().and_then(|it| it.results.pop_front())
+            else {
                 return;
             };
             self.propose_run_at(run, timestamp);
@@ -222,7 +228,11 @@ fn is_registration(run: &Run, index: usize) -> bool {
 }
 
 /// Returns the number and total size of the first results that fit in one entry.
-fn next_entry(items: &[(usize, Option<usize>)], ops_max: usize, bytes_max: usize) -> (usize, usize) {
+fn next_entry(
+    items: &[(usize, Option<usize>)],
+    ops_max: usize,
+    bytes_max: usize,
+) -> (usize, usize) {
     let (mut count, mut bytes) = (0, 0);
     for (length, _) in items.iter().take(ops_max) {
         if count > 0 && bytes + length > bytes_max {

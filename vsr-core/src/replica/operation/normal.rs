@@ -140,7 +140,8 @@ impl Primary {
         let acked = |index: usize| if index == me { own } else { voters[index].acked };
         let mut highest = known;
         for op in (0..voters.len()).map(acked) {
-            if op > highest && (0..voters.len()).filter(|index| acked(*index) >= op).nth(quorum - 1).is_some()
+            if op > highest
+                && (0..voters.len()).filter(|index| acked(*index) >= op).nth(quorum - 1).is_some()
             {
                 highest = op;
             }
@@ -213,7 +214,8 @@ impl Replica {
             return;
         }
         let (own, quorum, me) = (self.own_acknowledgement(), self.commit_quorum(), self.roles.me);
-        let voters = if self.mutated(Mutation::LearnersCount) { self.places() } else { self.roles.voters };
+        let voters =
+            if self.mutated(Mutation::LearnersCount) { self.places() } else { self.roles.voters };
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.progress[me].acked = own;
         if self.gossip.awaits_quorum() {
@@ -234,7 +236,8 @@ impl Replica {
         let op = OpNumber(op.0 - u64::from(inside));
         if op > self.commit {
             self.observe_step(Event::QuorumReached { op });
-            let committed = self.log.entries_after(self.commit).take_while(|entry| entry.last() <= op);
+            let committed =
+                self.log.entries_after(self.commit).take_while(|entry| entry.last() <= op);
             let bytes: usize = committed.map(Entry::bytes).sum();
             self.set_commit(op);
             if let Mode::Primary(primary) = &mut self.mode {
@@ -411,7 +414,8 @@ impl Replica {
             return;
         }
         let (view, op) = (self.view, if eager { self.log.op() } else { self.durability.op() });
-        let durable = (eager || self.durability.log_view() == Some(view)) && self.durability.view() == view;
+        let durable =
+            (eager || self.durability.log_view() == Some(view)) && self.durability.view() == view;
         // The hash can be missing if a snapshot that is still being written has replaced the durable log.
         if durable && let Some(hash) = self.log.hash_at(op) {
             backup.ack_due = false;
@@ -453,15 +457,20 @@ impl Replica {
         let now = self.now.monotonic;
         // A backup with another log in this view cannot help to commit anything, and must not keep this
         // primary from abdicating (rule R17).
-        let follows =
-            found == Some(hash) || op < self.log.base() || self.switched_off(RuleSwitch::OtherLogIsAlive);
+        let follows = found == Some(hash)
+            || op < self.log.base()
+            || self.switched_off(RuleSwitch::OtherLogIsAlive);
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
         if follows {
             primary.progress[from].hear(now);
         }
         if found != Some(hash) && !(any_log && op <= self.log.op()) {
             // An acknowledgement of what was trimmed since is late, not wrong.
-            return if op < self.log.base() { Err(Ignored::NothingNew) } else { Err(Ignored::UnknownOp) };
+            return if op < self.log.base() {
+                Err(Ignored::NothingNew)
+            } else {
+                Err(Ignored::UnknownOp)
+            };
         }
         let fresh = op > primary.progress[from].acked;
         if fresh {

@@ -61,7 +61,8 @@ impl Replica {
 
     /// Takes as many queued requests as the entry, the pipeline, the log and the storage have capacity for.
     pub(crate) fn build_run(&mut self) -> Option<Run> {
-        let wanted = matches!(&self.mode, Mode::Primary(it) if it.may_propose() && it.queue.has_admitted());
+        let wanted =
+            matches!(&self.mode, Mode::Primary(it) if it.may_propose() && it.queue.has_admitted());
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
@@ -103,10 +104,12 @@ impl Replica {
         let (mut ops, mut bytes) = (0, 0);
         for next in primary.queue.ready() {
             let with_next = bytes + next.bytes;
-            let entry_full = ops >= limits.entry_ops_max || (ops > 0 && with_next > limits.entry_bytes_max);
+            let entry_full =
+                ops >= limits.entry_ops_max || (ops > 0 && with_next > limits.entry_bytes_max);
             let pipeline_ops = uncommitted + ops as u64;
             let pipeline_full = pipeline_ops >= limits.pipeline_ops_max
-                || (pipeline_ops > 0 && primary.pipeline_bytes + with_next > limits.pipeline_bytes_max);
+                || (pipeline_ops > 0
+                    && primary.pipeline_bytes + with_next > limits.pipeline_bytes_max);
             if entry_full || pipeline_full && !no_bounds {
                 break;
             }

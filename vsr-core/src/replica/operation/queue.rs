@@ -65,7 +65,11 @@ struct Waiting {
     bytes: usize,
 }
 
-pub(crate) fn is_in_window(request: RequestNumber, acked_below: RequestNumber, window: u64) -> bool {
+pub(crate) fn is_in_window(
+    request: RequestNumber,
+    acked_below: RequestNumber,
+    window: u64,
+) -> bool {
     acked_below <= request && request.0 - acked_below.0 < window
 }
 
@@ -139,7 +143,8 @@ impl RequestQueue {
         if self.admitted.len() <= slot {
             self.admitted.resize(slot + 1, None);
         }
-        let known = self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
+        let known =
+            self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
         self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
     }
 
@@ -161,7 +166,12 @@ impl RequestQueue {
         self.unpack();
         let Request { origin, operation, trace } = request;
         self.operations.extend_from_slice(operation);
-        self.ready.push_back(Ready { origin: *origin, bytes: operation.len(), trace: trace.clone(), from });
+        self.ready.push_back(Ready {
+            origin: *origin,
+            bytes: operation.len(),
+            trace: trace.clone(),
+            from,
+        });
     }
 
     pub(crate) fn hold(&mut self, session: SessionId, request: RequestNumber, held: HeldRequest) {
@@ -206,13 +216,17 @@ impl RequestQueue {
             waiting.add(operation.len());
             highest = request;
         }
-        let (admitted, bytes) = (&requests[..waiting.ops - before.ops], waiting.bytes - before.bytes);
+        let (admitted, bytes) =
+            (&requests[..waiting.ops - before.ops], waiting.bytes - before.bytes);
         if admitted.is_empty() {
             return 0;
         }
         self.waiting[me] = waiting;
         self.note_admitted(session, highest);
-        if !self.has_admitted() && admitted.len() <= limits.entry_ops_max && bytes <= limits.entry_bytes_max {
+        if !self.has_admitted()
+            && admitted.len() <= limits.entry_ops_max
+            && bytes <= limits.entry_bytes_max
+        {
             self.run = Some((Run::from_requests(admitted, bytes), me));
         } else {
             admitted.iter().for_each(|request| self.push_ready(request, me));
@@ -252,7 +266,10 @@ impl RequestQueue {
         } else {
             // Allow one extra operation, because the last one that a backup forwards may exceed its byte
             // limit.
-            (limits.forward_ops_max, limits.forward_bytes_max.saturating_add(limits.operation_bytes_max))
+            (
+                limits.forward_ops_max,
+                limits.forward_bytes_max.saturating_add(limits.operation_bytes_max),
+            )
         };
         waiting.has_room(bytes, ops_max, bytes_max)
     }
@@ -264,7 +281,8 @@ impl RequestQueue {
     /// Takes all admitted requests if they are a single run that `fits`. Otherwise moves them to
     /// [`ready`](Self::ready) and returns `None`.
     pub(crate) fn take_run(&mut self, fits: impl FnOnce(&Run) -> bool) -> Option<Run> {
-        let Some((run, from)) = self.run.take_if(|(run, _)| self.ready.is_empty() && fits(run)) else {
+        let Some((run, from)) = self.run.take_if(|(run, _)| self.ready.is_empty() && fits(run))
+        else {
             self.unpack();
             return None;
         };
@@ -280,7 +298,11 @@ impl RequestQueue {
 
     /// Removes the first `ops` requests, whose operations total `bytes`. Returns those operations and the
     /// metadata of each.
-    pub(crate) fn take(&mut self, ops: usize, bytes: usize) -> (Bytes, impl Iterator<Item = Ready>) {
+    pub(crate) fn take(
+        &mut self,
+        ops: usize,
+        bytes: usize,
+    ) -> (Bytes, impl Iterator<Item = Ready>) {
         let Self { ready, operations, waiting, .. } = self;
         let taken = ready.drain(..ops).inspect(|ready| {
             if !matches!(ready.origin, Origin::Tick) {
@@ -306,7 +328,11 @@ impl RequestQueue {
     }
 
     /// Drops requests that were held for too long, and returns those that came from replica `me`.
-    pub(crate) fn expire_held(&mut self, is_too_long: impl Fn(Time) -> bool, me: usize) -> Vec<Asked> {
+    pub(crate) fn expire_held(
+        &mut self,
+        is_too_long: impl Fn(Time) -> bool,
+        me: usize,
+    ) -> Vec<Asked> {
         let mut discarded = Vec::new();
         self.held.retain(|(session, request), held| {
             let keep = !is_too_long(held.since);
@@ -351,7 +377,10 @@ impl RequestQueue {
     /// Returns the origin of each queued request, and the replica that received it.
     pub(crate) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
-        let run = self.run.iter().flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
+        let run = self
+            .run
+            .iter()
+            .flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
         ready.chain(run).chain(self.held.values().map(|held| (held.request.origin, held.from)))
     }
 

@@ -91,8 +91,10 @@ impl Replica {
         if !self.appended.is_empty() {
             return 0;
         }
-        let (Some(&Request { origin: Origin::Request { session, .. }, .. }), Mode::Primary(primary)) =
-            (requests.first(), &mut self.mode)
+        let (
+            Some(&Request { origin: Origin::Request { session, .. }, .. }),
+            Mode::Primary(primary),
+        ) = (requests.first(), &mut self.mode)
         else {
             return 0;
         };
@@ -123,13 +125,20 @@ impl Replica {
                     self.refuse(of, refusal);
                 }
             }
-            Mode::Backup(_) if !self.leaving && self.is_member() => self.add_to_forward(of, request),
+            Mode::Backup(_) if !self.leaving && self.is_member() => {
+                self.add_to_forward(of, request)
+            }
             _ => self.refuse(of, Refusal::NoPrimary),
         }
     }
 
     /// Handles requests forwarded by a backup. They are never forwarded again (rule B9).
-    pub(crate) fn on_forwarded(&mut self, from: usize, view: ViewNumber, run: &Run) -> Result<(), Ignored> {
+    pub(crate) fn on_forwarded(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        run: &Run,
+    ) -> Result<(), Ignored> {
         if view < self.view {
             return Err(Ignored::OldView);
         }
@@ -175,7 +184,8 @@ impl Replica {
     fn known_answer(&self, origin: Origin) -> Option<Answer> {
         match origin {
             Origin::Register { client } => self.sessions.of_client(client).map(Answer::Registered),
-            Origin::Request { session, request, checksum, .. } => match self.sessions.last(session) {
+            Origin::Request { session, request, checksum, .. } => match self.sessions.last(session)
+            {
                 None if self.mutated(Mutation::EvictUnknownSessions) => Some(Answer::Evicted),
                 Some(_) if self.mutated(Mutation::ForgetSessions) => None,
                 // The common case: a new request.
@@ -218,7 +228,8 @@ impl Replica {
                 queue.admit(request, from);
             }
             (Admission::Held, Origin::Request { session, request: number, .. }) => {
-                let held = HeldRequest { request: request.clone(), from, since: self.now.monotonic };
+                let held =
+                    HeldRequest { request: request.clone(), from, since: self.now.monotonic };
                 queue.hold(session, number, held);
                 self.observe_step(Event::Held { of: Asked::Request(session, number) });
             }
@@ -237,7 +248,9 @@ impl Replica {
         };
         let again = self.mutated(Mutation::ForgetSessions);
         let (session, request, acked_below) = match asked.origin {
-            Origin::Request { session, request, acked_below, .. } => (session, request, acked_below),
+            Origin::Request { session, request, acked_below, .. } => {
+                (session, request, acked_below)
+            }
             Origin::Register { client } if queue.registering.contains(&client) && !again => {
                 return Ok(Admission::Nowhere);
             }
@@ -246,9 +259,12 @@ impl Replica {
             Origin::Tick | Origin::Change => return Ok(Admission::Nowhere),
         };
         let any_window = self.mutated(Mutation::ExceedWindow);
-        let window = if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
-        let last =
-            self.sessions.last(session).or_else(|| self.is_opening(session).then_some(RequestNumber(0)));
+        let window =
+            if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
+        let last = self
+            .sessions
+            .last(session)
+            .or_else(|| self.is_opening(session).then_some(RequestNumber(0)));
         // The session is not known here yet: the client tries again.
         let Some(last) = last else { return Err(Refusal::NoPrimary) };
         #[cfg(feature = "inject")]
@@ -258,7 +274,8 @@ impl Replica {
         }
         let highest = queue.highest(session, last);
         let too_early = request.0 > highest.0 + 1;
-        let under_way = request <= highest || too_early && queue.held.contains_key(&(session, request));
+        let under_way =
+            request <= highest || too_early && queue.held.contains_key(&(session, request));
         if under_way && !again {
             Ok(Admission::Nowhere)
         } else if !has_room() {

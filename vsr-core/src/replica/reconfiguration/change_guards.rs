@@ -52,8 +52,10 @@ impl Replica {
     pub(crate) fn presence(&self, place: usize) -> Presence {
         let Mode::Primary(primary) = &self.mode else { return Presence::Gone };
         let progress = &primary.progress[place];
-        let is_recent = |heard: Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
-        if place == self.roles.me || progress.heard.is_some_and(is_recent) && !progress.owes_answer {
+        let is_recent =
+            |heard: Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
+        if place == self.roles.me || progress.heard.is_some_and(is_recent) && !progress.owes_answer
+        {
             Presence::Here
         } else if !self.is_awaited(place) {
             Presence::Gone
@@ -96,7 +98,11 @@ impl Replica {
         if result.is_err() {
             self.wake_up();
         }
-        if result.is_err() && !ids.is_empty() { Err(ChangeError::Unconfirmed { ids }) } else { result }
+        if result.is_err() && !ids.is_empty() {
+            Err(ChangeError::Unconfirmed { ids })
+        } else {
+            result
+        }
     }
 
     /// A quorum of the next voters must be reachable and nearly up to date. A lagging new voter may only
@@ -104,7 +110,9 @@ impl Replica {
     fn check_quorum(&self, now: &Membership, next: &Membership) -> Result<(), ChangeError> {
         let place_of = |it: &Member| now.everybody().position(|known| known == *it);
         let ready = |it: &Member| {
-            place_of(it).filter(|place| self.presence(*place) == Presence::Here && self.has_caught_up(*place))
+            place_of(it).filter(|place| {
+                self.presence(*place) == Presence::Here && self.has_caught_up(*place)
+            })
         };
         // A new storage under the same id shows that the old one is gone.
         let has_heir = |it: &Member| next.members.iter().any(|new| new.id == it.id && new != it);
@@ -112,10 +120,14 @@ impl Replica {
             |it: &Member| place_of(it).is_some_and(|place| self.presence(place) == Presence::Gone);
         let is_gone = |it: &&Member| !next.members.contains(it) && (is_silent(it) || has_heir(it));
         let gone = now.members.iter().filter(is_gone).count();
-        let late: Vec<_> =
-            next.members.iter().filter(|it| !now.members.contains(it) && ready(it).is_none()).collect();
+        let late: Vec<_> = next
+            .members
+            .iter()
+            .filter(|it| !now.members.contains(it) && ready(it).is_none())
+            .collect();
         if late.len() > gone {
-            let ops = place_of(late[0]).and_then(|place| self.lack_of(place)).unwrap_or(self.log.op().0);
+            let ops =
+                place_of(late[0]).and_then(|place| self.lack_of(place)).unwrap_or(self.log.op().0);
             return Err(ChangeError::Behind { id: late[0].id, ops });
         }
         let here: Vec<usize> = next.members.iter().filter_map(ready).collect();
@@ -128,8 +140,9 @@ impl Replica {
 
     /// One of the next voters must reach a quorum of them. That is only in doubt if this primary leaves.
     fn check_links(&self, here: &[usize], needed: usize) -> Result<(), ChangeError> {
-        let can_lead =
-            |one: &usize| here.iter().filter(|other| self.are_linked(*one, **other)).count() >= needed;
+        let can_lead = |one: &usize| {
+            here.iter().filter(|other| self.are_linked(*one, **other)).count() >= needed
+        };
         if !self.config.probes_links
             || here.iter().any(can_lead)
             || self.switched_off(RuleSwitch::ChangeWithoutLinks)
@@ -137,7 +150,8 @@ impl Replica {
             return Ok(());
         }
         let unlinked = here.iter().find(|other| !self.are_linked(here[0], **other));
-        let other = *unlinked.expect("the first one does not reach a quorum, so it misses one of them");
+        let other =
+            *unlinked.expect("the first one does not reach a quorum, so it misses one of them");
         Err(ChangeError::MissingLink { from: self.id_of(here[0]), to: self.id_of(other) })
     }
 
@@ -153,7 +167,11 @@ impl Replica {
             return false;
         }
         let missing_bytes = || -> usize {
-            self.log.entries_after(acked).take_while(|it| it.last() <= self.commit).map(Entry::bytes).sum()
+            self.log
+                .entries_after(acked)
+                .take_while(|it| it.last() <= self.commit)
+                .map(Entry::bytes)
+                .sum()
         };
         acked >= self.log.base() && missing_bytes() <= limits.pipeline_bytes_max
             || self.switched_off(RuleSwitch::CountOpsOnly)

@@ -57,7 +57,9 @@ impl Replica {
         if self.epoch_is_closing() {
             return Err(ChangeError::UnderWay);
         }
-        let next = change.apply(&now, &self.outsiders()).and_then(|next| self.check_applicants(&now, next));
+        let next = change
+            .apply(&now, &self.outsiders())
+            .and_then(|next| self.check_applicants(&now, next));
         // A new group may log results from its first operation on, without a version.
         let begins_results = next.as_ref().is_ok_and(|next| self.begins_to_log_results(next));
         if next.as_ref() == Ok(&now) && !begins_results {
@@ -68,7 +70,10 @@ impl Replica {
         }
         if let Err(ChangeError::NotHeard { id }) = next {
             self.wake_up();
-            if self.others().any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here) {
+            if self
+                .others()
+                .any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here)
+            {
                 return Err(ChangeError::InItsSeat { id });
             }
             // The new replica may not know which members to ask.
@@ -127,14 +132,18 @@ impl Replica {
         let lack = |it: &crate::Member| {
             let place = now.everybody().position(|known| known == *it);
             let place = place.filter(|place| self.presence(*place) == Presence::Here);
-            (it.id != self.config.replica, place.and_then(|place| self.lack_of(place)).unwrap_or(u64::MAX))
+            (
+                it.id != self.config.replica,
+                place.and_then(|place| self.lack_of(place)).unwrap_or(u64::MAX),
+            )
         };
         let take_best = |voters: &mut Vec<crate::Member>| {
             let best = (0..voters.len()).min_by_key(|place| lack(&voters[*place]))?;
             Some(voters.remove(best))
         };
         let Some(leader) = take_best(&mut next.members) else { return };
-        let first = if leader.id == self.config.replica { None } else { take_best(&mut next.members) };
+        let first =
+            if leader.id == self.config.replica { None } else { take_best(&mut next.members) };
         next.members.splice(..0, first.into_iter().chain([leader]));
     }
 
@@ -180,7 +189,13 @@ impl Replica {
     pub(crate) fn version_message(&self, nonce: Nonce) -> Body {
         let time = self.time.testimony(self.now).filter(|_| self.config.probes_links);
         let after = time.map_or(u64::MAX, |time| HAS_TIME.saturating_add(time));
-        Body::GetState { view: self.view, after: OpNumber(after), hash: self.own_build(), nonce, held: None }
+        Body::GetState {
+            view: self.view,
+            after: OpNumber(after),
+            hash: self.own_build(),
+            nonce,
+            held: None,
+        }
     }
 }
 

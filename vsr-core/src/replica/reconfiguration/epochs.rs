@@ -113,7 +113,8 @@ impl Replica {
     /// Enters the next epoch after committing the boundary, before any message reveals that commit (rule R2).
     pub(crate) fn enter_next_epoch(&mut self) {
         self.ends_epoch = false;
-        let boundary = self.log.newest().find(|entry| entry.is_boundary() && entry.last() <= self.commit);
+        let boundary =
+            self.log.newest().find(|entry| entry.is_boundary() && entry.last() <= self.commit);
         let next = boundary.filter(|it| it.last() > self.since()).and_then(Entry::decides);
         let Some(next) = next else { return };
         let view = if self.mutated(Mutation::KeepView) { self.view.in_epoch() } else { 0 };
@@ -131,7 +132,8 @@ impl Replica {
         let reason = if version > known {
             Some(StopReason::OldBuild { version, known })
         } else {
-            (next.logs_results() && !self.config.can_log_results).then_some(StopReason::CannotLogResults)
+            (next.logs_results() && !self.config.can_log_results)
+                .then_some(StopReason::CannotLogResults)
         };
         let reason = reason.filter(|_| next.lists(own) && !self.mutated(Mutation::RunAnyVersion));
         reason.map(|reason| self.stop(reason)).is_some()
@@ -162,7 +164,8 @@ impl Replica {
         self.transfer = None;
         // A lease granted in the previous epoch ends here, because only its holder or a later view can commit
         // the boundary (rule R9).
-        self.timers.bound_until = if self.mutated(Mutation::KeepLease) { bound_until } else { Time(0) };
+        self.timers.bound_until =
+            if self.mutated(Mutation::KeepLease) { bound_until } else { Time(0) };
         self.timers.attempts = 0;
         if self.durability.wanted_formation() < Formation::Formed {
             self.durability.set_formation(Formation::Formed);
@@ -206,19 +209,23 @@ impl Replica {
     fn first_primary_was_left(&self, next: &Membership) -> bool {
         let follows = next.epoch.0 == self.epoch().0 + 1 && self.membership.is_some();
         let proposed_in = self.log.entry_with(next.since).map(Entry::view);
-        let left = proposed_in.filter(|view| follows && *view < self.view && view.epoch() == self.epoch());
+        let left =
+            proposed_in.filter(|view| follows && *view < self.view && view.epoch() == self.epoch());
         let any = self.mutated(Mutation::VoteAtAnyInherited);
-        let is_first = |view| next.members.first().map(|it| it.id) == Some(self.id_of(self.primary_of(view)));
+        let is_first =
+            |view| next.members.first().map(|it| it.id) == Some(self.id_of(self.primary_of(view)));
         let votes = next.members.iter().any(|it| it.id == self.config.replica);
-        votes && left.is_some_and(|view| any || is_first(view)) && !self.mutated(Mutation::WaitForGivenUp)
+        votes
+            && left.is_some_and(|view| any || is_first(view))
+            && !self.mutated(Mutation::WaitForGivenUp)
     }
 
     /// Adopts the new membership. Member indices shift, so all state that is kept by index is reset.
     fn follow_members(&mut self, next: Membership) {
         let before = self.membership.as_ref().filter(|it| it.epoch.0 + 1 == next.epoch.0);
         let is_gone = |id: &ReplicaId| next.everybody().all(|it| it.id != *id);
-        self.gossip.former =
-            before.map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
+        self.gossip.former = before
+            .map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
         self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
         if self.replicas() > 1 {
             self.gossip.expected.clear();
@@ -236,7 +243,8 @@ impl Replica {
     pub(crate) fn note_entered(&mut self) {
         let (since, quorum) = (self.since(), self.quorum());
         let Mode::Primary(primary) = &self.mode else { return };
-        let entered = primary.progress[..self.roles.voters].iter().filter(|it| it.acked >= since).count();
+        let entered =
+            primary.progress[..self.roles.voters].iter().filter(|it| it.acked >= since).count();
         if entered >= quorum && self.gossip.forms() {
             self.observe(Event::EpochFormed { epoch: self.epoch() });
             self.gossip_to_all();

@@ -153,8 +153,11 @@ impl Replica {
     /// Returns all other replicas that this one knows of.
     fn known_replicas(&self) -> Vec<ReplicaId> {
         let newer = self.gossip.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
-        let all =
-            self.config.members[..self.roles.members].iter().chain(&self.gossip.former).copied().chain(newer);
+        let all = self.config.members[..self.roles.members]
+            .iter()
+            .chain(&self.gossip.former)
+            .copied()
+            .chain(newer);
         let mut known: Vec<ReplicaId> = all.filter(|id| *id != self.config.replica).collect();
         known.sort_unstable();
         known.dedup();
@@ -187,7 +190,9 @@ impl Replica {
     /// Contacts the replicas outside the group that a new history must find. A group that an earlier release
     /// forced has only its places to go by.
     pub(crate) fn gossip_to_previous_members(&mut self) {
-        let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
+        let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else {
+            return;
+        };
         let is_outside = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
         let known = now.places.iter().map(|(id, _)| id).chain(&self.gossip.expected).copied();
         let mut outside: Vec<_> = known.filter(is_outside).collect();
@@ -222,7 +227,10 @@ impl Replica {
         }
         // Rivals answer each other, so they need the limit in any epoch.
         let has_rivals = !self.foreign_replicas.is_empty();
-        if asks_for_admission || has_rivals || self.newest().is_some_and(|it| it.epoch > EpochNumber(0)) {
+        if asks_for_admission
+            || has_rivals
+            || self.newest().is_some_and(|it| it.epoch > EpochNumber(0))
+        {
             self.gossip.told.push(to);
         }
         let body = self.gossip_body();
@@ -251,7 +259,10 @@ impl Replica {
         let Message { epoch, from, incarnation, view, body, .. } = message;
         let between_groups = !matches!(
             reason,
-            Ignored::OtherEpoch(_) | Ignored::NotAMember | Ignored::OtherIncarnation | Ignored::Bootstrapping
+            Ignored::OtherEpoch(_)
+                | Ignored::NotAMember
+                | Ignored::OtherIncarnation
+                | Ignored::Bootstrapping
         );
         if between_groups || from == self.config.replica && incarnation == self.incarnation {
             return Err(reason);
@@ -262,7 +273,9 @@ impl Replica {
         }
         match body {
             Body::Bootstrap(body) => self.on_gossip(from, incarnation, *body),
-            Body::NewState(body) if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) => {
+            Body::NewState(body)
+                if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) =>
+            {
                 self.on_new_state(from, view, *body)
             }
             Body::GetState { view, after, hash, nonce, held }
@@ -275,7 +288,9 @@ impl Replica {
                 // memberships settles which.
                 let older = epoch < self.epoch() && self.mutated(Mutation::SilentToOlder);
                 // In epoch 0 only a sole voter answers: it may have founded a group that exists already.
-                if (epoch != self.epoch() || epoch > EpochNumber(0) || self.is_sole_voter()) && !older {
+                if (epoch != self.epoch() || epoch > EpochNumber(0) || self.is_sole_voter())
+                    && !older
+                {
                     self.gossip_to(from);
                 }
                 Err(reason)
@@ -311,7 +326,8 @@ impl Replica {
                 return Ok(());
             }
         }
-        let (theirs, mine) = ((body.membership.as_ref().map(|it| it.epoch), body.formed), self.knowledge());
+        let (theirs, mine) =
+            ((body.membership.as_ref().map(|it| it.epoch), body.formed), self.knowledge());
         if theirs < mine {
             self.gossip_to(from);
         }
@@ -387,7 +403,9 @@ impl Replica {
 
     /// A commit proves a quorum. A backup that has restarted is not told otherwise.
     fn has_committed_in_epoch(&self) -> bool {
-        self.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0) && self.commit > it.since)
+        self.membership
+            .as_ref()
+            .is_some_and(|it| it.epoch > EpochNumber(0) && self.commit > it.since)
     }
 
     /// Returns a membership that this replica knows of but has not entered. Its transport must be able to
@@ -487,14 +505,19 @@ impl Replica {
         nonce: Nonce,
         held: Option<&Held>,
     ) -> Result<(), Ignored> {
-        let is_whole = matches!(self.mode, Mode::Primary(_) | Mode::Backup(_) | Mode::ViewChange(_))
-            && self.durability.view() >= self.view
-            && self.durability.log_view() == Some(self.log_view)
-            && self.durability.op() >= self.start_op;
+        let is_whole =
+            matches!(self.mode, Mode::Primary(_) | Mode::Backup(_) | Mode::ViewChange(_))
+                && self.durability.view() >= self.view
+                && self.durability.log_view() == Some(self.log_view)
+                && self.durability.op() >= self.start_op;
         if self.epoch() == EpochNumber(0) || !is_whole {
             return Err(Ignored::NotDurable);
         }
-        self.observe(Event::GetStateReceived { from: to, view: ViewNumber::first_of(self.epoch()), after });
+        self.observe(Event::GetStateReceived {
+            from: to,
+            view: ViewNumber::first_of(self.epoch()),
+            after,
+        });
         let since = self.since();
         let first = (ViewNumber::first_of(self.epoch()), since, since);
         let own = (self.log_view, self.start_op, self.commit);
@@ -503,7 +526,8 @@ impl Replica {
         // A replica that has begun to fetch a later view's log must continue with it.
         let start = start.filter(|it| it.hash == hash && after < since && wanted == first.0);
         let (of, part) = if let Some(start) = start {
-            let until = if self.mutated(Mutation::CarryBeyondBoundary) { self.log.op() } else { since };
+            let until =
+                if self.mutated(Mutation::CarryBeyondBoundary) { self.log.op() } else { since };
             let suffix = self.log.suffix(start, until, self.config.limits.transfer_bytes_max);
             self.observe(Event::NewStateSent { to, after, op: suffix.op() });
             self.keep_for(to, after, None);
@@ -517,7 +541,14 @@ impl Replica {
         let (view, start_op, commit) = of;
         self.send_to(
             to,
-            Body::NewState(Box::new(NewState { view, nonce, normal: true, start_op, commit, part })),
+            Body::NewState(Box::new(NewState {
+                view,
+                nonce,
+                normal: true,
+                start_op,
+                commit,
+                part,
+            })),
         );
         Ok(())
     }

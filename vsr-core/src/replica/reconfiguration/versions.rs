@@ -82,7 +82,8 @@ impl Replica {
 
     /// Changes [`Config::holds_version`](crate::Config::holds_version).
     pub fn set_holds_version(&mut self, holds: bool) {
-        self.gossip.version += u64::from(core::mem::replace(&mut self.config.holds_version, holds) != holds);
+        self.gossip.version +=
+            u64::from(core::mem::replace(&mut self.config.holds_version, holds) != holds);
     }
 
     fn own_flags(&self) -> u128 {
@@ -102,11 +103,14 @@ impl Replica {
 
     /// Records another replica's version report.
     pub(crate) fn on_build(&mut self, id: ReplicaId, said: Hash) {
-        let (version, flags) =
-            (said.0 as u32, said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS | READS_LATER_RESULTS));
+        let (version, flags) = (
+            said.0 as u32,
+            said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS | READS_LATER_RESULTS),
+        );
         let build = Build { id, version, flags, heard: self.now.monotonic };
         let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
-        let is_news = known.as_ref().is_none_or(|known| (known.version, known.flags) != (version, flags));
+        let is_news =
+            known.as_ref().is_none_or(|known| (known.version, known.flags) != (version, flags));
         match known {
             Some(known) => *known = build,
             None => self.gossip.builds.push(build),
@@ -146,13 +150,15 @@ impl Replica {
     pub(crate) fn has_older_member(&self) -> bool {
         // A lower version cannot return, so its report is out of date.
         let mut builds = self.gossip.builds.iter().filter(|build| build.version >= self.version());
-        builds.any(|build| !build.has(READS_LATER_RESULTS) && self.config.members.contains(&build.id))
+        builds
+            .any(|build| !build.has(READS_LATER_RESULTS) && self.config.members.contains(&build.id))
     }
 
     fn members_with(&self, flag: u128) -> Vec<ReplicaId> {
         let others = self.gossip.builds.iter().filter(|it| it.has(flag)).map(|it| it.id);
         let own = (self.own_flags() & flag != 0).then_some(self.config.replica);
-        let mut all: Vec<_> = others.chain(own).filter(|id| self.config.members.contains(id)).collect();
+        let mut all: Vec<_> =
+            others.chain(own).filter(|id| self.config.members.contains(id)).collect();
         all.sort_unstable();
         all
     }
@@ -185,7 +191,8 @@ impl Replica {
         }
 
         // After a restart only the log can tell. Its first epoch with results may be the one that began them.
-        let entries = self.log.entries_after(self.log.base()).take_while(|entry| entry.last() <= end);
+        let entries =
+            self.log.entries_after(self.log.base()).take_while(|entry| entry.last() <= end);
         let first = entries.filter_map(crate::Entry::decides).find(Membership::logs_results);
         first.is_some_and(|membership| after < membership.since)
     }
@@ -252,7 +259,8 @@ impl Replica {
             let known = self.gossip.builds.iter().find(|it| it.id == id);
             known.is_some_and(|it| !wants_news || !self.is_outdated(it))
         };
-        let unknown: Vec<_> = self.others().map(|it| self.id_of(it)).filter(|id| !knows(*id)).collect();
+        let unknown: Vec<_> =
+            self.others().map(|it| self.id_of(it)).filter(|id| !knows(*id)).collect();
         unknown.into_iter().for_each(|id| self.ask_for_build(id));
     }
 
@@ -265,7 +273,8 @@ impl Replica {
             return false;
         }
         let next = self.common_version().filter(|next| self.is_worth_activating(*next));
-        let change = self.membership.as_ref().zip(next).map(|(now, next)| now.change().version(next));
+        let change =
+            self.membership.as_ref().zip(next).map(|(now, next)| now.change().version(next));
         change.is_some_and(|change| self.propose_change(&change).is_ok())
     }
 
@@ -319,7 +328,8 @@ impl Replica {
     /// since an earlier report.
     pub(crate) fn version_of(&self, id: ReplicaId, timeouts: u32) -> Option<u32> {
         let build = self.gossip.builds.iter().find(|it| it.id == id)?;
-        let is_recent = self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
+        let is_recent =
+            self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
         (is_recent || self.switched_off(RuleSwitch::TrustOldVersions)).then_some(build.version)
     }
 

@@ -83,7 +83,8 @@ impl Served {
         if op >= self.trimmed.op() {
             self.bytes = 0;
         } else if op > base {
-            self.bytes -= memory(self.trimmed.entries_after(base).take_while(|entry| entry.last() <= op));
+            self.bytes -=
+                memory(self.trimmed.entries_after(base).take_while(|entry| entry.last() <= op));
         }
         self.trimmed.trim_through(op);
     }
@@ -92,8 +93,14 @@ impl Served {
 impl Replica {
     /// Pins the data that a replica is fetching. Otherwise a transfer that takes longer than two snapshots
     /// would never finish. A snapshot comes with the offset that the replica has reached.
-    pub(crate) fn keep_for(&mut self, to: ReplicaId, from: OpNumber, snapshot: Option<(Arc<Snapshot>, u64)>) {
-        let snapshot = snapshot.map(|(it, offset)| (it, self.now.monotonic.after(self.patience(offset))));
+    pub(crate) fn keep_for(
+        &mut self,
+        to: ReplicaId,
+        from: OpNumber,
+        snapshot: Option<(Arc<Snapshot>, u64)>,
+    ) {
+        let snapshot =
+            snapshot.map(|(it, offset)| (it, self.now.monotonic.after(self.patience(offset))));
         let pin = Pin { to, from, snapshot, has_asked: true, until: self.end_of_grace() };
         self.served.pins.retain(|pin| pin.to != to);
         if !self.mutated(Mutation::TrimWhatIsFetched) && self.served.pins.len() < PINS_MAX {
@@ -104,7 +111,8 @@ impl Replica {
     /// Reports that the host could not read a chunk for `to`. If a newer snapshot exists, that replica gets it
     /// next, because a [checkpoint](Snapshot::with_whole_state) that was replaced cannot be read again.
     pub fn chunk_failed(&mut self, to: ReplicaId) {
-        let failed = self.served.pins.iter().find(|pin| pin.to == to).and_then(|pin| pin.snapshot.clone());
+        let failed =
+            self.served.pins.iter().find(|pin| pin.to == to).and_then(|pin| pin.snapshot.clone());
         let Some((failed, _)) = failed else { return };
         for pin in &mut self.served.pins {
             pin.snapshot.take_if(|(snapshot, _)| Arc::ptr_eq(snapshot, &failed));
@@ -125,7 +133,8 @@ impl Replica {
     /// snapshot, because that is how a replica asks for one.
     pub(crate) fn trimmed_log(&self, after: OpNumber, hash: LogHash) -> Option<(&Log, Point)> {
         let trimmed = &self.served.trimmed;
-        let is_kept = OpNumber(0) < after && after < trimmed.op() && trimmed.op() == self.log.base();
+        let is_kept =
+            OpNumber(0) < after && after < trimmed.op() && trimmed.op() == self.log.base();
         let start = is_kept.then(|| trimmed.point_at(after))??;
         (start.hash == hash).then_some((trimmed, start))
     }
@@ -136,13 +145,15 @@ impl Replica {
         self.pin_for_absent_members();
         let base = self.log.base();
         let needed = self.served.pins.iter().map(|pin| pin.from.max(base)).min();
-        if let Some(start) = needed.filter(|op| *op < through).and_then(|op| self.log.point_at(op)) {
+        if let Some(start) = needed.filter(|op| *op < through).and_then(|op| self.log.point_at(op))
+        {
             let served = &mut self.served;
             if (served.trimmed.op(), served.trimmed.end().hash) != (start.op, start.hash) {
                 served.trimmed.restart(start);
                 served.bytes = 0;
             }
-            let entries = || self.log.entries_after(start.op).take_while(|entry| entry.last() <= through);
+            let entries =
+                || self.log.entries_after(start.op).take_while(|entry| entry.last() <= through);
             served.bytes += memory(entries());
             entries().for_each(|entry| served.trimmed.append(entry.clone()));
         }
@@ -181,12 +192,15 @@ impl Replica {
 
     /// A member that is restarting should not need a snapshot when it returns.
     fn pin_for_absent_members(&mut self) {
-        if self.config.limits.absent_bytes() == 0 || self.switched_off(RuleSwitch::KeepNothingForAbsent) {
+        if self.config.limits.absent_bytes() == 0
+            || self.switched_off(RuleSwitch::KeepNothingForAbsent)
+        {
             return;
         }
         let (from, until) = (self.log.base(), self.end_of_grace());
         let Served { pins, given_up, .. } = &self.served;
-        let is_new = |id: &ReplicaId| !given_up.contains(id) && pins.iter().all(|pin| pin.to != *id);
+        let is_new =
+            |id: &ReplicaId| !given_up.contains(id) && pins.iter().all(|pin| pin.to != *id);
         let absent = self.others().map(|place| self.id_of(place)).filter(|id| !self.is_up(*id));
         let pin = |to| Pin { to, from, snapshot: None, has_asked: false, until };
         let new: Vec<_> = absent.filter(is_new).map(pin).collect();
@@ -212,7 +226,12 @@ impl Replica {
             };
             self.served.release_through(from);
             let bytes = self.served.bytes;
-            if bytes <= if has_asked { self.catch_up_bytes_max() } else { self.config.limits.absent_bytes() }
+            if bytes
+                <= if has_asked {
+                    self.catch_up_bytes_max()
+                } else {
+                    self.config.limits.absent_bytes()
+                }
             {
                 return;
             }

@@ -103,7 +103,8 @@ impl RecoveringPeers {
                     .zip(report(peer))
                     .is_some_and(|(of, peer_report)| of.heard.contains(&(peer, peer_report.boot)))
         };
-        let mut lost: Vec<usize> = (0..replicas).filter(|of| *of == me || report(*of).is_some()).collect();
+        let mut lost: Vec<usize> =
+            (0..replicas).filter(|of| *of == me || report(*of).is_some()).collect();
         loop {
             let all = lost.clone();
             lost.retain(|of| {

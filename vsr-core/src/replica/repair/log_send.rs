@@ -54,7 +54,10 @@ impl Replica {
             return Ok(());
         }
         if nonce == WANTS_TO_LEAD {
-            return self.choose_successor(Some(self.id_of(from))).map(drop).map_err(|_| Ignored::NotPrimary);
+            return self
+                .choose_successor(Some(self.id_of(from)))
+                .map(drop)
+                .map_err(|_| Ignored::NotPrimary);
         }
         if view == self.view {
             self.remind_if_behind(from, after);
@@ -69,7 +72,10 @@ impl Replica {
             None => Part::Entries(self.entries_for(to, after, hash, normal)?),
         };
         let (start_op, commit) = (self.start_op, self.commit);
-        self.send(from, Body::NewState(Box::new(NewState { view, nonce, normal, start_op, commit, part })));
+        self.send(
+            from,
+            Body::NewState(Box::new(NewState { view, nonce, normal, start_op, commit, part })),
+        );
         Ok(())
     }
 
@@ -83,7 +89,8 @@ impl Replica {
         let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
         let any = self.mutated(Mutation::AnswerAnyHash);
         let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
-        let (log, start) = start.or_else(|| self.trimmed_log(after, hash)).ok_or(Ignored::ChainBroken)?;
+        let (log, start) =
+            start.or_else(|| self.trimmed_log(after, hash)).ok_or(Ignored::ChainBroken)?;
         let until = if normal { self.log.op() } else { self.commit };
         let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
         if !normal && suffix.entries.is_empty() {

@@ -68,9 +68,10 @@ impl Replica {
     /// any primary and fetch that view's log (rule R8).
     pub(crate) fn concerns_recovery(&self, body: &Body) -> bool {
         match body {
-            Body::Bootstrap(_) | Body::Recovery { .. } | Body::RecoveryResponse(_) | Body::NewState(_) => {
-                true
-            }
+            Body::Bootstrap(_)
+            | Body::Recovery { .. }
+            | Body::RecoveryResponse(_)
+            | Body::NewState(_) => true,
             Body::Prepare { .. } | Body::Commit { .. } => !self.has_vote(),
             _ => false,
         }
@@ -83,7 +84,8 @@ impl Replica {
             self.durability.record_changed();
             return self.rejoin();
         }
-        let recovering = Recovering { forgot_views: rolled_back, ..Recovering::new(self.replicas()) };
+        let recovering =
+            Recovering { forgot_views: rolled_back, ..Recovering::new(self.replicas()) };
         self.mode = Mode::Recovering(Box::new(recovering));
         if self.has_vote() && self.recovery_needs() > self.replicas() - 1 {
             return self.stop_for_memory_loss(&[self.roles.me]);
@@ -163,8 +165,8 @@ impl Replica {
         }
         self.votes.remove(from);
         self.reset_progress(from);
-        let ignore_view =
-            self.mutated(Mutation::IgnoreRecoveryView) || self.mutated(Mutation::RecoverFromAnyPrimary);
+        let ignore_view = self.mutated(Mutation::IgnoreRecoveryView)
+            || self.mutated(Mutation::RecoverFromAnyPrimary);
         if view > self.view && !ignore_view {
             self.follow_into(view)?;
         }
@@ -205,7 +207,9 @@ impl Replica {
             return Err(Ignored::StaleNonce);
         }
         let op = match body.standing {
-            Standing::Recovering { boot, heard } => return self.on_recovering_peer(from, view, boot, &heard),
+            Standing::Recovering { boot, heard } => {
+                return self.on_recovering_peer(from, view, boot, &heard);
+            }
             Standing::Primary { op } => Some(op),
             Standing::Backup => None,
         };

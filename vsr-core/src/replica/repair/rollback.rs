@@ -66,7 +66,12 @@ impl Replica {
     }
 
     /// Handles a reminder from the primary of `view` that this replica has acknowledged the log up to `op`.
-    pub(crate) fn on_reminder(&mut self, from: usize, view: ViewNumber, op: OpNumber) -> Result<(), Ignored> {
+    pub(crate) fn on_reminder(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        op: OpNumber,
+    ) -> Result<(), Ignored> {
         if from != self.primary_of(view) {
             return Err(Ignored::NotFromPrimary);
         }

@@ -90,7 +90,11 @@ impl Replica {
     /// Returns the received part of a snapshot above `op`, to include in the next request.
     pub(crate) fn held_above(&self, op: OpNumber) -> Option<Held> {
         let incoming = self.incoming.as_ref().filter(|incoming| incoming.header.op > op)?;
-        Some(Held { op: incoming.header.op, digest: incoming.header.digest, offset: incoming.held() })
+        Some(Held {
+            op: incoming.header.op,
+            digest: incoming.header.digest,
+            offset: incoming.held(),
+        })
     }
 
     /// Handles a chunk. Its snapshot must reach beyond the entries that this replica already has.
@@ -119,9 +123,12 @@ impl Replica {
     /// Declines a new snapshot while another replica may still have the entries. A retry asks any replica, and
     /// would otherwise start the whole transfer again (rule E2).
     fn prefer_log_source(&mut self, from: ReplicaId) -> Result<(), Ignored> {
-        let may_decline = self.incoming.is_none() && !self.switched_off(RuleSwitch::TakeAnySnapshot);
-        let preferred = self.log_source.take().filter(|(source, left)| *source != from && *left > 0);
-        let (Some((source, left)), Some(transfer), true) = (preferred, &mut self.transfer, may_decline)
+        let may_decline =
+            self.incoming.is_none() && !self.switched_off(RuleSwitch::TakeAnySnapshot);
+        let preferred =
+            self.log_source.take().filter(|(source, left)| *source != from && *left > 0);
+        let (Some((source, left)), Some(transfer), true) =
+            (preferred, &mut self.transfer, may_decline)
         else {
             return Ok(());
         };
@@ -147,7 +154,8 @@ impl Replica {
     /// Checks a chunk's bounds before anything is allocated.
     fn check_piece(&self, piece: &Piece) -> Result<(), Ignored> {
         let Piece { header, offset, bytes } = piece;
-        let announced = header.protocol_bytes.checked_add(header.state_bytes).ok_or(Ignored::Malformed)?;
+        let announced =
+            header.protocol_bytes.checked_add(header.state_bytes).ok_or(Ignored::Malformed)?;
         let end = offset.checked_add(bytes.len()).ok_or(Ignored::Malformed)?;
         let crosses = *offset < header.protocol_bytes && end > header.protocol_bytes;
         if !bytes.is_complete() || bytes.is_empty() || end > announced || crosses {
@@ -168,7 +176,8 @@ impl Replica {
             incoming.header != piece.header && !(mixed && piece.offset == incoming.held())
         };
         if let Some(incoming) = self.incoming.as_ref().filter(other) {
-            if incoming.is_under_way() || now < incoming.since.after(self.patience(incoming.held())) {
+            if incoming.is_under_way() || now < incoming.since.after(self.patience(incoming.held()))
+            {
                 return Err(Ignored::OtherSnapshot);
             }
             self.forget_incoming(|_| true);
@@ -195,7 +204,9 @@ impl Replica {
         }
         (incoming.from, incoming.since) = (from, now);
         if piece.offset < incoming.header.protocol_bytes {
-            incoming.protocol.extend_from_slice(&piece.bytes.read().map_err(|_| Ignored::Malformed)?);
+            incoming
+                .protocol
+                .extend_from_slice(&piece.bytes.read().map_err(|_| Ignored::Malformed)?);
             self.note_arrived();
         } else {
             self.stage_part(piece);
@@ -279,7 +290,9 @@ impl Replica {
         let Incoming { header, protocol, state, .. } = incoming;
         let protocol = Bytes::from(protocol);
         #[cfg(feature = "inject")]
-        if self.mutated(Mutation::SkipSnapshotDigest) || self.mutated(Mutation::InstallPartialSnapshot) {
+        if self.mutated(Mutation::SkipSnapshotDigest)
+            || self.mutated(Mutation::InstallPartialSnapshot)
+        {
             let state = if let Staging::Whole(state) = state { state } else { Bytes::new().into() };
             let snapshot = Snapshot::unchecked(header, protocol, state);
             let replicated = snapshot.replicated().ok_or(Ignored::Malformed)?;
@@ -369,7 +382,8 @@ mod tests {
 
     fn snapshot(incarnation: u64) -> Snapshot {
         let sessions = Sessions::new(ReplicatedLimits::default());
-        let protocol = Replicated { membership: membership(incarnation), sessions, replies: 0 }.encode();
+        let protocol =
+            Replicated { membership: membership(incarnation), sessions, replies: 0 }.encode();
         let at = Point { op: OpNumber(7), hash: LogHash(8), timestamp: 9 };
         Snapshot::new(at, protocol, Bytes::from_static(b"state").into())
     }
@@ -469,7 +483,11 @@ mod tests {
         replica.now.monotonic = much_later;
         assert_eq!(take(&mut replica, 2, &other), Err(Ignored::OtherSnapshot));
         replica.on_staged(part.id, Ok(Staged::Part));
-        assert_eq!(take(&mut replica, 2, &other), Err(Ignored::OtherSnapshot), "it was worked on just now");
+        assert_eq!(
+            take(&mut replica, 2, &other),
+            Err(Ignored::OtherSnapshot),
+            "it was worked on just now"
+        );
         replica.now.monotonic = much_later.after(replica.transfer_timeout());
         assert_eq!(take(&mut replica, 2, &other), Ok(()));
     }
@@ -480,14 +498,19 @@ mod tests {
         let (mut replica, small) = (replica(), snapshot(1));
         let at = Point { op: OpNumber(7), hash: LogHash(8), timestamp: 9 };
         let protocol = small.replicated().expect("it is valid").encode();
-        let large = Arc::new(Snapshot::new(at, protocol, Bytes::from(alloc::vec![0; CHUNK + 1]).into()));
+        let large =
+            Arc::new(Snapshot::new(at, protocol, Bytes::from(alloc::vec![0; CHUNK + 1]).into()));
         assert_eq!(take(&mut replica, 1, &large.piece(0, CHUNK)), Ok(()));
-        assert_eq!(take(&mut replica, 1, &large.piece(large.header().protocol_bytes, CHUNK)), Ok(()));
+        assert_eq!(
+            take(&mut replica, 1, &large.piece(large.header().protocol_bytes, CHUNK)),
+            Ok(())
+        );
         let part = part(&mut replica);
         replica.on_staged(part.id, Ok(Staged::Part));
         replica.keep_for(ReplicaId(1), at.op, Some((large.clone(), CHUNK as u64)));
         for (timeouts, is_kept) in [(2, true), (1, false)] {
-            replica.now.monotonic = replica.now.monotonic.after(replica.transfer_timeout() * timeouts);
+            replica.now.monotonic =
+                replica.now.monotonic.after(replica.transfer_timeout() * timeouts);
             replica.review_pins();
             assert_eq!(replica.served.with_digest(large.header().digest).is_some(), is_kept);
             assert_eq!(take(&mut replica, 2, &small.piece(0, CHUNK)).is_err(), is_kept);

@@ -43,7 +43,9 @@ impl Replica {
 
     /// Fetches entries that are missing in the current view (rule D1).
     pub(crate) fn fetch_missing(&mut self, source: usize, target: OpNumber) {
-        if self.mutated(Mutation::NoStateTransfer) || !self.begin_transfer(self.view, self.id_of(source)) {
+        if self.mutated(Mutation::NoStateTransfer)
+            || !self.begin_transfer(self.view, self.id_of(source))
+        {
             return;
         }
         if let Some(transfer) = &mut self.transfer {
@@ -98,7 +100,9 @@ impl Replica {
             Mode::ViewChange(change) => change.chosen_suffix().map(|chosen| chosen.base),
             _ => None,
         };
-        let Some(Transfer { view, mut staged, commit, other, .. }) = self.transfer.take() else { return };
+        let Some(Transfer { view, mut staged, commit, other, .. }) = self.transfer.take() else {
+            return;
+        };
         self.asked_last = Some(other);
         let committed = if view == self.view { chosen.unwrap_or(commit) } else { commit };
         staged.entries.retain(|entry| entry.last() <= committed);
@@ -145,7 +149,8 @@ impl Replica {
     /// Repeats the request, at most once per heartbeat interval.
     pub(crate) fn fetch_again(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
-        let is_due = |it: &Transfer| it.asked_at.is_none_or(|asked_at| now >= asked_at.after(interval));
+        let is_due =
+            |it: &Transfer| it.asked_at.is_none_or(|asked_at| now >= asked_at.after(interval));
         if !self.transfer.as_ref().is_some_and(is_due) {
             return;
         }
@@ -153,7 +158,8 @@ impl Replica {
             // The log may have capacity by now.
             self.use_what_is_staged(false);
         }
-        let doubtful = matches!(&self.mode, Mode::Recovering(recovering) if recovering.keeps_committed);
+        let doubtful =
+            matches!(&self.mode, Mode::Recovering(recovering) if recovering.keeps_committed);
         let Some(mut transfer) = self.transfer.take_if(|it| is_due(it)) else { return };
         transfer.compares = doubtful && !transfer.compares && transfer.staged.entries.is_empty();
         let host_is_busy = self.host_is_busy() && !self.mutated(Mutation::GiveUpBusyHost);
@@ -208,8 +214,8 @@ impl Replica {
         if is_later {
             self.begin_transfer(body.view, from);
         }
-        let of_view =
-            (body.normal && (view == body.view || from_outside)) || self.mutated(Mutation::StageOtherViews);
+        let of_view = (body.normal && (view == body.view || from_outside))
+            || self.mutated(Mutation::StageOtherViews);
         let purpose = self.purpose();
         let completes = purpose == Some(Purpose::CompleteChoice);
         if !of_view && !completes {
@@ -227,7 +233,9 @@ impl Replica {
         }
         match (part, purpose) {
             (Part::Snapshot(piece), _) => self.on_piece(from, &piece),
-            (Part::Entries(suffix), Some(Purpose::FillGap)) => self.append_missing(from, commit, suffix),
+            (Part::Entries(suffix), Some(Purpose::FillGap)) => {
+                self.append_missing(from, commit, suffix)
+            }
             (Part::Entries(mut suffix), Some(Purpose::CompleteChoice)) => {
                 self.keep_what_is_final(&mut suffix);
                 self.stage(from, &suffix)
@@ -241,7 +249,9 @@ impl Replica {
         let is_of_own_view = self.transfer.as_ref()?.view == self.view;
         Some(match &self.mode {
             Mode::Backup(_) if is_of_own_view => Purpose::FillGap,
-            Mode::ViewChange(change) if is_of_own_view && change.chosen.is_some() => Purpose::CompleteChoice,
+            Mode::ViewChange(change) if is_of_own_view && change.chosen.is_some() => {
+                Purpose::CompleteChoice
+            }
             Mode::Recovering(_) => Purpose::Recover,
             _ => Purpose::JoinView,
         })
@@ -266,7 +276,12 @@ impl Replica {
     }
 
     /// Appends missing entries of the current view (rule D1).
-    fn append_missing(&mut self, from: ReplicaId, commit: OpNumber, suffix: Suffix) -> Result<(), Ignored> {
+    fn append_missing(
+        &mut self,
+        from: ReplicaId,
+        commit: OpNumber,
+        suffix: Suffix,
+    ) -> Result<(), Ignored> {
         let before = self.log.op();
         let after = suffix.base;
         for entry in suffix.entries {
@@ -396,7 +411,8 @@ impl Replica {
             (transfer.view, transfer.start_op.unwrap_or_default(), transfer.commit);
         let next = if view.epoch() > self.epoch() {
             // Another epoch's log is only usable if it contains the boundary that the newer membership names.
-            let next = self.take_newer(view.epoch()).filter(|it| transfer.has(it.since, it.since_hash));
+            let next =
+                self.take_newer(view.epoch()).filter(|it| transfer.has(it.since, it.since_hash));
             if next.as_ref().is_none_or(|next| self.stops_at(next)) {
                 return true;
             }
@@ -406,7 +422,10 @@ impl Replica {
         };
         // A view starts with everything committed before it. Otherwise it was started by replicas that lost
         // committed entries.
-        if start_op < self.commit && self.log_view < view && !self.mutated(Mutation::JoinViewThatLacks) {
+        if start_op < self.commit
+            && self.log_view < view
+            && !self.mutated(Mutation::JoinViewThatLacks)
+        {
             self.stop(StopReason::Divergence { op: self.commit });
             return true;
         }
@@ -435,7 +454,10 @@ impl Replica {
         }
         self.learn_commit(commit);
         let known = commit.min(self.log.op());
-        if matches!(self.mode, Mode::ViewChange(_)) && known > self.commit && self.log.ends_at(known) {
+        if matches!(self.mode, Mode::ViewChange(_))
+            && known > self.commit
+            && self.log.ends_at(known)
+        {
             // The replica left the view immediately, so `learn_commit` did nothing. Its uncommitted log must
             // still stay within its limit.
             self.set_commit(known);
@@ -452,7 +474,8 @@ impl Replica {
     /// and a source may have kept more entries than any log holds. So at twice its limits it waits for a
     /// snapshot.
     pub(crate) fn has_room_to_stage(&self) -> bool {
-        let Some(transfer) = self.transfer.as_ref().filter(|it| it.reached() > self.log.op()) else {
+        let Some(transfer) = self.transfer.as_ref().filter(|it| it.reached() > self.log.op())
+        else {
             return true;
         };
         let limits = &self.config.limits;
@@ -468,8 +491,10 @@ impl Replica {
             return true;
         }
         // A replica that has committed more than a whole log has a newer snapshot, or is about to write one.
-        let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max) > limits.log_ops_max
-            || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64) > limits.log_bytes_max;
+        let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max)
+            > limits.log_ops_max
+            || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64)
+                > limits.log_bytes_max;
         let fetches = has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);
         let waits = keeps_log && (self.snapshot_in_progress() || self.snapshot_is_owed());
         !(fetches || waits) || self.mutated(Mutation::JoinWithoutRoom)
@@ -479,14 +504,18 @@ impl Replica {
     /// from other replicas.
     pub(crate) fn complete_choice(&mut self, progress: bool) {
         let Mode::ViewChange(change) = &self.mode else { return };
-        let (Some(source), Some(chosen)) = (change.chosen, change.chosen_suffix().cloned()) else { return };
+        let (Some(source), Some(chosen)) = (change.chosen, change.chosen_suffix().cloned()) else {
+            return;
+        };
         let committed = self.committed_point();
         let source = if source == self.roles.me { (source + 1) % self.replicas() } else { source };
         if !self.begin_transfer(self.view, self.id_of(source)) {
             return;
         }
         let ignores_others = self.mutated(Mutation::IgnoreOtherLogs);
-        let (Some(transfer), Mode::ViewChange(change)) = (&mut self.transfer, &self.mode) else { return };
+        let (Some(transfer), Mode::ViewChange(change)) = (&mut self.transfer, &self.mode) else {
+            return;
+        };
         let mut added = transfer.add(&self.log, &chosen);
         if added == Added::Gap && !ignores_others {
             // A replica with the missing entries may not know that they are committed, and then will not
@@ -510,7 +539,9 @@ impl Replica {
         let Transfer { staged, .. } = transfer;
         let lower = self.mutated(Mutation::SnapshotLowersCommit);
         let mut unproven = false;
-        if let Some(arrived) = self.arrived.take().filter(|it| it.snapshot.op() > self.commit || lower) {
+        if let Some(arrived) =
+            self.arrived.take().filter(|it| it.snapshot.op() > self.commit || lower)
+        {
             self.replace_log(arrived);
             unproven = self.mutated(Mutation::KeepUnprovenLog);
         }
@@ -560,6 +591,8 @@ impl Replica {
     }
 
     pub(crate) fn committed_point(&self) -> Point {
-        self.log.point_at(self.commit).expect("the commit-number is the end of an entry that is held")
+        self.log
+            .point_at(self.commit)
+            .expect("the commit-number is the end of an entry that is held")
     }
 }

@@ -72,7 +72,9 @@ impl Transfer {
             if !proven {
                 return Added::Gap;
             }
-            own.entries_after(before).take_while(|it| it.last() <= piece.base).for_each(|it| self.push(it));
+            own.entries_after(before)
+                .take_while(|it| it.last() <= piece.base)
+                .for_each(|it| self.push(it));
         }
         if piece.base == self.staged.op() && piece.base_hash != self.staged.hash() {
             return Added::Contradiction;
@@ -126,7 +128,8 @@ impl Transfer {
 
     pub(crate) fn restart_at(&mut self, point: Point) {
         self.bytes = 0;
-        self.staged = Suffix { base: point.op, base_hash: point.hash, entries: alloc::vec::Vec::new() };
+        self.staged =
+            Suffix { base: point.op, base_hash: point.hash, entries: alloc::vec::Vec::new() };
     }
 
     /// Whether it has the boundary that an epoch begins with, or a snapshot beyond it (rule R6).

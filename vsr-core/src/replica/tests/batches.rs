@@ -1,8 +1,8 @@
 //! Tests that requests admitted or committed in a batch have the same effect as one at a time.
 
 use crate::{
-    ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
-    ReplicatedLimits, Request, RequestNumber, Restored, Run, SessionId, TraceContext,
+    ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica,
+    ReplicaId, ReplicatedLimits, Request, RequestNumber, Restored, Run, SessionId, TraceContext,
     replica::Mode,
     rng::Rng,
     session::{Begin, Sessions},
@@ -58,7 +58,8 @@ fn settle(replica: &mut Replica) -> Vec<Entry> {
                     .clone()
                     .zip(&replies)
                     .for_each(|(index, reply)| one_by_one.applied(entry.op(index), reply));
-                let ends: Vec<_> = (1..=replies.len()).map(|count| replies[..count].concat().len()).collect();
+                let ends: Vec<_> =
+                    (1..=replies.len()).map(|count| replies[..count].concat().len()).collect();
                 replica.applied_packed(entry.op(range.start), &replies.concat(), &ends);
                 assert_eq!(replica.sessions(), one_by_one.sessions());
                 entries.push(entry);
@@ -75,11 +76,12 @@ fn start(adjust: impl FnOnce(&mut Limits)) -> Replica {
     let limits = &mut config.limits;
     (limits.queue_ops_max, limits.queue_bytes_max, limits.operation_bytes_max) = (7, 64, 18);
     adjust(limits);
-    let mut replica =
-        Replica::start(Now::default(), config, Restored::default(), &mut Vec::new()).expect("it is new");
+    let mut replica = Replica::start(Now::default(), config, Restored::default(), &mut Vec::new())
+        .expect("it is new");
     replica.set_writes_at_once(true);
     settle(&mut replica);
-    let register = |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
+    let register =
+        |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
     replica.step_requests(Now::default(), &[register(1), register(2)], &mut Vec::new());
     replica
 }
@@ -96,11 +98,15 @@ fn step_run_commits_the_requests_of_a_batch() {
     let run = Run::from_batch(batch, "onemore".into()).expect("the ends divide the body");
     replica.step_run(Now::default(), run, &mut Vec::new());
     let expected = [(1, 11, "one"), (2, 12, "more")].map(|(number, checksum, operation)| {
-        let origin = Origin::Request { session, request: RequestNumber(number), acked_below, checksum };
+        let origin =
+            Origin::Request { session, request: RequestNumber(number), acked_below, checksum };
         Request::new(origin, operation.into())
     });
     let entries = settle(&mut replica);
-    assert_eq!(entries.iter().flat_map(|entry| entry.run().requests()).collect::<Vec<_>>(), expected);
+    assert_eq!(
+        entries.iter().flat_map(|entry| entry.run().requests()).collect::<Vec<_>>(),
+        expected
+    );
 }
 
 #[test]
@@ -125,18 +131,26 @@ fn the_fast_path_proposes_the_same_entries_as_single_requests() {
             })
             .collect();
         for requests in requests.chunks(1 + rng.next() as usize % 5) {
-            requests.iter().for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
+            requests
+                .iter()
+                .for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
             replica.step_requests(now, requests, &mut effects);
             assert_eq!(replica.room(), one_by_one.room(), "seed {seed}");
             if rng.next().is_multiple_of(2) {
                 if let Mode::Primary(primary) = &replica.mode {
-                    fast += usize::from(primary.queue.has_admitted() && primary.queue.ready().count() == 0);
+                    fast += usize::from(
+                        primary.queue.has_admitted() && primary.queue.ready().count() == 0,
+                    );
                 }
                 assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
             }
         }
         assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
-        assert_eq!(format!("{effects:?} {replica:?}"), format!("{expected:?} {one_by_one:?}"), "seed {seed}");
+        assert_eq!(
+            format!("{effects:?} {replica:?}"),
+            format!("{expected:?} {one_by_one:?}"),
+            "seed {seed}"
+        );
     }
     assert!(fast > 300, "too few proposals took the fast path: {fast}");
 }
@@ -159,8 +173,11 @@ fn requests_are_admitted_together_as_one_by_one() {
             let requests: Vec<_> = origins
                 .map(|it| Request::new(it, vec![rng.next() as u8; rng.next() as usize % 20].into()))
                 .collect();
-            let (mut one_by_one, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
-            requests.iter().for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
+            let (mut one_by_one, mut expected, mut effects) =
+                (replica.clone(), Vec::new(), Vec::new());
+            requests
+                .iter()
+                .for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
             replica.step_requests(now, &requests, &mut effects);
             if let Mode::Primary(primary) = &mut replica.mode {
                 // Only `step_requests` keeps requests as a run.
@@ -180,8 +197,11 @@ fn requests_are_admitted_together_as_one_by_one() {
 #[test]
 fn requests_are_committed_together_as_one_by_one() {
     let mut rng = Rng::new(1);
-    let limits =
-        ReplicatedLimits { window: WINDOW, session_reply_bytes_max: 60, ..ReplicatedLimits::default() };
+    let limits = ReplicatedLimits {
+        window: WINDOW,
+        session_reply_bytes_max: 60,
+        ..ReplicatedLimits::default()
+    };
     let mut together = Sessions::new(limits);
     together.register(ClientId(1), OpNumber(1));
     together.register(ClientId(2), OpNumber(2));
@@ -194,7 +214,10 @@ fn requests_are_committed_together_as_one_by_one() {
             let Origin::Request { session, request, acked_below, checksum } = head.origin else {
                 unreachable!()
             };
-            assert_eq!(one_by_one.begin(session, request, acked_below, checksum, op), Begin::Execute);
+            assert_eq!(
+                one_by_one.begin(session, request, acked_below, checksum, op),
+                Begin::Execute
+            );
             begun.push((session, request));
             op = op.next();
         }
@@ -202,11 +225,12 @@ fn requests_are_committed_together_as_one_by_one() {
         let replies: Vec<_> = (0..count)
             .map(|at| vec![at as u8; [0, 1, 3, 3, 4, 8, 23, 61][rng.next() as usize % 8]])
             .collect();
-        let ends: Vec<_> =
-            (1..=count.min(rng.next() as usize % 12)).map(|at| replies[..at].concat().len()).collect();
-        let stored = ends
-            .last()
-            .is_some_and(|end| together.finish_consecutive(&run, 0, &replies.concat()[..*end], &ends));
+        let ends: Vec<_> = (1..=count.min(rng.next() as usize % 12))
+            .map(|at| replies[..at].concat().len())
+            .collect();
+        let stored = ends.last().is_some_and(|end| {
+            together.finish_consecutive(&run, 0, &replies.concat()[..*end], &ends)
+        });
         let taken = if stored { ends.len() } else { 0 };
         finished += taken;
         for (at, ((session, request), reply)) in begun.into_iter().zip(&replies).enumerate() {

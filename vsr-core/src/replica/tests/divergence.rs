@@ -10,7 +10,8 @@ use crate::{
     event::StatusName,
     heads::Origin,
     id::{
-        ClientId, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Now, OpNumber, ReplicaId, ViewNumber,
+        ClientId, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Now, OpNumber, ReplicaId,
+        ViewNumber,
     },
     input::{Input, LogState, Restored},
     membership::{Member, Membership, Record},
@@ -60,7 +61,8 @@ pub(in crate::replica) fn restarted(id: u32, entries: Vec<Entry>, commit: u64) -
         start_op: OpNumber(0),
     };
     let commit = OpNumber(commit);
-    let restored = Restored { record: Some(record), snapshot: None, entries, commit, log: LogState::Intact };
+    let restored =
+        Restored { record: Some(record), snapshot: None, entries, commit, log: LogState::Intact };
     let mut effects = Vec::new();
     let mut replica =
         Replica::start(Now::default(), config, restored, &mut effects).expect("it fits together");
@@ -107,7 +109,11 @@ fn stop(effects: Vec<Effect>) -> Option<StopReason> {
 }
 
 fn start_view(suffix: Suffix, start_op: u64) -> Body {
-    Body::StartView(Box::new(StartView { start_op: OpNumber(start_op), commit: suffix.base, suffix }))
+    Body::StartView(Box::new(StartView {
+        start_op: OpNumber(start_op),
+        commit: suffix.base,
+        suffix,
+    }))
 }
 
 const AT_2: Option<StopReason> = Some(StopReason::Divergence { op: OpNumber(2) });
@@ -138,7 +144,8 @@ fn a_backup_stops_if_a_new_view_lacks_an_entry_committed_during_its_transfer() {
 fn a_chosen_log_without_what_is_committed_here_stops_the_primary_to_be() {
     for (theirs, expected) in [(log(&[1, 9, 3]), AT_2), (log(&[1, 2, 3]), None)] {
         let mut replica = restarted(1, log(&[1, 2]), 2);
-        let body = DoViewChange { log_view: ViewNumber(0), timestamp: 0, suffix: suffix(&theirs, 2) };
+        let body =
+            DoViewChange { log_view: ViewNumber(0), timestamp: 0, suffix: suffix(&theirs, 2) };
         assert_eq!(stops_at(&mut replica, 0, Body::DoViewChange(Box::new(body))), expected);
         assert_eq!(replica.status().is_primary, expected.is_none());
     }

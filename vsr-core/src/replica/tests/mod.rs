@@ -10,7 +10,8 @@ use alloc::{format, string::String, vec};
 fn effects(take_in: impl FnOnce(&mut Replica, Now, Vec<Input>, &mut Vec<Effect>)) -> Vec<String> {
     let (now, mut effects) = (Now::default(), Vec::new());
     let config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
-    let mut replica = Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
+    let mut replica =
+        Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
     for _ in 0..10 {
         for effect in core::mem::take(&mut effects) {
             if let Effect::Append(write) = effect {

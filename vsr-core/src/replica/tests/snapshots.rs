@@ -87,7 +87,11 @@ impl Host {
 
     fn ask(&mut self, requests: impl IntoIterator<Item = Request>) {
         let mut effects = Vec::new();
-        self.replica.step_all(Now::default(), requests.into_iter().map(Input::Request), &mut effects);
+        self.replica.step_all(
+            Now::default(),
+            requests.into_iter().map(Input::Request),
+            &mut effects,
+        );
         self.settle(effects);
     }
 
@@ -101,13 +105,15 @@ impl Host {
             for effect in effects.drain(..) {
                 match effect {
                     Effect::Append(write) => {
-                        self.log_bytes += write.entries.iter().map(|entry| entry.bytes() as u64).sum::<u64>();
+                        self.log_bytes +=
+                            write.entries.iter().map(|entry| entry.bytes() as u64).sum::<u64>();
                         self.newest = write.snapshot.or(self.newest.take());
                         inputs.push(Input::Persisted(write.id));
                     }
                     Effect::Commit { entry, range } => {
-                        let replies =
-                            range.clone().map(|_| &b"a reply that is too long for the table itself"[..]);
+                        let replies = range
+                            .clone()
+                            .map(|_| &b"a reply that is too long for the table itself"[..]);
                         self.replica.applied_all(entry.op(range.start), replies);
                     }
                     Effect::TakeDigest { op } => self.replica.digested(op, None),
@@ -136,8 +142,16 @@ fn snapshots_write_at_most_four_times_what_the_log_does() {
     host.overwrite(900_000);
     // The size of the state is unknown before the first snapshot.
     let later = host.snapshots.len() as u64 - 1;
-    assert!(later > 1 && later * state_bytes <= 4 * host.log_bytes, "{later} for {} bytes", host.log_bytes);
-    assert!(host.log_ops <= host.replica.config.limits.log_ops_max / 2, "{} in the log", host.log_ops);
+    assert!(
+        later > 1 && later * state_bytes <= 4 * host.log_bytes,
+        "{later} for {} bytes",
+        host.log_bytes
+    );
+    assert!(
+        host.log_ops <= host.replica.config.limits.log_ops_max / 2,
+        "{} in the log",
+        host.log_ops
+    );
 }
 
 #[test]
@@ -145,7 +159,11 @@ fn the_log_is_never_more_than_half_full_when_a_snapshot_is_taken() {
     let limits = Limits { log_ops_max: 600_000, ..Limits::default() };
     let mut host = Host::new(limits, 64 << 30, 8);
     host.overwrite(800_000);
-    assert!(host.snapshots.len() > 2 && host.log_ops <= 300_000 + 1000, "{} in the log", host.log_ops);
+    assert!(
+        host.snapshots.len() > 2 && host.log_ops <= 300_000 + 1000,
+        "{} in the log",
+        host.log_ops
+    );
 }
 
 #[test]
@@ -172,7 +190,8 @@ fn the_protocols_part_may_be_encoded_elsewhere_and_later() {
     let mut replica = run(true).replica;
     let membership = replica.membership.clone().expect("it has one");
     let at = replica.committed_point();
-    let before = crate::snapshot::Replicated { membership, sessions: replica.sessions.clone(), replies: 0 };
+    let before =
+        crate::snapshot::Replicated { membership, sessions: replica.sessions.clone(), replies: 0 };
     let (before, shared) = (before.encode(), replica.sessions.share());
     let (session, request) = (SessionId { slot: 0, number: OpNumber(1) }, RequestNumber(2501));
     replica.sessions.begin(session, request, request, 0, at.op.next());

@@ -115,7 +115,9 @@ impl Stopwatch {
     }
 
     fn elapsed(&self) -> Duration {
-        self.cpu.zip(cpu_time()).map_or_else(|| self.wall.elapsed(), |(start, now)| now.saturating_sub(start))
+        self.cpu
+            .zip(cpu_time())
+            .map_or_else(|| self.wall.elapsed(), |(start, now)| now.saturating_sub(start))
     }
 }
 

@@ -39,7 +39,8 @@ pub(super) fn words(
         };
         bytes += word.len();
         if bytes > ARGUMENTS_BYTES_MAX {
-            return Err(meter.exceed(&format!("{ARGUMENTS_BYTES_MAX} bytes for the arguments of a command")));
+            return Err(meter
+                .exceed(&format!("{ARGUMENTS_BYTES_MAX} bytes for the arguments of a command")));
         }
         meter.spend(1)?;
         words.push(word);
@@ -76,11 +77,15 @@ pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &BudgetMeter) -> Resul
         Reply::Ok => tagged(lua, "ok", "OK"),
         Reply::Int(number) => Ok(Value::Number(*number as f64)),
         Reply::Bulk(bytes) => lua.create_string(bytes).map(Value::String),
-        Reply::Array(values) => list(lua, values.iter().map(Option::as_ref), meter).map(Value::Table),
+        Reply::Array(values) => {
+            list(lua, values.iter().map(Option::as_ref), meter).map(Value::Table)
+        }
         Reply::Type(kind) => tagged(lua, "ok", kind.name()),
         Reply::Error(error) => tagged(lua, "err", &error.to_string()),
         // The last three are replies to commands that a script cannot call.
-        Reply::Nil | Reply::Scanned { .. } | Reply::Many(_) | Reply::Aborted => Ok(Value::Boolean(false)),
+        Reply::Nil | Reply::Scanned { .. } | Reply::Many(_) | Reply::Aborted => {
+            Ok(Value::Boolean(false))
+        }
     }
 }
 
@@ -124,8 +129,9 @@ impl ReplyWriter<'_, '_> {
                 self.writer.bulk(&text);
             }
             Value::Table(_) if levels_left == 0 => {
-                let text =
-                    format!("ERR reached lua stack limit of {REPLY_DEPTH_MAX} nested tables in a reply");
+                let text = format!(
+                    "ERR reached lua stack limit of {REPLY_DEPTH_MAX} nested tables in a reply"
+                );
                 self.writer.error(&text);
             }
             Value::Table(table) => self.table(table, levels_left - 1)?,

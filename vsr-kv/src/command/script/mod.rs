@@ -29,7 +29,9 @@ impl Script {
     /// Copies the source, so that a cached script does not keep its request in memory.
     pub(crate) fn new(source: &[u8]) -> Result<Self, ErrorText> {
         if source.len() > SOURCE_BYTES_MAX {
-            return Err(compile_error(&format!("line 1: the source has more than {SOURCE_BYTES_MAX} bytes")));
+            return Err(compile_error(&format!(
+                "line 1: the source has more than {SOURCE_BYTES_MAX} bytes"
+            )));
         }
         Ok(Self(source.into()))
     }
@@ -38,10 +40,12 @@ impl Script {
     pub(crate) fn check(&self) -> Result<(), ErrorText> {
         let lua = Lua::new_with(StdLib::NONE, LuaOptions::new());
         lua.and_then(|lua| self.compile(&lua).map(drop)).map_err(|error| match error {
-            mlua::Error::SyntaxError { message, .. } => match message.strip_prefix("user_script:") {
-                Some(rest) => compile_error(&format!("line {rest}")),
-                None => compile_error(&message),
-            },
+            mlua::Error::SyntaxError { message, .. } => {
+                match message.strip_prefix("user_script:") {
+                    Some(rest) => compile_error(&format!("line {rest}")),
+                    None => compile_error(&message),
+                }
+            }
             other => compile_error(&other.to_string()),
         })
     }

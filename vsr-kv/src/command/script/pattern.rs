@@ -76,14 +76,18 @@ impl Matcher<'_> {
     /// Matches all of `pattern` at `at`. If that fails, the caller must restore the captures.
     fn sequence(&mut self, mut at: usize, mut pattern: &[u8], depth: usize) -> End {
         if depth > DEPTH_MAX {
-            return Err(Error::Stopped(self.meter.exceed(&format!("{DEPTH_MAX} repetitions in a pattern"))));
+            return Err(Error::Stopped(
+                self.meter.exceed(&format!("{DEPTH_MAX} repetitions in a pattern")),
+            ));
         }
         loop {
             self.charge(1)?;
             let (next, rest) = match pattern {
                 [] => return Ok(Some(at)),
                 [b'$'] => return Ok((at == self.subject.len()).then_some(at)),
-                [b'(', b')', rest @ ..] => (self.begin(Capture::Position(at)).map(|()| Some(at))?, rest),
+                [b'(', b')', rest @ ..] => {
+                    (self.begin(Capture::Position(at)).map(|()| Some(at))?, rest)
+                }
                 [b'(', rest @ ..] => (self.begin(Capture::Open(at)).map(|()| Some(at))?, rest),
                 [b')', rest @ ..] => (self.close(at).map(|()| Some(at))?, rest),
                 [b'%', b'b', open, close, rest @ ..] => (self.balanced(at, *open, *close)?, rest),
@@ -92,7 +96,9 @@ impl Matcher<'_> {
                     let (set, rest) = split_class(&pattern[2..])?;
                     (self.frontier(at, set)?, rest)
                 }
-                [b'%', b'f', ..] => return Err(Error::Pattern("missing '[' after '%f' in pattern")),
+                [b'%', b'f', ..] => {
+                    return Err(Error::Pattern("missing '[' after '%f' in pattern"));
+                }
                 [b'%', digit @ b'0'..=b'9', rest @ ..] => (self.repeated(at, *digit)?, rest),
                 _ => match split_class(pattern)? {
                     (class, [kind @ (b'?' | b'*' | b'+' | b'-'), rest @ ..]) => {
@@ -181,7 +187,8 @@ impl Matcher<'_> {
 
     /// `%1` to `%9`.
     fn repeated(&mut self, at: usize, digit: u8) -> End {
-        let capture = digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index)));
+        let capture =
+            digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index)));
         match capture.cloned() {
             Some(Capture::Text(range)) => {
                 self.charge(range.len())?;
@@ -203,7 +210,8 @@ fn split_class(pattern: &[u8]) -> Result<(&[u8], &[u8]), Error> {
             // The first member may be `]`, so it is skipped without a test.
             let mut index = 1 + usize::from(rest.first() == Some(&b'^'));
             loop {
-                let member = pattern.get(index).ok_or(Error::Pattern("malformed pattern (missing ']')"))?;
+                let member =
+                    pattern.get(index).ok_or(Error::Pattern("malformed pattern (missing ']')"))?;
                 index += if *member == b'%' { 2 } else { 1 };
                 if pattern.get(index) == Some(&b']') {
                     break index + 1;

@@ -18,8 +18,8 @@ use crate::command::{
 use crate::resp::Writer;
 use bytes::Bytes;
 use mlua::{
-    FromLuaMulti, Function, HookTriggers, IntoLua, IntoLuaMulti, Lua, LuaOptions, LuaString, MultiValue,
-    StdLib, Table, Value, VmState, chunk::ChunkMode,
+    FromLuaMulti, Function, HookTriggers, IntoLua, IntoLuaMulti, Lua, LuaOptions, LuaString,
+    MultiValue, StdLib, Table, Value, VmState, chunk::ChunkMode,
 };
 use std::{
     cell::Cell,
@@ -59,7 +59,9 @@ impl Sandbox {
         let run = library.call((
             MEMORY_BYTES_MAX,
             // NaN must not become a cost of zero.
-            metered(&lua, &meter, |_, meter, cost: f64| meter.spend(cost.min(u64::MAX as f64) as u64))?,
+            metered(&lua, &meter, |_, meter, cost: f64| {
+                meter.spend(cost.min(u64::MAX as f64) as u64)
+            })?,
             metered(&lua, &meter, |_, meter, ()| Err::<(), _>(out_of_memory(meter)))?,
             metered(&lua, &meter, search)?,
             metered(&lua, &meter, search_plain)?,
@@ -109,16 +111,15 @@ impl Sandbox {
         let seed = RandomState::new().hash_one(()) as u32;
         let changes_before = draft.change_count();
         let (result, unsupported): (Value, Option<LuaString>) = lua.scope(|scope| {
-            let command =
-                scope.create_function_mut(|_, (count, values)| self.command(count, &values, draft))?;
+            let command = scope
+                .create_function_mut(|_, (count, values)| self.command(count, &values, draft))?;
             self.run.call((function, keys, arguments, command, seed))
         })?;
         // Such a script may be correct for Redis, so its author does not expect it to stop halfway.
         if let Some(text) = unsupported.filter(|_| draft.change_count() > changes_before) {
             let text = crate::command::readable(&text.as_bytes(), 1024);
-            return Err(
-                meter.stop(Stop::Refused(format!("{}; nothing was executed", text.trim_end()).into()))
-            );
+            return Err(meter
+                .stop(Stop::Refused(format!("{}; nothing was executed", text.trim_end()).into())));
         }
         self.reply_room.set(convert::write_reply(&result, self.reply_room.get(), writer, meter)?);
         Ok(())
@@ -126,14 +127,26 @@ impl Sandbox {
 
     /// Executes a command for `redis.call`. Returns the reply, whether it is an error, and whether the
     /// command is unsupported.
-    fn command(&self, count: usize, values: &Table, draft: &mut Draft<'_>) -> Result<(Value, bool, bool)> {
+    fn command(
+        &self,
+        count: usize,
+        values: &Table,
+        draft: &mut Draft<'_>,
+    ) -> Result<(Value, bool, bool)> {
         let Self { lua, meter, format, .. } = self;
-        let failed = |text: &str, unsupported| Ok((convert::tagged(lua, "err", text)?, true, unsupported));
+        let failed =
+            |text: &str, unsupported| Ok((convert::tagged(lua, "err", text)?, true, unsupported));
         let Some(words) = convert::words(values, count, format, meter)? else {
-            return failed("ERR Lua redis lib command arguments must be strings or integers", false);
+            return failed(
+                "ERR Lua redis lib command arguments must be strings or integers",
+                false,
+            );
         };
         let Some(name) = words.first() else {
-            return failed("ERR Please specify at least one argument for this redis lib call", false);
+            return failed(
+                "ERR Please specify at least one argument for this redis lib call",
+                false,
+            );
         };
         match draft.command(&words) {
             Ok(reply) => Ok((convert::from_reply(lua, &reply, meter)?, false, false)),
@@ -147,7 +160,11 @@ impl Sandbox {
 fn library(lua: &Lua) -> Result<Function> {
     static BYTECODE: OnceLock<Vec<u8>> = OnceLock::new();
     if let Some(bytecode) = BYTECODE.get() {
-        return lua.load(&bytecode[..]).set_name("@sandbox").set_mode(ChunkMode::Binary).into_function();
+        return lua
+            .load(&bytecode[..])
+            .set_name("@sandbox")
+            .set_mode(ChunkMode::Binary)
+            .into_function();
     }
     let library = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").into_function()?;
     BYTECODE.get_or_init(|| library.dump(false));
@@ -176,7 +193,9 @@ fn is_supported(name: &[u8]) -> bool {
     find(name).is_some_and(|row| match row.run {
         Handler::Store(_) | Handler::Composed(_) => row.keys != NONE,
         Handler::Local(local) => local == Local::Time,
-        Handler::Transaction(_) | Handler::Control(_) | Handler::Order(_) | Handler::Script(_) => false,
+        Handler::Transaction(_) | Handler::Control(_) | Handler::Order(_) | Handler::Script(_) => {
+            false
+        }
     })
 }
 

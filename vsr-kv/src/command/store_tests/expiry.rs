@@ -100,7 +100,11 @@ fn conditions_of_expire() {
             assert_eq!(bench.ask("PEXPIRETIME k"), ends, "SET{present}, {line}");
         }
     }
-    conversation(&[(0, "EXPIRE missing 5", "0"), (0, "EXPIRE missing 5 NX", "0"), (0, "TTL missing", "-2")]);
+    conversation(&[
+        (0, "EXPIRE missing 5", "0"),
+        (0, "EXPIRE missing 5 NX", "0"),
+        (0, "TTL missing", "-2"),
+    ]);
 }
 
 #[test]

@@ -11,7 +11,11 @@ fn sorted(reply: &str) -> Vec<String> {
 }
 
 /// All that a walk from the first call to the last returns; `between` happens after each call.
-fn walk(bench: &mut Bench, options: &str, mut between: impl FnMut(&mut Bench, usize)) -> Vec<String> {
+fn walk(
+    bench: &mut Bench,
+    options: &str,
+    mut between: impl FnMut(&mut Bench, usize),
+) -> Vec<String> {
     let (mut cursor, mut found, mut calls) = (0, Vec::new(), 0);
     loop {
         let Reply::Scanned { cursor: next, keys } =
@@ -68,7 +72,11 @@ fn a_scan_returns_each_lasting_key_once_and_no_key_that_never_existed() {
     let once: BTreeSet<&String> = found.iter().collect();
     assert_eq!(once.len(), found.len(), "a key came twice");
     assert_eq!(found.iter().filter(|key| key.starts_with("stays:")).count(), 3000);
-    assert!(found.iter().all(|key| ["stays:", "goes:", "comes:"].iter().any(|known| key.starts_with(known))));
+    assert!(
+        found
+            .iter()
+            .all(|key| ["stays:", "goes:", "comes:"].iter().any(|known| key.starts_with(known)))
+    );
 }
 
 #[test]
@@ -97,7 +105,8 @@ fn one_call_of_scan_does_bounded_work() {
     for number in 0..40_000 {
         bench.store.apply(Moment::default(), &operation(&format!("SET {number} v")));
     }
-    let Reply::Scanned { cursor, keys } = bench.store.read(&operation("SCAN 0 COUNT 1000000")) else {
+    let Reply::Scanned { cursor, keys } = bench.store.read(&operation("SCAN 0 COUNT 1000000"))
+    else {
         panic!("no page")
     };
     assert!(cursor > 0 && keys.len() < 10_100, "{} keys, then {cursor}", keys.len());
@@ -111,7 +120,11 @@ fn randomkey_returns_only_live_keys_and_can_return_each_of_them() {
     bench.at(1).ask("MSET a 1 b 2 c 3");
     let found: BTreeSet<String> = (0..1000_u64)
         .map(|seed| {
-            shown(&bench.store.read(&Operation::RandomKey { seed: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) }))
+            shown(
+                &bench
+                    .store
+                    .read(&Operation::RandomKey { seed: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) }),
+            )
         })
         .collect();
     assert_eq!(found.into_iter().collect::<Vec<_>>(), ["'a'", "'b'", "'c'"]);

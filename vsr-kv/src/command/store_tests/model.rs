@@ -53,7 +53,8 @@ impl Naive {
         let key = words.get(1).copied().unwrap_or_default();
         let old = self.keys.get(key).cloned();
         let value = old.as_ref().map(|(value, _)| value.clone());
-        let bulk = |value: Option<String>| value.map_or("nil".to_owned(), |value| format!("'{value}'"));
+        let bulk =
+            |value: Option<String>| value.map_or("nil".to_owned(), |value| format!("'{value}'"));
         let number = |word: &str| word.parse::<i64>().expect("a number");
         let after = |now: u64, word: &str| (now as i64 + number(word)).max(0) as u64;
         match words.as_slice() {
@@ -207,7 +208,8 @@ fn a_store_behaves_as_the_simplest_one_does() {
                     watched.push((key.clone(), bench.store.version(key.as_bytes()), changes));
                 }
                 20..=31 => {
-                    let lines: Vec<String> = (0..random.below(5)).map(|_| line(&mut random)).collect();
+                    let lines: Vec<String> =
+                        (0..random.below(5)).map(|_| line(&mut random)).collect();
                     execute(&mut bench, &mut naive, std::mem::take(&mut watched), &lines, &context);
                 }
                 _ => {
@@ -227,8 +229,15 @@ fn a_store_behaves_as_the_simplest_one_does() {
     }
 }
 
-fn execute(bench: &mut Bench, naive: &mut Naive, watched: Vec<Watched>, lines: &[String], context: &str) {
-    let changed = |(key, _, changes): &Watched| naive.changes.get(key).copied().unwrap_or(0) != *changes;
+fn execute(
+    bench: &mut Bench,
+    naive: &mut Naive,
+    watched: Vec<Watched>,
+    lines: &[String],
+    context: &str,
+) {
+    let changed =
+        |(key, _, changes): &Watched| naive.changes.get(key).copied().unwrap_or(0) != *changes;
     let changed = watched.iter().any(changed);
     let operation = Operation::Transaction {
         watched: watched.into_iter().map(|(key, version, _)| (key.into(), version)).collect(),

@@ -13,7 +13,10 @@ fn all_commands_are_executed_and_each_has_its_reply() {
     let reply = bench.apply(&transaction(vec![], &lines));
     assert_eq!(shown(&reply), format!("OK, {NOT_AN_INTEGER}, 'v', 1, 10, [k n], [v 1 nil]"));
     assert_eq!(shown(&bench.apply(&transaction(vec![], &[]))), "");
-    let nested = Operation::Transaction { watched: vec![], commands: vec![transaction(vec![], &["INCR n"])] };
+    let nested = Operation::Transaction {
+        watched: vec![],
+        commands: vec![transaction(vec![], &["INCR n"])],
+    };
     assert_eq!(shown(&bench.apply(&nested)), "ERR MULTI calls can not be nested");
     assert_eq!(bench.ask("GET n"), "'1'");
 }
@@ -28,11 +31,19 @@ fn every_change_of_a_watched_key_aborts_the_transaction() {
     let cases: &[Case] = &[
         // Nothing, or nothing that changes it.
         ("SET k v", &[], false),
-        ("SET k v", &[at_ten("GET k"), at_ten("TTL k"), at_ten("GETEX k"), at_ten("SET k w NX")], false),
+        (
+            "SET k v",
+            &[at_ten("GET k"), at_ten("TTL k"), at_ten("GETEX k"), at_ten("SET k w NX")],
+            false,
+        ),
         ("SET k v", &[at_ten("SET other v"), at_ten("DEL missing"), at_ten("PERSIST k")], false),
         ("SET k v", &[at_ten("CAS k x y"), at_ten("EXPIRE k 5 XX"), at_ten("INCR k")], false),
         ("DEL k", &[], false),
-        ("DEL k", &[at_ten("SET k v XX"), at_ten("EXPIRE k 5"), at_ten("GETDEL k"), at_ten("DEL k")], false),
+        (
+            "DEL k",
+            &[at_ten("SET k v XX"), at_ten("EXPIRE k 5"), at_ten("GETDEL k"), at_ten("DEL k")],
+            false,
+        ),
         // Each way to change it.
         ("SET k v", &[at_ten("SET k v")], true),
         ("SET k v", &[at_ten("APPEND k w")], true),
@@ -101,14 +112,16 @@ fn a_command_that_exceeds_the_reply_limit_of_its_transaction_is_not_executed() {
     for key in ["a", "b", "c"] {
         bench.ask(&format!("SET {key} {value}"));
     }
-    let lines = ["GET a", "GETDEL b", "GETDEL c", "GET a", "SET c w GET", "SET d done", "MGET a", "INCR n"];
+    let lines =
+        ["GET a", "GETDEL b", "GETDEL c", "GET a", "SET c w GET", "SET d done", "MGET a", "INCR n"];
     let reply = bench.apply(&transaction(vec![], &lines));
     let Reply::Many(replies) = &reply else { panic!("{}", shown(&reply)) };
     let too_large = Reply::Error(StoreError::ReplyTooLarge);
     assert!(matches!(&replies[..2], [Reply::Bulk(_), Reply::Nil | Reply::Bulk(_)]));
     assert_eq!(
         &replies[2..],
-        [&too_large, &too_large, &too_large, &Reply::Ok, &too_large, &Reply::Int(1)].map(Clone::clone)
+        [&too_large, &too_large, &too_large, &Reply::Ok, &too_large, &Reply::Int(1)]
+            .map(Clone::clone)
     );
     assert_eq!(bench.ask("EXISTS a b c d"), "3");
     assert_eq!(bench.ask("STRLEN c"), value.len().to_string());

@@ -61,7 +61,9 @@ pub enum ProtocolError {
     #[error("ERR Protocol error: expected the end of an argument")]
     BulkEnd,
     /// The total length of the arguments exceeds the limit.
-    #[error("ERR Protocol error: too big request, the arguments have more than {max} bytes together")]
+    #[error(
+        "ERR Protocol error: too big request, the arguments have more than {max} bytes together"
+    )]
     RequestTooBig {
         /// The limit, in bytes.
         max: usize,
@@ -200,7 +202,9 @@ impl Parser {
     fn take(&mut self, buffer: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
         loop {
             let request = match self.missing {
-                _ if self.skipped.is_some() => return Ok(self.skip(buffer)?.map(Request::TooLarge)),
+                _ if self.skipped.is_some() => {
+                    return Ok(self.skip(buffer)?.map(Request::TooLarge));
+                }
                 Some(missing) => self.arguments(missing, buffer)?,
                 None if buffer.is_empty() => return Ok(None),
                 None if buffer[0] == b'*' => {
@@ -210,7 +214,8 @@ impl Parser {
                     let count = parse_count(&buffer[line])
                         .filter(|count| *count <= i32::MAX.into())
                         .ok_or(ProtocolError::ArgumentCount)?;
-                    let (count, max) = (usize::try_from(count).unwrap_or(0), self.limits.arguments_max);
+                    let (count, max) =
+                        (usize::try_from(count).unwrap_or(0), self.limits.arguments_max);
                     if count > max {
                         self.refuse(TooLarge::Arguments { count, max }, count, 0, buffer)?;
                     } else {
@@ -240,7 +245,8 @@ impl Parser {
                 None => {
                     let Some(length) = self.bulk_length(buffer)? else { return Ok(None) };
                     self.bytes += length;
-                    let (argument_max, max) = (self.limits.bulk_bytes_max, self.limits.request_bytes_max);
+                    let (argument_max, max) =
+                        (self.limits.bulk_bytes_max, self.limits.request_bytes_max);
                     let too_large = if length > argument_max {
                         Some(TooLarge::Argument { bytes: length, max: argument_max })
                     } else {
@@ -290,9 +296,14 @@ impl Parser {
             Some(b'$') => {}
             Some(&got) => return Err(ProtocolError::ExpectedBulk { got }),
         }
-        let Some(line) = self.count_line(buffer, ProtocolError::BulkLength)? else { return Ok(None) };
+        let Some(line) = self.count_line(buffer, ProtocolError::BulkLength)? else {
+            return Ok(None);
+        };
         let length = parse_count(&buffer[line]).and_then(|length| usize::try_from(length).ok());
-        length.filter(|length| *length <= SKIPPED_BULK_BYTES_MAX).map(Some).ok_or(ProtocolError::BulkLength)
+        length
+            .filter(|length| *length <= SKIPPED_BULK_BYTES_MAX)
+            .map(Some)
+            .ok_or(ProtocolError::BulkLength)
     }
 
     /// Discards the buffered part of a request, and records how many bytes and arguments remain to be

@@ -45,9 +45,14 @@ fn arrays_and_inline_commands_are_parsed_and_empty_requests_are_skipped() {
 #[test]
 fn malformed_requests_name_what_is_wrong() {
     let error = |bytes: &[u8]| whole(bytes).1;
-    for bytes in
-        [&b"*x\r\n"[..], b"*9\r\n", b"*+1\r\n", b"*\r\n", b"*1\n", b"*11111111111111111111111111111111"]
-    {
+    for bytes in [
+        &b"*x\r\n"[..],
+        b"*9\r\n",
+        b"*+1\r\n",
+        b"*\r\n",
+        b"*1\n",
+        b"*11111111111111111111111111111111",
+    ] {
         assert_eq!(error(bytes), Some(ProtocolError::ArgumentCount), "{}", bytes.escape_ascii());
     }
     for bytes in [
@@ -155,9 +160,19 @@ fn random_input_gives_the_same_requests_for_any_chunk_size() {
         errors += usize::from(at_once.1.is_some());
         assert_eq!(all(stream.chunks(1)), at_once, "byte by byte: {}", stream.escape_ascii());
         let size = 1 + draw.below(16);
-        assert_eq!(all(stream.chunks(size)), at_once, "{size} bytes a piece: {}", stream.escape_ascii());
+        assert_eq!(
+            all(stream.chunks(size)),
+            at_once,
+            "{size} bytes a piece: {}",
+            stream.escape_ascii()
+        );
         let pieces = all_with_too_large(stream.chunks(size));
-        assert_eq!(pieces, all_with_too_large([&stream[..]].into_iter()), "{}", stream.escape_ascii());
+        assert_eq!(
+            pieces,
+            all_with_too_large([&stream[..]].into_iter()),
+            "{}",
+            stream.escape_ascii()
+        );
     }
     // Both must happen often, or the test shows little.
     assert!(requests > 10_000 && errors > 2_000, "{requests} requests, {errors} errors");
@@ -219,12 +234,19 @@ fn an_oversized_request_is_discarded_and_the_next_request_is_parsed() {
         let stream = format!("PING\r\n{request}PING\r\n");
         for size in [1, 7, 64, stream.len()] {
             let seen = all_with_too_large(stream.as_bytes().chunks(size));
-            assert_eq!(seen, (vec![ping.clone(), Err(reason), ping.clone()], None), "{size} bytes a piece");
+            assert_eq!(
+                seen,
+                (vec![ping.clone(), Err(reason), ping.clone()], None),
+                "{size} bytes a piece"
+            );
         }
     }
     // As in Redis there is an end to what is read for nothing.
     let endless = format!("*1\r\n${}\r\n", SKIPPED_BULK_BYTES_MAX + 1);
-    assert_eq!(all_with_too_large([endless.as_bytes()].into_iter()).1, Some(ProtocolError::BulkLength));
+    assert_eq!(
+        all_with_too_large([endless.as_bytes()].into_iter()).1,
+        Some(ProtocolError::BulkLength)
+    );
 }
 
 #[test]

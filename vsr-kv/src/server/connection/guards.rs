@@ -91,9 +91,9 @@ impl<B: Backend> Connection<B> {
 /// Returns the work of a command in addition to its request and reply.
 pub(super) fn fixed_work(run: Handler) -> usize {
     match run {
-        Handler::Local(Local::Client | Local::Command | Local::Config | Local::Info | Local::Status) => {
-            pace::SERVER_COMMAND_BYTES
-        }
+        Handler::Local(
+            Local::Client | Local::Command | Local::Config | Local::Info | Local::Status,
+        ) => pace::SERVER_COMMAND_BYTES,
         _ => 0,
     }
 }

@@ -255,7 +255,9 @@ impl<B: Backend> Connection<B> {
                 Err(text) => self.refuse(&text),
                 Ok(operation) => self.store(operation, write).await?,
             },
-            Handler::Composed(run) => self.compose(Action::Composed(run, request.to_vec()), write).await?,
+            Handler::Composed(run) => {
+                self.compose(Action::Composed(run, request.to_vec()), write).await?
+            }
             Handler::Script(source) => match self.script(source, request) {
                 Err(text) => self.refuse(&text),
                 Ok(action) => self.compose(action, write).await?,
@@ -264,8 +266,9 @@ impl<B: Backend> Connection<B> {
                 Err(text) => self.refuse(&text),
                 Ok(control) => {
                     let backend = self.shared.backend.clone();
-                    let run =
-                        async move { backend.control(control).await.map_err(|text| format!("ERR {text}")) };
+                    let run = async move {
+                        backend.control(control).await.map_err(|text| format!("ERR {text}"))
+                    };
                     self.administer(run, write).await?;
                 }
             },
@@ -288,7 +291,8 @@ impl<B: Backend> Connection<B> {
         write: &mut Writing<'_>,
     ) -> io::Result<()> {
         // Pipelined wrong passwords would otherwise keep the connection open, one pause after the other.
-        if let Some(deadline) = self.auth_deadline().filter(|deadline| *deadline <= Instant::now()) {
+        if let Some(deadline) = self.auth_deadline().filter(|deadline| *deadline <= Instant::now())
+        {
             return Err(guards::auth_timeout(Some(deadline)).await);
         }
         let mut reply = BytesMut::new();
@@ -303,7 +307,10 @@ impl<B: Backend> Connection<B> {
     fn look_up(&self, request: &[Bytes]) -> Result<&'static Command, ErrorText> {
         let command = command::look_up(request);
         let needs_no_auth = |command: &Command| {
-            matches!(command.run, Handler::Local(Local::Auth | Local::Hello | Local::Quit | Local::Reset))
+            matches!(
+                command.run,
+                Handler::Local(Local::Auth | Local::Hello | Local::Quit | Local::Reset)
+            )
         };
         if !self.session.admitted && !command.as_ref().is_ok_and(|command| needs_no_auth(command)) {
             return Err("NOAUTH Authentication required.".into());
@@ -319,7 +326,9 @@ impl<B: Backend> Connection<B> {
             .into());
         }
         if matches!(command.run, Handler::Control(_)) && !self.shared.backend.is_dev() {
-            return Err(format!("ERR {} works in dev mode only", command.name.to_uppercase()).into());
+            return Err(
+                format!("ERR {} works in dev mode only", command.name.to_uppercase()).into()
+            );
         }
         Ok(command)
     }
@@ -371,7 +380,8 @@ impl<B: Backend> Connection<B> {
 
     /// Executes a script or composed command.
     async fn compose(&mut self, action: Action, write: &mut Writing<'_>) -> io::Result<()> {
-        let job = Job { actions: vec![action], watched: Vec::new(), protocol: self.session.protocol() };
+        let job =
+            Job { actions: vec![action], watched: Vec::new(), protocol: self.session.protocol() };
         match self.execute(job, write).await? {
             Executed::Replies(replies) => self.answer(|_, _, out| out.extend_from_slice(&replies)),
             Executed::Aborted => {
@@ -392,7 +402,12 @@ impl<B: Backend> Connection<B> {
         self.meanwhile(pin!(executed), write).await
     }
 
-    async fn local(&mut self, which: Local, request: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
+    async fn local(
+        &mut self,
+        which: Local,
+        request: &[Bytes],
+        write: &mut Writing<'_>,
+    ) -> io::Result<()> {
         if matches!(which, Local::Read | Local::Reset) {
             // These commands report on earlier reads, or change the mode of later ones.
             self.settle(write, ReplyQueue::is_empty).await?;
@@ -419,10 +434,13 @@ impl<B: Backend> Connection<B> {
 
     /// Counts the keys for `INFO` with a stale read. If no replica answers, `INFO` omits the count.
     async fn count_keys(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
-        let count = |store: &Store| (store.read(&Operation::Size), store.ending(), store.used_bytes());
+        let count =
+            |store: &Store| (store.read(&Operation::Size), store.ending(), store.used_bytes());
         let read = timeout(COUNT_TIMEOUT, self.shared.backend.read(Freshness::Stale, count));
         self.session.keys = match self.meanwhile(pin!(read), write).await? {
-            Ok(Ok((Reply::Int(count), expiring, bytes))) => Some(KeyCounts { count, expiring, bytes }),
+            Ok(Ok((Reply::Int(count), expiring, bytes))) => {
+                Some(KeyCounts { count, expiring, bytes })
+            }
             _ => None,
         };
         Ok(())
@@ -534,7 +552,9 @@ impl<B: Backend> Connection<B> {
             None => self.meanwhile(submitted, write).await?,
         };
         match result {
-            Ok(ticket) => self.pending.push_ticket(ticket, reply_format.holding(reservation), size, writes),
+            Ok(ticket) => {
+                self.pending.push_ticket(ticket, reply_format.holding(reservation), size, writes)
+            }
             Err(error) => self.refuse(&self.shared.error_reply(&error)),
         }
         Ok(())
@@ -548,7 +568,9 @@ impl<B: Backend> Connection<B> {
     ) -> io::Result<()> {
         self.settle(write, ReplyQueue::is_empty).await?;
         match self.meanwhile(pin!(command), write).await? {
-            Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK")),
+            Ok(()) => {
+                self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK"))
+            }
             Err(text) => self.refuse(&text),
         }
         Ok(())
@@ -581,9 +603,9 @@ async fn at_once<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
 /// Detects HTTP. A web page can make a browser send a request to a local port, and its body must not be
 /// executed as commands.
 fn is_http(request: &[Bytes]) -> bool {
-    request
-        .first()
-        .is_some_and(|name| name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:"))
+    request.first().is_some_and(|name| {
+        name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:")
+    })
 }
 
 async fn drain(read: &mut Reading<'_>) -> io::Result<()> {

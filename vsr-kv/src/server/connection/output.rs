@@ -200,7 +200,8 @@ mod tests {
     #[test]
     fn total_buffered_output_is_bounded_and_each_connection_keeps_a_minimum() {
         let together = Arc::new(AtomicUsize::new(0));
-        let (mut much, mut little) = (output(PIECE_BYTES, &together), output(PIECE_BYTES, &together));
+        let (mut much, mut little) =
+            (output(PIECE_BYTES, &together), output(PIECE_BYTES, &together));
         little.end().resize(PIECE_BYTES - 1, 0);
         while much.has_room() {
             much.end().resize(PIECE_BYTES, 0);

@@ -134,7 +134,13 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.reads.op()
     }
 
-    pub(super) fn push_ticket(&mut self, ticket: T, reply_format: ReplyFormat, size: usize, writes: bool) {
+    pub(super) fn push_ticket(
+        &mut self,
+        ticket: T,
+        reply_format: ReplyFormat,
+        size: usize,
+        writes: bool,
+    ) {
         self.tickets += 1;
         self.writes += usize::from(writes);
         let size = Weight { held: size + reply_format.held_bytes(), expected: self.reply_bytes };
@@ -185,7 +191,9 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
             let Some(first) = self.pending.front_mut() else { return Poll::Pending };
             let size = first.size();
             let answer = match first {
-                Pending::Arrived(answer) => std::mem::replace(answer, ReadyReply::Done(Bytes::new())),
+                Pending::Arrived(answer) => {
+                    std::mem::replace(answer, ReadyReply::Done(Bytes::new()))
+                }
                 Pending::Done(bytes) => ReadyReply::Done(std::mem::take(bytes)),
                 Pending::Ticket { ticket, reply_format, writes, .. } => {
                     let reply = ready!(Pin::new(ticket).poll(context));
@@ -221,7 +229,11 @@ impl ReadyReply {
     }
 
     /// Encodes the reply. `error_reply` produces the text for a failed request.
-    pub(super) fn write(self, out: &mut BytesMut, error_reply: impl FnOnce(&RequestError) -> String) {
+    pub(super) fn write(
+        self,
+        out: &mut BytesMut,
+        error_reply: impl FnOnce(&RequestError) -> String,
+    ) {
         match self {
             Self::Done(bytes) => out.extend_from_slice(&bytes),
             Self::Store(reply, reply_format) => reply_format.write(reply, out, error_reply),
@@ -240,7 +252,12 @@ mod tests {
     /// How many requests of ten bytes fit under a bound; takes their replies, too.
     async fn room(queue: &mut ReplyQueue<Instant>, bytes_max: usize) -> usize {
         while queue.bytes() < bytes_max {
-            queue.push_ticket(ready(Ok(Reply::Nil)), ReplyFormat::new(Protocol::Resp2, false), 10, true);
+            queue.push_ticket(
+                ready(Ok(Reply::Nil)),
+                ReplyFormat::new(Protocol::Resp2, false),
+                10,
+                true,
+            );
         }
         let count = queue.len();
         while !queue.is_empty() {
@@ -264,11 +281,18 @@ mod tests {
     #[tokio::test]
     async fn values_that_append_copies_count_as_held() {
         let (mut queue, value) = (ReplyQueue::<Instant>::new(), Bytes::from(vec![0; 1 << 20]));
-        let pair =
-            [Operation::Get { key: "k".into() }, Operation::Append { key: "k".into(), value: "".into() }];
+        let pair = [
+            Operation::Get { key: "k".into() },
+            Operation::Append { key: "k".into(), value: "".into() },
+        ];
         for operation in pair.iter().cycle().take(20) {
             let size = queue.weigh(operation);
-            queue.push_ticket(ready(Ok(Reply::Bulk(value.clone()))), ReplyFormat::default(), size, true);
+            queue.push_ticket(
+                ready(Ok(Reply::Bulk(value.clone()))),
+                ReplyFormat::default(),
+                size,
+                true,
+            );
         }
         assert!(queue.bytes() > 10 * COPY_BYTES);
         queue.next().await;

@@ -48,8 +48,9 @@ impl ReplyFormat {
 
     /// Returns the memory that it holds for the replies of a transaction.
     pub(super) fn held_bytes(&self) -> usize {
-        let written =
-            |source: &ReplySource| if let ReplySource::Written(bytes) = source { bytes.len() } else { 0 };
+        let written = |source: &ReplySource| {
+            if let ReplySource::Written(bytes) = source { bytes.len() } else { 0 }
+        };
         self.sources.iter().map(|source| size_of::<ReplySource>() + written(source)).sum()
     }
 
@@ -77,7 +78,9 @@ impl ReplyFormat {
                         ReplySource::Written(bytes) => out.extend_from_slice(bytes),
                         ReplySource::Store(protocol) => {
                             let reply = replies.next();
-                            reply.into_iter().for_each(|reply| Writer::new(out, *protocol).reply(reply));
+                            reply
+                                .into_iter()
+                                .for_each(|reply| Writer::new(out, *protocol).reply(reply));
                         }
                     }
                 }

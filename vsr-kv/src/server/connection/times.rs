@@ -18,7 +18,10 @@ pub(super) struct Times {
 }
 
 /// Converts the absolute times in an operation to replicated time.
-pub(super) async fn moved<B: Backend>(backend: &B, operation: &mut Operation) -> Result<Times, RequestError> {
+pub(super) async fn moved<B: Backend>(
+    backend: &B,
+    operation: &mut Operation,
+) -> Result<Times, RequestError> {
     if !has_times(operation) {
         return Ok(Times::default());
     }
@@ -43,7 +46,10 @@ impl Times {
         let mut times = Self { ahead, asked: Vec::new() };
         match operation {
             Operation::Transaction { commands, .. } => {
-                commands.iter_mut().enumerate().for_each(|(place, command)| times.move_in(place, command));
+                commands
+                    .iter_mut()
+                    .enumerate()
+                    .for_each(|(place, command)| times.move_in(place, command));
             }
             command => times.move_in(0, command),
         }
@@ -130,11 +136,13 @@ mod tests {
             moved(line).1.move_back(&mut reply);
             assert_eq!(reply, Reply::Int(expected), "{line}");
         }
-        let commands = ["GET k", "EXPIRETIME k", "PEXPIREAT k 5"].map(|line| parse(line).expect(line)).into();
+        let commands =
+            ["GET k", "EXPIRETIME k", "PEXPIREAT k 5"].map(|line| parse(line).expect(line)).into();
         let mut transaction = Operation::Transaction { watched: Vec::new(), commands };
         assert!(has_times(&transaction));
         let times = Times::moved(&mut transaction, HOUR);
-        let mut reply = Reply::Many(vec![Reply::Int(HOUR), Reply::Int(HOUR + 9_000), Reply::Int(1)]);
+        let mut reply =
+            Reply::Many(vec![Reply::Int(HOUR), Reply::Int(HOUR + 9_000), Reply::Int(1)]);
         times.move_back(&mut reply);
         assert_eq!(reply, Reply::Many(vec![Reply::Int(HOUR), Reply::Int(9), Reply::Int(1)]));
         times.move_back(&mut Reply::Aborted);

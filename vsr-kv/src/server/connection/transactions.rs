@@ -1,8 +1,8 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 
 use super::{
-    Backend, Connection, ReadyReply, ReplyFormat, ReplyQueue, guards, local, pace, reply_format::ReplySource,
-    times,
+    Backend, Connection, ReadyReply, ReplyFormat, ReplyQueue, guards, local, pace,
+    reply_format::ReplySource, times,
 };
 use crate::command::{Command, Handler, Step};
 use crate::resp::Writer;
@@ -95,9 +95,16 @@ impl<B: Backend> Connection<B> {
     }
 
     pub(super) fn enqueue(&mut self, queued: Queued, arguments: usize) {
-        match self.session.transaction.as_mut().map(|transaction| transaction.queue(queued, arguments)) {
+        match self
+            .session
+            .transaction
+            .as_mut()
+            .map(|transaction| transaction.queue(queued, arguments))
+        {
             Some(Err(text)) => self.reject(&text),
-            _ => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("QUEUED")),
+            _ => {
+                self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("QUEUED"))
+            }
         }
     }
 
@@ -129,11 +136,12 @@ impl<B: Backend> Connection<B> {
         };
         let bytes: usize = fresh.iter().map(Bytes::len).sum();
         self.settle(write, ReplyQueue::is_empty).await?;
-        let read = self.shared.backend.read_unexpired(Freshness::Linearizable, move |store: &Store| {
-            let with_version = |key: &Bytes| (key.clone(), store.version(key));
-            let deadline = fresh.iter().filter_map(|key| store.deadline_of(key)).min();
-            (fresh.iter().map(with_version).collect::<Vec<_>>(), deadline)
-        });
+        let read =
+            self.shared.backend.read_unexpired(Freshness::Linearizable, move |store: &Store| {
+                let with_version = |key: &Bytes| (key.clone(), store.version(key));
+                let deadline = fresh.iter().filter_map(|key| store.deadline_of(key)).min();
+                (fresh.iter().map(with_version).collect::<Vec<_>>(), deadline)
+            });
         match self.meanwhile(pin!(read), write).await? {
             Ok(versions) => {
                 self.session.watched.extend(versions);
@@ -149,7 +157,8 @@ impl<B: Backend> Connection<B> {
     }
 
     async fn exec(&mut self, transaction: Transaction, write: &mut Writing<'_>) -> io::Result<()> {
-        let (watched, failed) = (std::mem::take(&mut self.session.watched), self.session.watch_failed);
+        let (watched, failed) =
+            (std::mem::take(&mut self.session.watched), self.session.watch_failed);
         self.session.unwatch();
         self.request_bytes += transaction.held_bytes();
         self.work += transaction.held_bytes();
@@ -190,7 +199,8 @@ impl<B: Backend> Connection<B> {
         match self.reserve(&operation, write).await? {
             Ok(reservation) => {
                 let shared = self.shared.clone();
-                let reply = self.meanwhile(pin!(shared.execute_estimated(operation)), write).await?;
+                let reply =
+                    self.meanwhile(pin!(shared.execute_estimated(operation)), write).await?;
                 self.write(ReadyReply::Store(reply, reply_format.holding(reservation)));
             }
             Err(text) => self.refuse(&text),

@@ -56,14 +56,18 @@ pub(super) fn answer<B: Backend>(
 /// Validates a connection name, which must be one printable word.
 pub(super) fn name(new: &[u8]) -> Result<String, ErrorText> {
     check_length(new)?;
-    word(new).ok_or_else(|| "ERR Client names cannot contain spaces, newlines or special characters.".into())
+    word(new).ok_or_else(|| {
+        "ERR Client names cannot contain spaces, newlines or special characters.".into()
+    })
 }
 
 fn check_length(name: &[u8]) -> Result<(), ErrorText> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(
-            format!("ERR the name has {} bytes, and the limit is {NAME_BYTES_MAX}", name.len()).into()
-        );
+        return Err(format!(
+            "ERR the name has {} bytes, and the limit is {NAME_BYTES_MAX}",
+            name.len()
+        )
+        .into());
     }
     Ok(())
 }
@@ -79,7 +83,9 @@ fn set_info(what: &[u8], value: &[u8], session: &mut Session) -> Result<(), Erro
     check_length(value)?;
     match what.to_ascii_lowercase().as_slice() {
         b"lib-name" => session.client.library = word(value).ok_or_else(|| wrong("lib-name"))?,
-        b"lib-ver" => session.client.library_version = word(value).ok_or_else(|| wrong("lib-ver"))?,
+        b"lib-ver" => {
+            session.client.library_version = word(value).ok_or_else(|| wrong("lib-ver"))?
+        }
         _ => return Err(format!("ERR Unrecognized option '{}'", readable(what, 128)).into()),
     }
     Ok(())
@@ -95,7 +101,9 @@ fn wanted(options: &[Bytes]) -> Result<impl Fn(u64) -> bool, ErrorText> {
             all = match kind.to_ascii_lowercase().as_slice() {
                 b"normal" => true,
                 b"master" | b"replica" | b"slave" | b"pubsub" => false,
-                _ => return Err(format!("ERR Unknown client type '{}'", readable(kind, 128)).into()),
+                _ => {
+                    return Err(format!("ERR Unknown client type '{}'", readable(kind, 128)).into());
+                }
             };
         }
         [option, wanted @ ..] if option.eq_ignore_ascii_case(b"ID") && !wanted.is_empty() => {

@@ -26,7 +26,12 @@ pub(super) fn text<B: Backend>(
         ("replication", replication(shared)),
         ("keyspace", keyspace(keys)),
     ];
-    parts.into_iter().filter(|(name, _)| wanted(name)).map(|(_, text)| text).collect::<Vec<_>>().join("\r\n")
+    parts
+        .into_iter()
+        .filter(|(name, _)| wanted(name))
+        .map(|(_, text)| text)
+        .collect::<Vec<_>>()
+        .join("\r\n")
 }
 
 /// redis-cli looks for `redis_version` at the start of a line that is not the first.
@@ -62,7 +67,8 @@ fn clients<B: Backend>(shared: &ServerContext<B>) -> String {
 fn memory(keys: Option<KeyCounts>, maxmemory: u64) -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name: &str| -> Option<u64> {
-        let kilobytes = status.lines().find_map(|line| line.strip_prefix(name))?.trim_start_matches(':');
+        let kilobytes =
+            status.lines().find_map(|line| line.strip_prefix(name))?.trim_start_matches(':');
         kilobytes.trim_end_matches("kB").trim().parse::<u64>().ok().map(|number| number * 1024)
     };
     let mut rows = Vec::new();

@@ -29,7 +29,9 @@ pub(super) fn answer<B: Backend>(
     out: &mut BytesMut,
 ) {
     let result = match local {
-        Local::Client | Local::Command | Local::Config | Local::Script if command::is_help(words) => {
+        Local::Client | Local::Command | Local::Config | Local::Script
+            if command::is_help(words) =>
+        {
             command::help(local, &mut writer(out, session));
             Ok(())
         }
@@ -130,8 +132,9 @@ fn admit<B: Backend>(
     let reader = shared.access.reader(user, password);
     let is_right = reader.is_some() || user == b"default" && knows;
     let turn = shared.auth_throttle.attempt(session.client.peer.ip(), user, password, is_right);
-    session.verdict_at =
-        Some(turn.map_err(|_| "ERR too many wrong passwords came from this address: try again later")?);
+    session.verdict_at = Some(
+        turn.map_err(|_| "ERR too many wrong passwords came from this address: try again later")?,
+    );
     if !is_right {
         return Err("WRONGPASS invalid username-password pair or user is disabled.".into());
     }
@@ -174,9 +177,11 @@ fn hello<B: Backend>(
                     rest
                 }
                 _ => {
-                    return Err(
-                        format!("ERR Syntax error in HELLO option '{}'", readable(option, 128)).into()
-                    );
+                    return Err(format!(
+                        "ERR Syntax error in HELLO option '{}'",
+                        readable(option, 128)
+                    )
+                    .into());
                 }
             };
         }
@@ -218,11 +223,14 @@ fn script<B: Backend>(
         (b"LOAD", [text]) => writer.bulk(shared.scripts.load(text)?.0.as_bytes()),
         (b"EXISTS", digests) => {
             writer.array(digests.len());
-            digests.iter().for_each(|digest| writer.int(shared.scripts.find(digest).is_some().into()));
+            digests
+                .iter()
+                .for_each(|digest| writer.int(shared.scripts.find(digest).is_some().into()));
         }
         (b"FLUSH", how) => {
             let modes = [&b"SYNC"[..], b"ASYNC"];
-            if how.len() > 1 || how.iter().any(|how| !modes.iter().any(|mode| how.eq_ignore_ascii_case(mode)))
+            if how.len() > 1
+                || how.iter().any(|how| !modes.iter().any(|mode| how.eq_ignore_ascii_case(mode)))
             {
                 return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
             }
@@ -244,7 +252,9 @@ fn config<B: Backend>(
         return Err(format!("ERR CONFIG {name} is not supported yet").into());
     }
     let patterns = &words[2..];
-    if patterns.len() > PATTERNS_MAX || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX) {
+    if patterns.len() > PATTERNS_MAX
+        || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX)
+    {
         return Err(format!(
             "ERR CONFIG GET takes at most {PATTERNS_MAX} patterns of at most {PATTERN_BYTES_MAX} bytes"
         )
@@ -266,7 +276,9 @@ fn config<B: Backend>(
     let wanted: Vec<_> = known
         .iter()
         .filter(|(name, _)| {
-            patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
+            patterns
+                .iter()
+                .any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
         })
         .collect();
     writer.map(wanted.len());
@@ -341,8 +353,10 @@ fn members(report: &MembersReport, tolerance: Option<&FaultTolerance>, writer: &
         None => writer.null(),
     }
     let unreachable = tolerance.iter().flat_map(|it| &it.unreachable).map(ToString::to_string);
-    let links =
-        tolerance.iter().flat_map(|it| &it.missing_links).map(|(one, other)| format!("{one}-{other}"));
+    let links = tolerance
+        .iter()
+        .flat_map(|it| &it.missing_links)
+        .map(|(one, other)| format!("{one}-{other}"));
     for (key, names) in
         [("unreachable", Vec::from_iter(unreachable)), ("missing_links", Vec::from_iter(links))]
     {
@@ -363,9 +377,9 @@ fn status<B: Backend>(shared: &ServerContext<B>, writer: &mut Writer<'_>) {
         writer.bulk(replica.state.as_bytes());
         writer.bulk(b"primary");
         writer.bulk(if replica.is_primary { b"yes" } else { b"no" });
-        let progress = replica
-            .progress
-            .map(|Progress { op, commit, applied }| [("op", op), ("commit", commit), ("applied", applied)]);
+        let progress = replica.progress.map(|Progress { op, commit, applied }| {
+            [("op", op), ("commit", commit), ("applied", applied)]
+        });
         writer.bulk(b"view");
         // The view is a plain number until the first reconfiguration.
         match ViewNumber(replica.view) {

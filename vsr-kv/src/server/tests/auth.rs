@@ -50,23 +50,30 @@ async fn a_reader_reads_and_changes_nothing() {
         "VSR.CRASH 0",
     ] {
         let name = line.split(' ').next().expect("a word").to_lowercase();
-        let expected = format!("-NOPERM User grafana has no permissions to run the '{name}' command");
+        let expected =
+            format!("-NOPERM User grafana has no permissions to run the '{name}' command");
         reader.exchange(line, &expected).await;
     }
     reader.exchange("MULTI", "+OK").await;
     reader.exchange("GET k", "+QUEUED").await;
-    reader.exchange("INCR k", "-NOPERM User grafana has no permissions to run the 'incr' command").await;
+    reader
+        .exchange("INCR k", "-NOPERM User grafana has no permissions to run the 'incr' command")
+        .await;
     reader.exchange("EXEC", "-EXECABORT Transaction discarded because of previous errors.").await;
     reader.exchange("GET k", "$1\r\nv").await;
     // Passwords would be tried there without a pause.
     reader.exchange("MULTI", "+OK").await;
-    reader.exchange("AUTH guess", "-NOPERM User grafana has no permissions to run the 'auth' command").await;
+    reader
+        .exchange("AUTH guess", "-NOPERM User grafana has no permissions to run the 'auth' command")
+        .await;
     reader.exchange("DISCARD", "+OK").await;
     // A later AUTH switches the user, in both directions.
     reader.exchange("AUTH default secret", "+OK").await;
     reader.exchange("SET k w", "+OK").await;
     reader.exchange("AUTH grafana graphs", "+OK").await;
-    reader.exchange("DEL k", "-NOPERM User grafana has no permissions to run the 'del' command").await;
+    reader
+        .exchange("DEL k", "-NOPERM User grafana has no permissions to run the 'del' command")
+        .await;
     reader.exchange("AUTH grafana secret", WRONG).await;
     reader.exchange("AUTH graphs", WRONG).await;
 }
@@ -74,13 +81,16 @@ async fn a_reader_reads_and_changes_nothing() {
 #[tokio::test]
 async fn a_tls_port_refuses_plaintext_clients_and_serves_tls_clients() {
     let (directory, made) = (Directory::default(), self_signed());
-    let (certificate, key) = (directory.write("cert.pem", &made.0), directory.write("key.pem", &made.1));
+    let (certificate, key) =
+        (directory.write("cert.pem", &made.0), directory.write("key.pem", &made.1));
     let files = TlsFiles { certificate: certificate.clone(), key, authorities: None };
     let server = guarded_with(Some(Tls::new(files).expect("they belong together"))).await;
 
     let mut plain = server.connect().await;
     plain.send("PING\r\n").await;
-    plain.expect("-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n").await;
+    plain
+        .expect("-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n")
+        .await;
     plain.expect_end().await;
 
     let mut roots = RootCertStore::empty();
@@ -93,8 +103,10 @@ async fn a_tls_port_refuses_plaintext_clients_and_serves_tls_clients() {
         .with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(config));
     let stream = TcpStream::connect(server.address()).await.expect("it listens");
-    let mut client =
-        connector.connect(server.address().ip().into(), stream).await.expect("it has that certificate");
+    let mut client = connector
+        .connect(server.address().ip().into(), stream)
+        .await
+        .expect("it has that certificate");
     // More than the sockets hold: what TLS keeps is written, too.
     let value = "v".repeat(1 << 20);
     let said = format!(
@@ -162,8 +174,10 @@ async fn clients_with_an_outdated_password_do_not_lock_out_the_others() {
 
 #[tokio::test]
 async fn pipelined_guesses_end_at_the_auth_timeout() {
-    let settings = Settings { requirepass: Some(Password::from("secret".to_owned())), ..Settings::default() };
-    let server = fake::start_within(&Fake::default(), settings, Access::default(), Bounds::default()).await;
+    let settings =
+        Settings { requirepass: Some(Password::from("secret".to_owned())), ..Settings::default() };
+    let server =
+        fake::start_within(&Fake::default(), settings, Access::default(), Bounds::default()).await;
     let mut stream = TcpStream::connect(server.address()).await.expect("it listens");
     let guesses: String = (0..50).map(|guess| format!("AUTH {guess}\r\n")).collect();
     stream.write_all(guesses.as_bytes()).await.expect("it is open");
@@ -201,12 +215,17 @@ async fn requests_have_small_size_limits_before_auth() {
     let server = guarded().await;
     let mut peer = server.connect().await;
     peer.send("*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;
-    peer.expect("-ERR Protocol error: invalid bulk length (the limit before AUTH is 16384 bytes)\r\n").await;
+    peer.expect(
+        "-ERR Protocol error: invalid bulk length (the limit before AUTH is 16384 bytes)\r\n",
+    )
+    .await;
     peer.expect_end().await;
     let mut peer = server.connect().await;
     peer.send("*11\r\n").await;
-    peer.expect("-ERR Protocol error: invalid multibulk length (the limit before AUTH is 10 arguments)\r\n")
-        .await;
+    peer.expect(
+        "-ERR Protocol error: invalid multibulk length (the limit before AUTH is 10 arguments)\r\n",
+    )
+    .await;
     peer.expect_end().await;
     let mut peer = server.connect().await;
     let value = "v".repeat(20_000);

@@ -24,7 +24,10 @@ async fn the_list_has_every_connection_of_the_port_as_long_as_it_lives() {
     assert!(list.contains("id=1 ") && list.contains(" name=one "), "{list}");
     assert!(list.contains("id=2 ") && list.contains(" lib-name=lib "), "{list}");
     assert_eq!(text(&mut first, "CLIENT LIST ID 2 7").await.lines().count(), 1);
-    assert_eq!(text(&mut first, "CLIENT LIST TYPE normal").await, text(&mut second, "CLIENT LIST").await);
+    assert_eq!(
+        text(&mut first, "CLIENT LIST TYPE normal").await,
+        text(&mut second, "CLIENT LIST").await
+    );
     assert_eq!(text(&mut first, "CLIENT LIST TYPE pubsub").await, "");
     assert_eq!(text(&mut first, "CLIENT INFO").await, text(&mut first, "CLIENT LIST ID 1").await);
     for (request, reply) in [

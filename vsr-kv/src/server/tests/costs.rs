@@ -15,7 +15,8 @@ fn numbered(count: usize, line: impl Fn(usize) -> String) -> String {
 
 #[tokio::test]
 async fn only_connections_without_auth_time_out() {
-    let server = start_within(&Fake::default(), with_password(), Access::default(), Bounds::default()).await;
+    let server =
+        start_within(&Fake::default(), with_password(), Access::default(), Bounds::default()).await;
     let (mut known, mut silent, mut former) =
         (server.connect().await, server.connect().await, server.connect().await);
     known.exchange("AUTH secret", "+OK").await;
@@ -42,7 +43,8 @@ async fn reset_restores_the_limits_before_auth() {
 
 #[tokio::test]
 async fn a_full_port_closes_the_oldest_connection_without_auth() {
-    let server = start_with(&Fake::default(), Settings { connections_max: 2, ..with_password() }).await;
+    let server =
+        start_with(&Fake::default(), Settings { connections_max: 2, ..with_password() }).await;
     let (mut known, mut silent) = (server.connect().await, server.connect().await);
     known.exchange("AUTH secret", "+OK").await;
     let mut newcomer = server.connect().await;
@@ -55,7 +57,8 @@ async fn a_full_port_closes_the_oldest_connection_without_auth() {
 #[tokio::test]
 async fn the_connection_that_holds_most_is_closed_when_all_hold_too_much() {
     let bounds = Bounds { client_bytes_max: 3 << 20, ..Bounds::default() };
-    let server = start_within(&Fake::default(), Settings::default(), Access::default(), bounds).await;
+    let server =
+        start_within(&Fake::default(), Settings::default(), Access::default(), bounds).await;
     let set = request(&["SET", "k", &"v".repeat(100 << 10)]);
     let (mut large, mut small) = (server.connect().await, server.connect().await);
     for (peer, count) in [(&mut large, 22), (&mut small, 10)] {
@@ -80,7 +83,11 @@ async fn other_tasks_run_during_a_pipeline_that_needs_no_replica() {
             tokio::task::yield_now().await;
         }
     });
-    peer.exchange(&format!("CLIENT REPLY OFF\r\n{}CLIENT REPLY ON", "COMMAND\r\n".repeat(1000)), "+OK").await;
+    peer.exchange(
+        &format!("CLIENT REPLY OFF\r\n{}CLIENT REPLY ON", "COMMAND\r\n".repeat(1000)),
+        "+OK",
+    )
+    .await;
     assert!(key_locks.load(Ordering::Relaxed) >= 50, "{key_locks:?}");
 }
 
@@ -88,16 +95,22 @@ async fn other_tasks_run_during_a_pipeline_that_needs_no_replica() {
 async fn a_key_is_watched_once_however_often_it_is_named() {
     let mut peer = start(&Fake::default()).await.connect().await;
     peer.exchange(&format!("WATCH{}", " k".repeat(5000)), "+OK").await;
-    peer.exchange(&format!("WATCH k{}", numbered(1023, |number| format!(" {number}"))), "+OK").await;
-    peer.exchange("WATCH more", "-ERR a connection watches at most 1024 keys of 262144 bytes together").await;
+    peer.exchange(&format!("WATCH k{}", numbered(1023, |number| format!(" {number}"))), "+OK")
+        .await;
+    peer.exchange(
+        "WATCH more",
+        "-ERR a connection watches at most 1024 keys of 262144 bytes together",
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn a_write_whose_value_does_not_fit_the_reply_changes_nothing() {
     let mut peer = start(&Fake::default()).await.connect().await;
     let set = request(&["SET", "k", &"v".repeat(1 << 20)]);
-    let replies =
-        peer.replies(&format!("{set}MULTI\r\nGETRANGE k 0 -1\r\nGETDEL k\r\nEXEC\r\nEXISTS k\r\n")).await;
+    let replies = peer
+        .replies(&format!("{set}MULTI\r\nGETRANGE k 0 -1\r\nGETDEL k\r\nEXEC\r\nEXISTS k\r\n"))
+        .await;
     assert!(replies.ends_with("larger than 2097152 bytes, ask for fewer keys at once\r\n:1\r\n"));
 }
 
@@ -105,7 +118,8 @@ async fn a_write_whose_value_does_not_fit_the_reply_changes_nothing() {
 async fn a_transaction_with_a_composed_command_fetches_its_keys_at_once() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
-    let commands = numbered(300, |number| format!("INCR a{number}\r\nCOPY a{number} b{number}\r\n"));
+    let commands =
+        numbered(300, |number| format!("INCR a{number}\r\nCOPY a{number} b{number}\r\n"));
     let replies = peer.replies(&format!("MULTI\r\n{commands}EXEC\r\n")).await;
     assert!(replies.ends_with(&format!("*600\r\n{}", ":1\r\n".repeat(600))));
     assert_eq!(fake.reads().len(), 2, "once, and again after COPY has asked for the time");
@@ -119,8 +133,12 @@ async fn slow_patterns_stay_out_of_the_log_and_have_a_limit() {
     let set = |number: usize| request(&["SET", &format!("{number}{}", "a".repeat(1_000_000)), "v"]);
     for first in [set(0), String::new()] {
         for walk in ["KEYS", "SCAN 0 MATCH"] {
-            let replies = peer.replies(&format!("MULTI\r\n{first}{walk} {pattern}\r\nEXEC\r\n")).await;
-            assert!(replies.contains("the limit is 33554432: run KEYS and SCAN outside"), "{replies}");
+            let replies =
+                peer.replies(&format!("MULTI\r\n{first}{walk} {pattern}\r\nEXEC\r\n")).await;
+            assert!(
+                replies.contains("the limit is 33554432: run KEYS and SCAN outside"),
+                "{replies}"
+            );
         }
         peer.replies(&set(0)).await;
     }
@@ -133,8 +151,10 @@ async fn slow_patterns_stay_out_of_the_log_and_have_a_limit() {
 #[tokio::test]
 async fn a_composed_transaction_cannot_hash_a_large_value_without_end() {
     let mut peer = start(&Fake::default()).await.connect().await;
-    let (set, edits) = (request(&["SET", "k", &"v".repeat(1 << 20)]), "PEXPIRE k 9999\r\n".repeat(600));
-    let replies = peer.replies(&format!("{set}MULTI\r\nGETRANGE k 0 0\r\n{edits}EXEC\r\nTTL k\r\n")).await;
+    let (set, edits) =
+        (request(&["SET", "k", &"v".repeat(1 << 20)]), "PEXPIRE k 9999\r\n".repeat(600));
+    let replies =
+        peer.replies(&format!("{set}MULTI\r\nGETRANGE k 0 0\r\n{edits}EXEC\r\nTTL k\r\n")).await;
     assert!(replies.ends_with("nothing was executed\r\n:-1\r\n"));
 }
 
@@ -145,7 +165,11 @@ async fn large_replies_to_many_connections_are_not_copied_in_one_go() {
     let mut peers = Vec::new();
     for _ in 0..8 {
         peers.push(server.connect().await);
-        peers.last_mut().expect("just added").replies(&request(&["SET", "k", &"v".repeat(300_000)])).await;
+        peers
+            .last_mut()
+            .expect("just added")
+            .replies(&request(&["SET", "k", &"v".repeat(300_000)]))
+            .await;
     }
     for peer in &mut peers {
         peer.send("GET k\r\n").await;

@@ -14,14 +14,13 @@ const ARGUMENTS_MAX: usize = 24_000;
 /// number, `PATTERN` the slowest pattern, and whatever follows `...` is repeated until the request is full.
 fn inputs(command: &str) -> &'static [&'static str] {
     match command {
-        "dbsize" | "discard" | "exec" | "flushall" | "flushdb" | "multi" | "randomkey" | "readonly"
-        | "readwrite" | "reset" | "role" | "time" | "unwatch" | "vsr.heal" | "vsr.members" | "vsr.status" => {
-            &[""]
-        }
-        "decr" | "expiretime" | "get" | "getdel" | "incr" | "persist" | "pexpiretime" | "pttl" | "strlen"
-        | "ttl" | "type" => &["k"],
-        "echo" | "ping" | "select" | "vsr.crash" | "vsr.join" | "vsr.lead" | "vsr.promote" | "vsr.read"
-        | "vsr.remove" | "vsr.restart" => &["LONG"],
+        "dbsize" | "discard" | "exec" | "flushall" | "flushdb" | "multi" | "randomkey"
+        | "readonly" | "readwrite" | "reset" | "role" | "time" | "unwatch" | "vsr.heal"
+        | "vsr.members" | "vsr.status" => &[""],
+        "decr" | "expiretime" | "get" | "getdel" | "incr" | "persist" | "pexpiretime" | "pttl"
+        | "strlen" | "ttl" | "type" => &["k"],
+        "echo" | "ping" | "select" | "vsr.crash" | "vsr.join" | "vsr.lead" | "vsr.promote"
+        | "vsr.read" | "vsr.remove" | "vsr.restart" => &["LONG"],
         "del" | "exists" | "info" | "mget" | "touch" | "unlink" | "watch" => &["... k"],
         "append" | "getset" | "rename" | "renamenx" | "setnx" => &["k LONG"],
         "decrby" | "incrby" => &["k MAX"],
@@ -32,9 +31,13 @@ fn inputs(command: &str) -> &'static [&'static str] {
         "auth" => &["default LONG"],
         "cas" => &["k LONG LONG"],
         "client" => &["SETNAME LONG", "SETINFO LIB-NAME LONG", "LIST ID ... 1"],
-        "command" => {
-            &["", "INFO ... auth", "DOCS ... vsr.read", "GETKEYS MGET ... k", "LIST FILTERBY PATTERN PATTERN"]
-        }
+        "command" => &[
+            "",
+            "INFO ... auth",
+            "DOCS ... vsr.read",
+            "GETKEYS MGET ... k",
+            "LIST FILTERBY PATTERN PATTERN",
+        ],
         "config" => &["GET ... *"],
         "copy" => &["k LONG ... REPLACE"],
         "eval" => &["LONG 0", "return(redis.call('GET','k')) 0"],
@@ -82,14 +85,16 @@ async fn no_input_brings_a_reply_above_the_limit() {
         for input in inputs(command.name) {
             let one = expand(command.name, input);
             // A script's reply may be twice as large, and each command has a line of its own.
-            let bytes_max =
-                REPLY_BYTES_MAX * if matches!(command.run, Handler::Script(_)) { 2 } else { 1 } + (64 << 10);
+            let bytes_max = REPLY_BYTES_MAX
+                * if matches!(command.run, Handler::Script(_)) { 2 } else { 1 }
+                + (64 << 10);
             let many = one.repeat(if one.len() < 100 { 400 } else { 1 });
             // `GETRANGE` makes the connection execute the transaction, instead of the store.
             let mut forms = vec![one];
             if !matches!(command.run, Handler::Transaction(_) | Handler::Local(Local::Reset)) {
                 forms.extend(
-                    ["", "GETRANGE k 0 0\r\n"].map(|first| format!("MULTI\r\n{first}{many}EXEC\r\n")),
+                    ["", "GETRANGE k 0 0\r\n"]
+                        .map(|first| format!("MULTI\r\n{first}{many}EXEC\r\n")),
                 );
             }
             for (form, requests) in forms.iter().enumerate() {

@@ -191,7 +191,12 @@ pub(super) async fn start_for(fake: &Fake, settings: Settings, access: Access) -
     start_within(fake, settings, access, Bounds { auth_timeout: None, ..Bounds::default() }).await
 }
 
-pub(super) async fn start_within(fake: &Fake, settings: Settings, access: Access, bounds: Bounds) -> Server {
+pub(super) async fn start_within(
+    fake: &Fake,
+    settings: Settings,
+    access: Access,
+    bounds: Bounds,
+) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
     let (stop, stopped) = watch::channel(false);

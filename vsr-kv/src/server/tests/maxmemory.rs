@@ -48,7 +48,10 @@ async fn a_full_store_refuses_growth_before_the_log_and_serves_the_rest() {
     }
     let info = peer.replies("INFO memory\r\n").await;
     assert!(
-        info.contains(&format!("used_memory_dataset:{}\r\nmaxmemory:2000\r\n", fake.meter.used_bytes())),
+        info.contains(&format!(
+            "used_memory_dataset:{}\r\nmaxmemory:2000\r\n",
+            fake.meter.used_bytes()
+        )),
         "{info}"
     );
     peer.exchange("DEL big\r\nSET k v", ":1\r\n+OK").await;
@@ -81,7 +84,8 @@ async fn exec_is_refused_if_the_store_filled_up_at_another_port() {
         (limited(&fake, 100).await.connect().await, start(&fake).await.connect().await);
     peer.exchange("MULTI\r\nSET k v", "+OK\r\n+QUEUED").await;
     unlimited.exchange("SET a v\r\nSET b v", "+OK\r\n+OK").await;
-    peer.exchange("EXEC", &format!("-EXECABORT Transaction discarded because of: {}", &OOM[1..])).await;
+    peer.exchange("EXEC", &format!("-EXECABORT Transaction discarded because of: {}", &OOM[1..]))
+        .await;
 }
 
 #[tokio::test]

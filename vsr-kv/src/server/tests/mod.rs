@@ -46,8 +46,10 @@ async fn hello_answers_in_byte_strings() {
     peer.send("HELLO 3 AUTH default x SETNAME me\r\nCLIENT GETNAME\r\n").await;
     peer.expect("%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n$5\r\nproto\r\n:3\r\n$2\r\nid\r\n:").await;
     peer.skip_to("\r\n").await;
-    peer.expect("$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n")
-        .await;
+    peer.expect(
+        "$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n",
+    )
+    .await;
     peer.expect("$2\r\nme\r\n").await;
     let refused = [
         ("HELLO 4", "-NOPROTO unsupported protocol version"),
@@ -81,7 +83,10 @@ async fn the_connection_answers_commands_that_do_not_need_the_store() {
         ("CONFIG GET maxmemory-policy", "*2\r\n$16\r\nmaxmemory-policy\r\n$10\r\nnoeviction"),
         ("CLIENT ID x", "-ERR wrong number of arguments for 'client|id' command"),
         ("CLIENT SETINFO LIB-NAME me", "+OK"),
-        ("CLIENT MAINT_NOTIFICATIONS ON", "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."),
+        (
+            "CLIENT MAINT_NOTIFICATIONS ON",
+            "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.",
+        ),
         ("ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*0"),
         (
             "COMMAND INFO get nope",
@@ -208,7 +213,8 @@ async fn quit_and_the_end_of_input_still_get_their_replies() {
 
 #[tokio::test]
 async fn a_connection_beyond_the_limit_receives_an_error_and_is_closed() {
-    let server = start_with(&Fake::default(), Settings { connections_max: 1, ..Settings::default() }).await;
+    let server =
+        start_with(&Fake::default(), Settings { connections_max: 1, ..Settings::default() }).await;
     let mut first = server.connect().await;
     first.exchange("PING", "+PONG").await;
     let mut second = server.connect().await;
@@ -254,7 +260,8 @@ async fn a_client_with_large_replies_has_fewer_requests_in_flight() {
     let first: String = (1..=20).map(|number| format!(":{number}\r\n")).collect();
     peer.expect(&format!("$-1\r\n{first}")).await;
     let value = "v".repeat(256 << 10);
-    peer.send(&format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\nGET k\r\n", value.len())).await;
+    peer.send(&format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\nGET k\r\n", value.len()))
+        .await;
     peer.expect(&format!("+OK\r\n${}\r\n{value}\r\n", value.len())).await;
     let before = fake.executed();
     peer.send(&twenty).await;
@@ -273,8 +280,11 @@ async fn patterns_that_would_cost_much_time_are_refused() {
     peer.exchange(&format!("CONFIG GET {}", "*".repeat(65)), refused).await;
     peer.exchange(&format!("CONFIG GET{}", " *".repeat(33)), refused).await;
     let longest = format!("{}save", "*".repeat(60));
-    peer.exchange(&format!("CONFIG GET{}", format!(" {longest}").repeat(32)), "*2\r\n$4\r\nsave\r\n$0\r\n")
-        .await;
+    peer.exchange(
+        &format!("CONFIG GET{}", format!(" {longest}").repeat(32)),
+        "*2\r\n$4\r\nsave\r\n$0\r\n",
+    )
+    .await;
 }
 
 #[tokio::test]

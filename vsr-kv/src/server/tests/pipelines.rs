@@ -46,8 +46,10 @@ async fn a_request_above_the_limits_is_answered_with_the_limit_and_the_next_one_
     peer.expect("-ERR string exceeds maximum allowed size (proto-max-bulk-len): an argument has 20000000 bytes, and the limit is 1048576\r\n").await;
     let words = 80_001;
     peer.send(&format!("*{words}\r\n{}", "$1\r\nx\r\n".repeat(words))).await;
-    peer.expect("-ERR the request has 80001 arguments, and the limit is 80000: send smaller requests\r\n")
-        .await;
+    peer.expect(
+        "-ERR the request has 80001 arguments, and the limit is 80000: send smaller requests\r\n",
+    )
+    .await;
     peer.send(&format!("MULTI\r\n{}EXEC\r\n", set(&long))).await;
     peer.expect("+OK\r\n-ERR string exceeds").await;
     peer.skip_to("\r\n").await;

@@ -26,7 +26,8 @@ async fn a_write_waits_for_the_reads_before_it_and_a_read_sees_the_writes_before
     for number in 1..10 {
         requests += &format!("GET k\r\nSET k {number}\r\nGET k\r\nINCR k\r\nSET k {number}\r\n");
         let before = number - 1;
-        replies += &format!("$1\r\n{before}\r\n+OK\r\n$1\r\n{number}\r\n:{}\r\n+OK\r\n", number + 1);
+        replies +=
+            &format!("$1\r\n{before}\r\n+OK\r\n$1\r\n{number}\r\n:{}\r\n+OK\r\n", number + 1);
     }
     peer.send(&requests).await;
     peer.expect(&replies).await;
@@ -68,7 +69,8 @@ async fn reads_continue_when_writes_fail_and_a_refused_read_reports_the_cause() 
     peer.skip_to("\r\n").await;
     peer.exchange("GET k", "$1\r\nv").await;
     fake.refuses_looks = true;
-    for (state, code) in [("normal", "-CLUSTERDOWN "), ("recovering", "-LOADING "), ("forming", "-LOADING ")]
+    for (state, code) in
+        [("normal", "-CLUSTERDOWN "), ("recovering", "-LOADING "), ("forming", "-LOADING ")]
     {
         fake.state = state;
         let mut peer = start(&fake).await.connect().await;
@@ -97,7 +99,8 @@ async fn a_client_selects_the_read_mode_and_vsr_read_reports_mode_and_op() {
     peer.expect("+OK\r\n$1\r\nv\r\n*2\r\n$6\r\nleased\r\n:1\r\n").await;
     assert_eq!(fake.reads(), [Linearizable, Stale, Linearizable, Stale, Linearizable, Leased]);
     peer.exchange("VSR.READ bla", "-ERR syntax error").await;
-    peer.exchange("VSR.READ stale now", "-ERR wrong number of arguments for 'vsr.read' command").await;
+    peer.exchange("VSR.READ stale now", "-ERR wrong number of arguments for 'vsr.read' command")
+        .await;
     peer.exchange("READONLY x", "-ERR wrong number of arguments for 'readonly' command").await;
 }
 

@@ -2,8 +2,7 @@
 
 use super::*;
 
-const RELEASE: &str =
-    "\"if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end\"";
+const RELEASE: &str = "\"if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end\"";
 
 #[tokio::test]
 async fn a_script_releases_a_lock_only_for_its_holder() {
@@ -74,9 +73,13 @@ async fn scripts_in_a_transaction_see_it_and_what_is_watched_counts() {
     let server = start(&fake).await;
     let (mut peer, mut other) = (server.connect().await, server.connect().await);
     let add = "EVAL \"return redis.call('incrby', KEYS[1], ARGV[1])\" 1 n 5";
-    peer.send(&format!("MULTI\r\nINCR n\r\n{add}\r\nPING\r\nRENAME n m\r\nGET m\r\nEXEC\r\n")).await;
-    peer.expect(&format!("+OK\r\n{}*5\r\n:1\r\n:6\r\n+PONG\r\n+OK\r\n$1\r\n6\r\n", "+QUEUED\r\n".repeat(5)))
+    peer.send(&format!("MULTI\r\nINCR n\r\n{add}\r\nPING\r\nRENAME n m\r\nGET m\r\nEXEC\r\n"))
         .await;
+    peer.expect(&format!(
+        "+OK\r\n{}*5\r\n:1\r\n:6\r\n+PONG\r\n+OK\r\n$1\r\n6\r\n",
+        "+QUEUED\r\n".repeat(5)
+    ))
+    .await;
     peer.exchange("WATCH m", "+OK").await;
     other.exchange("SET m 1", "+OK").await;
     peer.send(&format!("MULTI\r\n{add}\r\nEXEC\r\nEXISTS n\r\n")).await;
@@ -124,7 +127,8 @@ async fn the_number_of_reads_does_not_grow_with_the_keys_of_a_script() {
     let declared = "\"for i = 1, #KEYS do redis.call('incr', KEYS[i]) end return 1\"";
     peer.exchange(&format!("EVAL {declared} 210{keys}"), ":1").await;
     assert_eq!((fake.reads().len(), fake.executed()), (1, 1));
-    let computed = "\"local sum = 0 for i = 1, 210 do sum = sum + redis.call('incr', i) end return sum\"";
+    let computed =
+        "\"local sum = 0 for i = 1, 210 do sum = sum + redis.call('incr', i) end return sum\"";
     peer.exchange(&format!("EVAL {computed} 0"), ":420").await;
     assert_eq!((fake.reads().len(), fake.executed()), (1 + 4, 2));
     peer.exchange("GET 210", "$1\r\n2").await;
@@ -135,7 +139,8 @@ async fn the_reruns_of_a_script_share_its_limits() {
     let mut peer = start(&Fake::default()).await.connect().await;
     // This is charged as 750 000 instructions, and takes no time. Each unexpected key causes a rerun.
     let costly = "table.insert({}, 6e6, 1)";
-    peer.exchange(&format!("EVAL \"{costly} return redis.call('exists', 'a', 'b')\" 0"), ":0").await;
+    peer.exchange(&format!("EVAL \"{costly} return redis.call('exists', 'a', 'b')\" 0"), ":0")
+        .await;
     peer.exchange(
         &format!("EVAL \"{costly} redis.call('get', 'a') redis.call('get', 'b')\" 0"),
         "-ERR the script exceeds the limit of 2000000 instructions; nothing was executed",
@@ -159,7 +164,10 @@ async fn a_stuck_script_blocks_neither_the_runtime_nor_its_client_and_keeps_its_
     let stuck = scripts.thread().await.expect("free").run(move || released.recv());
     let (result, ()) = tokio::join!(stuck, tokio::time::advance(Duration::from_secs(1)));
     let error = result.expect_err("a timeout");
-    assert_eq!(error, "ERR the script exceeds the limit of 900 ms for one run; nothing was executed");
+    assert_eq!(
+        error,
+        "ERR the script exceeds the limit of 900 ms for one run; nothing was executed"
+    );
     let _second = scripts.thread().await.expect("there are two threads");
     let (third, ()) = tokio::join!(scripts.thread(), tokio::time::advance(Duration::from_secs(11)));
     let error = third.err().expect("no third thread");

@@ -29,7 +29,9 @@ async fn refusals_have_the_words_of_redis() {
     peer.exchange("INCR n", "+QUEUED").await;
     peer.exchange("EXEC", "*1\r\n:1").await;
     let abort = "-EXECABORT Transaction discarded because of previous errors.";
-    for refused in ["NOPE", "GET", "CLIENT NOPE", "CLIENT ID x", "UNWATCH x", "DISCARD x", "VSR.HEAL"] {
+    for refused in
+        ["NOPE", "GET", "CLIENT NOPE", "CLIENT ID x", "UNWATCH x", "DISCARD x", "VSR.HEAL"]
+    {
         peer.exchange("MULTI", "+OK").await;
         peer.exchange("INCR n", "+QUEUED").await;
         peer.send(&format!("{refused}\r\n")).await;
@@ -112,7 +114,8 @@ async fn queued_commands_and_watched_keys_are_bounded() {
     peer.skip_to("\r\n").await;
     peer.exchange("EXEC", "-EXECABORT Transaction discarded because of previous errors.").await;
     peer.send(&format!("MULTI\r\n{}EXEC\r\n", "KEYS *\r\n".repeat(49))).await;
-    peer.expect(&format!("+OK\r\n{}-ERR the transaction is too large", "+QUEUED\r\n".repeat(48))).await;
+    peer.expect(&format!("+OK\r\n{}-ERR the transaction is too large", "+QUEUED\r\n".repeat(48)))
+        .await;
     peer.skip_to("\r\n").await;
     peer.skip_to("\r\n").await;
     let keys: String = (0..1025).map(|number| format!(" k{number}")).collect();
@@ -135,7 +138,9 @@ async fn a_failed_watch_aborts_the_transaction_unless_unwatch_or_reset_follows()
     fake.refuses_looks = true;
     let mut peer = start(&fake).await.connect().await;
     let abort = "-EXECABORT Transaction discarded because of previous errors.\r\n";
-    for (forgets, outcome) in [("PING", abort), ("UNWATCH", "*1\r\n:1\r\n"), ("RESET", "*1\r\n:2\r\n")] {
+    for (forgets, outcome) in
+        [("PING", abort), ("UNWATCH", "*1\r\n:1\r\n"), ("RESET", "*1\r\n:2\r\n")]
+    {
         peer.send(&format!("WATCH k\r\n{forgets}\r\nMULTI\r\nINCR n\r\nEXEC\r\n")).await;
         peer.expect("-CLUSTERDOWN ").await;
         peer.skip_to("+QUEUED\r\n").await;
@@ -146,7 +151,8 @@ async fn a_failed_watch_aborts_the_transaction_unless_unwatch_or_reset_follows()
 #[tokio::test]
 async fn a_command_that_fails_spoils_no_other() {
     let mut peer = start(&Fake::default()).await.connect().await;
-    let (integer, time) = ("value is not an integer or out of range", "invalid expire time in 'set' command");
+    let (integer, time) =
+        ("value is not an integer or out of range", "invalid expire time in 'set' command");
     for (failing, reply) in [
         ("INCRBY n x", format!("-ERR {integer}")),
         ("SET k v EX 0", format!("-ERR {time}")),

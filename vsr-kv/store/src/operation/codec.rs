@@ -168,7 +168,13 @@ impl Payload for Operation {
                     _ => return Err(reader.wrong(format!("SET with unknown flags {flags}"))),
                 };
                 let expiry = expiry(&mut reader, flags & EXPIRY_FLAGS)?;
-                Self::Set { key, value: reader.bytes()?, condition, get: flags & FLAG_GET != 0, expiry }
+                Self::Set {
+                    key,
+                    value: reader.bytes()?,
+                    condition,
+                    get: flags & FLAG_GET != 0,
+                    expiry,
+                }
             }
             SET_IF_MISSING => Self::SetIfMissing { key: reader.bytes()?, value: reader.bytes()? },
             GET_DELETE => Self::GetDelete { key: reader.bytes()? },
@@ -188,9 +194,11 @@ impl Payload for Operation {
             TYPE => Self::Type { key: reader.bytes()? },
             SIZE => Self::Size,
             FLUSH => Self::Flush,
-            COMPARE_AND_SET => {
-                Self::CompareAndSet { key: reader.bytes()?, old: reader.bytes()?, new: reader.bytes()? }
-            }
+            COMPARE_AND_SET => Self::CompareAndSet {
+                key: reader.bytes()?,
+                old: reader.bytes()?,
+                new: reader.bytes()?,
+            },
             GET_EXPIRE => {
                 let key = reader.bytes()?;
                 let flags = reader.byte()?;
@@ -199,10 +207,13 @@ impl Payload for Operation {
             EXPIRE => {
                 let (key, condition, flags) = (reader.bytes()?, reader.byte()?, reader.byte()?);
                 let condition = CONDITIONS.get(usize::from(condition)).copied();
-                let condition = condition.ok_or_else(|| reader.wrong("EXPIRE with an unknown condition"))?;
+                let condition =
+                    condition.ok_or_else(|| reader.wrong("EXPIRE with an unknown condition"))?;
                 match expiry(&mut reader, flags)? {
                     Expiry::At(when) => Self::Expire { key, when, condition },
-                    Expiry::Clear | Expiry::Keep => return Err(reader.wrong("EXPIRE without a time")),
+                    Expiry::Clear | Expiry::Keep => {
+                        return Err(reader.wrong("EXPIRE without a time"));
+                    }
                 }
             }
             PERSIST => Self::Persist { key: reader.bytes()? },
@@ -358,7 +369,10 @@ mod tests {
             Operation::RandomKey { seed: u64::MAX },
             Operation::Transaction { watched: vec![], commands: vec![] },
             Operation::Transaction {
-                watched: vec![(b("w"), Version::present(u64::MAX >> 1)), (b("x"), Version::absent(0))],
+                watched: vec![
+                    (b("w"), Version::present(u64::MAX >> 1)),
+                    (b("x"), Version::absent(0)),
+                ],
                 commands: vec![Operation::Size, Operation::Get { key: b("k") }],
             },
         ]

@@ -241,16 +241,17 @@ impl Operation {
     pub fn size(&self) -> usize {
         let all = |list: &[Bytes]| list.iter().map(|bytes| bytes.len() + 5).sum();
         let parts: usize = match self {
-            Self::Get { key } | Self::GetDelete { key } | Self::Length { key } | Self::Type { key } => {
-                key.len()
-            }
+            Self::Get { key }
+            | Self::GetDelete { key }
+            | Self::Length { key }
+            | Self::Type { key } => key.len(),
             Self::Add { key, .. } => key.len() + 10,
             Self::Set { key, value, .. }
             | Self::SetIfMissing { key, value }
             | Self::Append { key, value } => key.len() + value.len(),
-            Self::GetMany { keys: list } | Self::SetMany { pairs: list } | Self::Delete { keys: list } => {
-                all(list)
-            }
+            Self::GetMany { keys: list }
+            | Self::SetMany { pairs: list }
+            | Self::Delete { keys: list } => all(list),
             Self::Exists { keys } => all(keys),
             Self::CompareAndSet { key, old, new } => key.len() + old.len() + new.len(),
             Self::Size | Self::Flush | Self::RandomKey { .. } => 0,
@@ -326,7 +327,9 @@ impl Operation {
             | Self::Persist { key }
             | Self::TimeToLive { key, .. }
             | Self::ExpiryTime { key, .. } => (std::slice::from_ref(key), 1),
-            Self::GetMany { keys } | Self::Delete { keys } | Self::Exists { keys } => (keys.as_slice(), 1),
+            Self::GetMany { keys } | Self::Delete { keys } | Self::Exists { keys } => {
+                (keys.as_slice(), 1)
+            }
             Self::SetMany { pairs } => (pairs.as_slice(), 2),
             Self::Size
             | Self::Flush
@@ -341,9 +344,9 @@ impl Operation {
     /// Returns the key whose value this write returns, if any.
     pub(super) fn returns_value_of(&self) -> Option<&Bytes> {
         match self {
-            Self::Set { key, get: true, .. } | Self::GetDelete { key } | Self::GetExpire { key, .. } => {
-                Some(key)
-            }
+            Self::Set { key, get: true, .. }
+            | Self::GetDelete { key }
+            | Self::GetExpire { key, .. } => Some(key),
             _ => None,
         }
     }

@@ -61,7 +61,12 @@ async fn a_click_crashes_the_primary_and_the_page_shows_the_new_primary() {
         let written = "[...document.querySelector('#written').textContent.matchAll(/(\\d+) written/g)].reduce((all, it) => all + +it[1], 0)";
         let before = page.value(written);
         page.until(&format!("{written} > {before} + 20"));
-        assert!(!page.value("document.querySelector('#written').textContent").to_string().contains("failed"));
+        assert!(
+            !page
+                .value("document.querySelector('#written').textContent")
+                .to_string()
+                .contains("failed")
+        );
         page.until("document.querySelector('#events').textContent.includes('became primary')");
         // Without a mouse: the button that has the focus starts it again.
         page.value(&format!("document.querySelector('[data-replica={first}] button').focus()"));
@@ -69,7 +74,11 @@ async fn a_click_crashes_the_primary_and_the_page_shows_the_new_primary() {
         page.until("!document.querySelector('#replicas').innerText.includes('crashed')");
         page.picture("live.png", "seconds.length > 15");
         page.set_viewport(390, 1400, true);
-        assert_eq!(page.value("document.documentElement.scrollWidth"), 390, "nothing is wider than a phone");
+        assert_eq!(
+            page.value("document.documentElement.scrollWidth"),
+            390,
+            "nothing is wider than a phone"
+        );
         assert_eq!(page.errors(), Vec::<Value>::new());
         (first, next)
     });
@@ -126,7 +135,8 @@ async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
             { "at": 30_000, "writes": 2700, "median": 0.4, "p99": 600 },
             { "at": 60_000, "writes": 2000, "median": 1, "p99": 10 },
         ]);
-        let update = json!({ "first": true, "dev": true, "replicas": [], "events": [], "seconds": seconds });
+        let update =
+            json!({ "first": true, "dev": true, "replicas": [], "events": [], "seconds": seconds });
         let texts = |selector: &str| {
             format!("[...document.querySelectorAll('{selector}')].map(it => it.textContent)")
         };
@@ -136,12 +146,24 @@ async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
             assert_eq!(page.value("$('now').textContent"), "2000 writes/s, p50 1.00 ms, p99 10 ms");
             assert_eq!(
                 page.value(&texts("#chart .title")),
-                json!(["Throughput (writes/s)", "Latency (ms, log scale)", "Primary", "Time (seconds ago)"])
+                json!([
+                    "Throughput (writes/s)",
+                    "Latency (ms, log scale)",
+                    "Primary",
+                    "Time (seconds ago)"
+                ])
             );
             assert_eq!(page.value(&texts("#chart .legend")), json!(["p50", "p99"]));
-            assert_eq!(page.value(&texts("#throughput .tick")), json!(["0", "1,000", "2,000", "3,000"]));
-            assert_eq!(page.value(&texts("#latency .tick")), json!(["0.1", "1", "10", "100", "1,000"]));
-            let ticks: Vec<_> = (0..times).map(|tick| (tick * 60 / (times - 1)).to_string()).collect();
+            assert_eq!(
+                page.value(&texts("#throughput .tick")),
+                json!(["0", "1,000", "2,000", "3,000"])
+            );
+            assert_eq!(
+                page.value(&texts("#latency .tick")),
+                json!(["0.1", "1", "10", "100", "1,000"])
+            );
+            let ticks: Vec<_> =
+                (0..times).map(|tick| (tick * 60 / (times - 1)).to_string()).collect();
             assert_eq!(page.value(&texts("#ago .tick")), json!(ticks), "{width} pixels wide");
             // Each line ends on the grid line of its last value.
             for (line, panel, tick) in
@@ -179,7 +201,8 @@ async fn no_control_moves_when_updates_arrive() {
         // From here on the page hears only this test.
         page.value("source.close(); heard = Infinity");
         let calm = ("normal", None, 1, "at R0: 1 written");
-        let long = "no quorum: this primary heard too few of the others, and gave up its view. ".repeat(3);
+        let long =
+            "no quorum: this primary heard too few of the others, and gave up its view. ".repeat(3);
         let failed = format!("failed: {long}");
         let troubles = [
             ("cut off", Some(&long), 1, "at R0: 1 written"),
@@ -189,7 +212,12 @@ async fn no_control_moves_when_updates_arrive() {
         ];
         for width in [1200, 700, 390] {
             page.set_viewport(width, 1400, false);
-            let mut places = |(state, unready, events, written): (&str, Option<&String>, usize, &str)| {
+            let mut places = |(state, unready, events, written): (
+                &str,
+                Option<&String>,
+                usize,
+                &str,
+            )| {
                 let replicas = [0, 1, 2].map(|id| {
                     json!({ "id": id, "role": "voter", "is_primary": id == 0 && state == "normal", "state": state, "unready": unready,
                         "address": "", "view": "v1", "op": 1, "commit": 1, "applied": 1, "behind": 0, "hears": [] })
@@ -210,7 +238,10 @@ async fn no_control_moves_when_updates_arrive() {
                 assert_eq!(places(trouble), before, "{width} pixels wide, {trouble:?}");
             }
         }
-        assert!(page.value("$('replicas').innerText").to_string().contains(failed.trim()), "why it failed");
+        assert!(
+            page.value("$('replicas').innerText").to_string().contains(failed.trim()),
+            "why it failed"
+        );
         assert_eq!(page.errors(), Vec::<Value>::new());
     });
     seen.await.expect("no panic");
@@ -225,7 +256,8 @@ async fn user_input_is_shown_as_text_and_not_as_html() {
         let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.until(REPLICA);
-        let key = "<script>document.title='owned'</script><img/src=x/onerror=document.title='owned'>";
+        let key =
+            "<script>document.title='owned'</script><img/src=x/onerror=document.title='owned'>";
         assert!(ask(&mut page, &format!("SET \"{key}\" <b>1</b>")).contains("OK"));
         assert!(ask(&mut page, "KEYS *").contains(key));
         assert!(ask(&mut page, "GET").contains("(error) ERR wrong number of arguments"));
@@ -280,14 +312,18 @@ async fn the_page_of_another_site_changes_nothing() {
 #[ignore = "needs Chromium: see .ci/browser"]
 async fn the_page_names_a_missing_link_until_it_is_healed() {
     let (dev, address) = shown().await;
-    let cut =
-        dev.cluster().rule(|from, to, _| if from.0 + to.0 == 3 { Verdict::Drop } else { Verdict::Deliver });
+    let cut = dev
+        .cluster()
+        .rule(|from, to, _| if from.0 + to.0 == 3 { Verdict::Drop } else { Verdict::Deliver });
     let seen = spawn_blocking(move || {
         let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.set_viewport(1200, 900, false);
-        let shows = |text: &str| format!("document.querySelector('#tolerance')?.textContent === '{text}'");
-        page.until(&shows("the group survives no further failure: R1 and R2 cannot reach each other"));
+        let shows =
+            |text: &str| format!("document.querySelector('#tolerance')?.textContent === '{text}'");
+        page.until(&shows(
+            "the group survives no further failure: R1 and R2 cannot reach each other",
+        ));
         drop(cut);
         page.until(&shows("the group survives 1 more failure"));
         assert_eq!(page.errors(), Vec::<Value>::new());

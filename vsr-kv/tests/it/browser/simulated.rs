@@ -28,12 +28,17 @@ impl Page {
 fn a_short_failure_fits_without_scrolling_and_client_input_is_shown_as_text() {
     let text = "# What <b>it</b> is about.\ncluster 3\nclients c1\nrequest R0 c1 put <script>document.title='owned'</script> 1\nsettle\n\
                 expect R2 applied 9\n";
-    let file = Page::new(&scenario::picture("a <i>title</i>", text, Switches::default()).expect("a group"));
+    let file = Page::new(
+        &scenario::picture("a <i>title</i>", text, Switches::default()).expect("a group"),
+    );
     let mut browser = Browser::start();
     let mut page = browser.open(&file.url());
     page.set_viewport(1200, 900, false);
     assert_eq!(page.value("document.querySelector('h1').textContent"), "a <i>title</i>");
-    assert_eq!(page.value("document.querySelector('#why').textContent"), "What <b>it</b> is about.");
+    assert_eq!(
+        page.value("document.querySelector('#why').textContent"),
+        "What <b>it</b> is about."
+    );
     assert!(
         page.value("document.querySelector('#wrong').textContent")
             .to_string()
@@ -46,7 +51,9 @@ fn a_short_failure_fits_without_scrolling_and_client_input_is_shown_as_text() {
     // Without a mouse.
     page.value("document.querySelector('#scroll').focus()");
     page.key("ArrowUp");
-    page.until("!document.querySelector('#moment h2').textContent.startsWith('Step ' + moments.length)");
+    page.until(
+        "!document.querySelector('#moment h2').textContent.startsWith('Step ' + moments.length)",
+    );
     assert!(page.value("document.title").to_string().starts_with("\"a <i>title</i>"));
     assert_eq!(page.errors(), Vec::<serde_json::Value>::new());
 }
@@ -55,8 +62,8 @@ fn a_short_failure_fits_without_scrolling_and_client_input_is_shown_as_text() {
 #[ignore = "needs Chromium: see .ci/browser"]
 fn the_diagram_of_a_passing_scenario_shows_no_failure_and_can_be_filtered() {
     let name = "operation_in_flight_commits_in_the_next_view";
-    let text =
-        fs::read_to_string(scenario::directory().join(name).with_extension("txt")).expect("a scenario");
+    let text = fs::read_to_string(scenario::directory().join(name).with_extension("txt"))
+        .expect("a scenario");
     let title = name.replace('_', " ");
     let file = Page::new(&scenario::picture(&title, &text, Switches::default()).expect("a group"));
     let mut browser = Browser::start();
@@ -76,8 +83,12 @@ fn the_diagram_of_a_passing_scenario_shows_no_failure_and_can_be_filtered() {
 #[test]
 #[ignore = "needs Chromium: see .ci/browser"]
 fn a_hundred_thousand_steps_open_and_scroll() {
-    let options =
-        Options { operations: 2_500, changes: Some(false), replicas: Some(3), ..Options::default() };
+    let options = Options {
+        operations: 2_500,
+        changes: Some(false),
+        replicas: Some(3),
+        ..Options::default()
+    };
     let (report, text) = simulation::picture(7, options);
     assert_eq!(report.violation, None);
     let file = Page::new(&text);
@@ -99,6 +110,9 @@ fn a_hundred_thousand_steps_open_and_scroll() {
             return times.sort((one, other) => one - other)[25];
         })()",
     );
-    println!("{} MB with {steps} steps: open after {opened} ms, {frames} ms for a frame", text.len() >> 20);
+    println!(
+        "{} MB with {steps} steps: open after {opened} ms, {frames} ms for a frame",
+        text.len() >> 20
+    );
     assert_eq!(page.errors(), Vec::<serde_json::Value>::new());
 }

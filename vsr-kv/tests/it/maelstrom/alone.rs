@@ -65,7 +65,8 @@ async fn keys_and_values_are_any_json_and_come_back_as_they_were() {
     ];
     // Each is a key of its own, and a value.
     for (place, text) in all.iter().enumerate() {
-        let request = format!(r#"{{"type":"write","msg_id":3,"key":{text},"value":[{text},{place}]}}"#);
+        let request =
+            format!(r#"{{"type":"write","msg_id":3,"key":{text},"value":[{text},{place}]}}"#);
         net.line(0, format!(r#"{{"src":"c1","dest":"n0","body":{request}}}"#)).await;
         assert_eq!(net.answer().await, write_ok(), "{text}");
     }
@@ -73,7 +74,10 @@ async fn keys_and_values_are_any_json_and_come_back_as_they_were() {
         let request = format!(r#"{{"type":"read","msg_id":2,"key":{text}}}"#);
         net.line(0, format!(r#"{{"src":"c1","dest":"n0","body":{request}}}"#)).await;
         let answer = net.answer().await.to_string();
-        assert_eq!(answer, format!(r#"{{"in_reply_to":2,"type":"read_ok","value":[{text},{place}]}}"#));
+        assert_eq!(
+            answer,
+            format!(r#"{{"in_reply_to":2,"type":"read_ok","value":[{text},{place}]}}"#)
+        );
     }
     // A compare-and-set compares what they are, not how they are laid out.
     assert_eq!(net.ask(0, write("k", json!({ "a": 1, "b": false }))).await, write_ok());
@@ -107,7 +111,9 @@ async fn a_request_without_a_number_is_answered_without_one() {
 #[tokio::test(start_paused = true)]
 async fn before_init_nothing_is_served_and_nothing_breaks() {
     let mut net = Net::started(1);
-    for body in [read(0), write(0, 1), cas(0, 1, 2), json!({ "type": "echo", "msg_id": 5, "echo": 1 })] {
+    for body in
+        [read(0), write(0, 1), cas(0, 1, 2), json!({ "type": "echo", "msg_id": 5, "echo": 1 })]
+    {
         assert_eq!(net.error(0, body).await, 11);
     }
     assert_eq!(net.error(0, json!({ "type": "txn", "msg_id": 6 })).await, 10);
@@ -123,7 +129,11 @@ async fn before_init_nothing_is_served_and_nothing_breaks() {
 async fn unknown_types_and_wrong_shapes_are_refused() {
     let mut net = Net::new(1).await;
     for kind in ["", "Read", "txn", "init_ok", "read_ok", "VSR"] {
-        assert_eq!(net.error(0, json!({ "type": kind, "msg_id": 5, "key": 1 })).await, 10, "{kind}");
+        assert_eq!(
+            net.error(0, json!({ "type": kind, "msg_id": 5, "key": 1 })).await,
+            10,
+            "{kind}"
+        );
     }
     for body in [
         json!({ "msg_id": 5 }),
@@ -213,7 +223,12 @@ async fn everything_is_answered_before_the_end_of_the_input_ends_the_node() {
     net.send(0, read(1)).await;
     // Without a line's end behind it.
     let last = json!({ "src": "c1", "dest": "n0", "body": cas(0, 99, 100) }).to_string();
-    net.inputs[0].as_mut().expect("it is open").write_all(last.as_bytes()).await.expect("the node takes it");
+    net.inputs[0]
+        .as_mut()
+        .expect("it is open")
+        .write_all(last.as_bytes())
+        .await
+        .expect("the node takes it");
     net.inputs[0] = None;
     let ended = net.nodes.join_next().await.expect("there is a node");
     ended.expect("it does not panic").expect("it ends well");
@@ -230,7 +245,10 @@ async fn an_output_that_is_closed_ends_the_node() {
     let (mut input, node_input) = duplex(1 << 10);
     let (node_output, output) = duplex(1 << 10);
     drop(output);
-    input.write_all(b"{\"src\":\"c1\",\"dest\":\"n0\",\"body\":{}}\n").await.expect("there is room");
+    input
+        .write_all(b"{\"src\":\"c1\",\"dest\":\"n0\",\"body\":{}}\n")
+        .await
+        .expect("there is room");
     let ended = run(BufReader::new(node_input), node_output, config(), None).await;
     assert!(matches!(ended, Err(NodeError::Output(_))), "{ended:?}");
 }

@@ -112,8 +112,11 @@ async fn a_node_that_has_lost_its_memory_is_rejected_and_exits_with_an_error() {
     let ended = net.nodes.join_next().await.expect("it was there");
     ended.expect("it does not panic").expect("it ends well");
     net.start(2);
-    net.send(2, json!({ "type": "init", "msg_id": 1, "node_id": "n2", "node_ids": ["n0", "n1", "n2"] }))
-        .await;
+    net.send(
+        2,
+        json!({ "type": "init", "msg_id": 1, "node_id": "n2", "node_ids": ["n0", "n1", "n2"] }),
+    )
+    .await;
     net.send(2, write("k", 2)).await;
     assert_eq!(net.answer().await, json!({ "type": "init_ok", "in_reply_to": 1 }));
     // It is not said to be certain, whoever may have heard of the request.

@@ -66,7 +66,9 @@ impl Net {
         let (input, node_input) = duplex(1 << 20);
         let (node_output, output) = duplex(1 << 20);
         self.inputs[node] = Some(input);
-        self.nodes.spawn(async move { run(BufReader::new(node_input), node_output, config(), None).await });
+        self.nodes.spawn(async move {
+            run(BufReader::new(node_input), node_output, config(), None).await
+        });
         let from_nodes = self.from_nodes.clone();
         self.readers.spawn(async move {
             let mut lines = BufReader::new(output).lines();
@@ -82,8 +84,7 @@ impl Net {
     }
 
     async fn init(&mut self, node: usize) {
-        let body =
-            json!({ "type": "init", "msg_id": 1, "node_id": format!("n{node}"), "node_ids": self.ids() });
+        let body = json!({ "type": "init", "msg_id": 1, "node_id": format!("n{node}"), "node_ids": self.ids() });
         assert_eq!(self.ask(node, body).await, json!({ "type": "init_ok", "in_reply_to": 1 }));
     }
 
@@ -107,7 +108,11 @@ impl Net {
             }
             self.answers.pop_front()
         };
-        timeout(Duration::from_secs(60), told).await.ok().flatten().expect("an answer within a minute")
+        timeout(Duration::from_secs(60), told)
+            .await
+            .ok()
+            .flatten()
+            .expect("an answer within a minute")
     }
 
     async fn ask(&mut self, node: usize, body: Value) -> Value {
@@ -119,7 +124,10 @@ impl Net {
     async fn error(&mut self, node: usize, body: Value) -> Value {
         let mut answer = self.ask(node, body.clone()).await;
         let text = answer.as_object_mut().and_then(|answer| answer.remove("text"));
-        assert!(text.is_some_and(|text| text.as_str().is_some_and(|text| !text.is_empty())), "{answer}");
+        assert!(
+            text.is_some_and(|text| text.as_str().is_some_and(|text| !text.is_empty())),
+            "{answer}"
+        );
         let code = answer["code"].take();
         let mut wanted = json!({ "type": "error", "code": null });
         if let Some(msg_id) = body.get("msg_id") {

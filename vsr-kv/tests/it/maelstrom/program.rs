@@ -79,7 +79,9 @@ fn answers(arguments: &[&str], script: &[&str]) -> Vec<Value> {
     let output = node.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(0));
     let text = String::from_utf8(output.stdout).expect("text");
-    text.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON")["body"].clone()).collect()
+    text.lines()
+        .map(|line| serde_json::from_str::<Value>(line).expect("JSON")["body"].clone())
+        .collect()
 }
 
 #[test]
@@ -88,9 +90,13 @@ fn a_node_with_a_directory_keeps_its_data_across_a_restart() {
     let data = directory.join("data").display().to_string();
     let arguments = ["--data", &data, "--deadline", "20s"];
     let init = r#"{"id":0,"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}"#;
-    let write = r#"{"id":1,"src":"c2","dest":"n1","body":{"type":"write","msg_id":1,"key":0,"value":7}}"#;
+    let write =
+        r#"{"id":1,"src":"c2","dest":"n1","body":{"type":"write","msg_id":1,"key":0,"value":7}}"#;
     let read = r#"{"id":1,"src":"c2","dest":"n1","body":{"type":"read","msg_id":1,"key":0}}"#;
-    assert_eq!(answers(&arguments, &[init, write])[1], json!({ "type": "write_ok", "in_reply_to": 1 }));
+    assert_eq!(
+        answers(&arguments, &[init, write])[1],
+        json!({ "type": "write_ok", "in_reply_to": 1 })
+    );
     assert_eq!(
         answers(&arguments, &[init, read])[1],
         json!({ "type": "read_ok", "in_reply_to": 1, "value": 7 })

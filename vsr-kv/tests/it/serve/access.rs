@@ -37,14 +37,17 @@ fn other_users_can_read_neither_the_log_nor_a_backup() {
     assert_eq!(replica.terminate(), Some(0));
     let logs = || -> Vec<PathBuf> {
         let files = fs::read_dir(group.data(0)).expect("a directory").flatten();
-        files.filter(|it| it.file_name().to_string_lossy().starts_with("log-")).map(|it| it.path()).collect()
+        files
+            .filter(|it| it.file_name().to_string_lossy().starts_with("log-"))
+            .map(|it| it.path())
+            .collect()
     };
     assert_eq!([mode(&group.data(0)), mode(&backup), mode(&logs()[0])], [0o700, 0o600, 0o600]);
 
     // As earlier releases created them.
-    logs()
-        .iter()
-        .for_each(|it| fs::set_permissions(it, fs::Permissions::from_mode(0o644)).expect("our file"));
+    logs().iter().for_each(|it| {
+        fs::set_permissions(it, fs::Permissions::from_mode(0o644)).expect("our file")
+    });
     assert_eq!(start(&group).terminate(), Some(0));
     assert!(logs().iter().all(|it| mode(it) & 0o007 == 0));
 }
@@ -70,7 +73,10 @@ fn a_backup_is_refused_through_a_proxy() {
         ("1.1", "Via: 1.1 gateway"),
     ] {
         let answer = get(version, header);
-        assert!(answer.contains(" 403 ") && answer.contains("through a proxy"), "{header}: {answer}");
+        assert!(
+            answer.contains(" 403 ") && answer.contains("through a proxy"),
+            "{header}: {answer}"
+        );
     }
 }
 
@@ -88,9 +94,13 @@ fn sighup_does_not_end_the_process() {
 fn an_empty_password_is_refused() {
     for (flags, name) in [(&[][..], "VSR_REQUIREPASS"), (&["--requirepass", ""], "--requirepass")] {
         let mut serve = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
-        let output = serve.arg("serve").args(flags).env("VSR_REQUIREPASS", "").output().expect("it starts");
+        let output =
+            serve.arg("serve").args(flags).env("VSR_REQUIREPASS", "").output().expect("it starts");
         let said = String::from_utf8_lossy(&output.stderr);
-        assert!(said.contains(&format!("{name} cannot be used as the password: it is empty")), "{said}");
+        assert!(
+            said.contains(&format!("{name} cannot be used as the password: it is empty")),
+            "{said}"
+        );
         assert_eq!(output.status.code(), Some(2));
     }
 }

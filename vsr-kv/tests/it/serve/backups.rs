@@ -23,9 +23,14 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let saved = keys(&text);
     assert!(done && saved.starts_with("100 keys, "), "{text}");
     // Nothing is left of it beside the log.
-    let files =
-        fs::read_dir(group.data(1)).expect("a directory").map(|file| file.expect("a file").file_name());
-    assert!(files.map(|name| name.to_string_lossy().into_owned()).all(|name| !name.starts_with("stage-")));
+    let files = fs::read_dir(group.data(1))
+        .expect("a directory")
+        .map(|file| file.expect("a file").file_name());
+    assert!(
+        files
+            .map(|name| name.to_string_lossy().into_owned())
+            .all(|name| !name.starts_with("stage-"))
+    );
     let (done, text) = told(&["verify", &group.data(0).join("record").display().to_string()]);
     assert!(!done && text.contains("is not a backup"), "{text}");
 
@@ -36,8 +41,12 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     assert!(done && text.contains("vsr-kv serve --id 5"), "{text}");
     let start = |more: &[&str]| {
         let common = format!("--id 5 --peer {peer} --redis 127.0.0.1:0 --admin 127.0.0.1:0 --data");
-        let arguments: Vec<_> =
-            common.split(' ').chain([&*data]).chain(more.iter().copied()).map(String::from).collect();
+        let arguments: Vec<_> = common
+            .split(' ')
+            .chain([&*data])
+            .chain(more.iter().copied())
+            .map(String::from)
+            .collect();
         Replica::start(&arguments, &group.directory.join("log-5"))
     };
     let restored = start(&[]);
@@ -55,8 +64,10 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let arguments = ["backup", "--to", &again, "--admin", &admin];
     let (done, text) = told(&arguments);
     assert!(!done && text.contains("REDISCLI_AUTH"), "{text}");
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_vsr-kv")).args(arguments).env("REDISCLI_AUTH", "pässwört").output();
+    let output = Command::new(env!("CARGO_BIN_EXE_vsr-kv"))
+        .args(arguments)
+        .env("REDISCLI_AUTH", "pässwört")
+        .output();
     let output = output.expect("the program starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     restored.kill();

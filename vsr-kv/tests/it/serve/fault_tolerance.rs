@@ -15,14 +15,22 @@ fn await_report(replica: &Replica, status: &Value, members: &str, metrics: &[&st
         let (_, shown) = told(&["top", "--once", "--admin", &replica.admin.to_string()]);
         let reply = replica.say("VSR.MEMBERS").into_iter().filter(|line| !line.starts_with('$'));
         let (_, text) = replica.get("/metrics");
-        let series = text.lines().filter(|it| it.starts_with("vsr_tolerated") || it.starts_with("vsr_link"));
+        let series =
+            text.lines().filter(|it| it.starts_with("vsr_tolerated") || it.starts_with("vsr_link"));
         let series: Vec<_> = series.map(str::to_owned).collect();
-        (replica.status()["fault_tolerance"].clone(), reply.collect::<Vec<_>>().join(" "), series, shown)
+        (
+            replica.status()["fault_tolerance"].clone(),
+            reply.collect::<Vec<_>>().join(" "),
+            series,
+            shown,
+        )
     };
     let agree = || {
         let (in_status, reply, series, shown) = reports();
-        let has_metrics = metrics.iter().all(|wanted| series.iter().any(|line| line.ends_with(wanted)));
-        (in_status == *status && reply.ends_with(members) && has_metrics && shown.contains(top)).then_some(())
+        let has_metrics =
+            metrics.iter().all(|wanted| series.iter().any(|line| line.ends_with(wanted)));
+        (in_status == *status && reply.ends_with(members) && has_metrics && shown.contains(top))
+            .then_some(())
     };
     until_some(agree, || format!("{:#?}", reports()));
 }
@@ -37,7 +45,8 @@ fn a_missing_link_between_backups_is_named_until_it_is_healed() {
     for id in 0..3 {
         group.peers.clone_from(&right);
         if id > 0 {
-            group.peers[3 - id] = format!("{}={}", 3 - id, silent.local_addr().expect("it is bound"));
+            group.peers[3 - id] =
+                format!("{}={}", 3 - id, silent.local_addr().expect("it is bound"));
         }
         replicas.push(group.start_with(id, &["--cluster-id", "7"].map(str::to_owned)));
     }

@@ -88,7 +88,8 @@ async fn an_address_that_is_only_in_the_log_is_asked() {
     // The primary has the change in its log, and never learns that it is committed.
     let (group, mut config) = (Group::new(), vsr_actor::Config::default());
     config.cluster = ClusterId(7);
-    let cluster = Cluster::builder(3, Store::default).config(config).data_dir(group.directory.join(""));
+    let cluster =
+        Cluster::builder(3, Store::default).config(config).data_dir(group.directory.join(""));
     let cluster = cluster.start().await.expect("a valid configuration");
     cluster.client().request(Operation::Size).await.expect("a reply");
     let primary = cluster.handle(cluster.primary().await.expect("a primary")).expect("it runs");
@@ -99,7 +100,8 @@ async fn an_address_that_is_only_in_the_log_is_asked() {
         }
         if *proposed.borrow() { Verdict::Drop } else { Verdict::Deliver }
     });
-    let change = || primary.change(primary.members().now.change().at(ReplicaId(1), address.to_owned()));
+    let change =
+        || primary.change(primary.members().now.change().at(ReplicaId(1), address.to_owned()));
     tokio::select! {
         // A change is refused until the backups have confirmed that they are ready for it.
         () = async { loop { change().await.expect_err("it cannot commit"); tokio::task::yield_now().await } } => {}

@@ -18,9 +18,14 @@ const VALUES: [(&str, &str); 6] = [
 ];
 
 fn unpack(name: &str, group: &Group) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/{name}.tar.gz"));
-    let unpacked =
-        Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(group.directory.join("")).status();
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/{name}.tar.gz"));
+    let unpacked = Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(group.directory.join(""))
+        .status();
     assert!(unpacked.expect("there is tar").success(), "{name}");
 }
 
@@ -28,9 +33,12 @@ fn unpack(name: &str, group: &Group) {
 fn assert_keys_of_format_3(replica: &Replica, keys: usize) {
     replica.await_ready();
     assert_eq!(replica.say("DBSIZE"), [format!(":{keys}")]);
-    for (key, value) in
-        [("hello", "there"), ("counter", "250"), ("ends-in-2100", "later"), ("after-the-change", "yes")]
-    {
+    for (key, value) in [
+        ("hello", "there"),
+        ("counter", "250"),
+        ("ends-in-2100", "later"),
+        ("after-the-change", "yes"),
+    ] {
         assert_eq!(replica.value(key), value);
     }
     assert_eq!(replica.say("EXPIRETIME ends-in-2100"), [":4102444800"]);
@@ -44,14 +52,18 @@ fn assert_keys_of_format_3(replica: &Replica, keys: usize) {
 #[test]
 fn directories_of_format_3_start_with_their_old_flags() {
     // The members' addresses are stored in the directories, so concurrent runs of this test take turns.
-    let turn = fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/members.tar.gz"))
-        .expect("it exists");
+    let turn =
+        fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/members.tar.gz"))
+            .expect("it exists");
     turn.lock().expect("files can be locked");
     // The directories of the fixtures store these ports.
     let ports = [24_500, 24_501, 24_502];
     let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
-    for (name, more, keys) in [("members", "", 255), ("restored", " --cluster-id 6694764529502817141", 256)] {
-        let are_free = || ports.iter().all(|port| vsr_test_support::probe_port(*port).is_ok()).then_some(());
+    for (name, more, keys) in
+        [("members", "", 255), ("restored", " --cluster-id 6694764529502817141", 256)]
+    {
+        let are_free =
+            || ports.iter().all(|port| vsr_test_support::probe_port(*port).is_ok()).then_some(());
         until_some(are_free, || format!("another program uses one of {addresses:?}"));
         let group = Group::new();
         unpack(name, &group);
@@ -86,10 +98,16 @@ fn directories_of_format_2_open_and_their_members_change() {
         let group = Group::new();
         unpack(name, &group);
         let start = |id: usize| {
-            fs::rename(group.directory.join(format!("d{id}")), group.data(id)).expect("it was unpacked");
+            fs::rename(group.directory.join(format!("d{id}")), group.data(id))
+                .expect("it was unpacked");
             let mut arguments = group.arguments(id);
             let data = group.data(id).display().to_string();
-            arguments.extend(["--data".to_owned(), data, "--cluster-id".to_owned(), "4242".to_owned()]);
+            arguments.extend([
+                "--data".to_owned(),
+                data,
+                "--cluster-id".to_owned(),
+                "4242".to_owned(),
+            ]);
             Replica::start(&arguments, &group.directory.join(format!("log-{id}")))
         };
         let replicas = [0, 1, 2].map(start);

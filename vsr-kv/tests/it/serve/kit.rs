@@ -29,7 +29,10 @@ fn a_lost_disk_is_replaced_automatically_and_members_needs_the_password() {
         command.env("REDISCLI_AUTH", password).output().expect("it starts")
     };
     assert!(String::from_utf8_lossy(&lead("wrong").stderr).contains("set REDISCLI_AUTH"));
-    until_some(|| (lead("secret").status.success() && third.is_primary()).then_some(()), || third.log());
+    until_some(
+        || (lead("secret").status.success() && third.is_primary()).then_some(()),
+        || third.log(),
+    );
 }
 
 #[tokio::test]
@@ -37,7 +40,9 @@ async fn a_remote_client_sees_the_keys_of_the_redis_port() {
     let (group, address) = (Group::alone(), format!("127.0.0.1:{}", free_ports(1)));
     let replica = group.start_with(0, &["--clients".to_owned(), address.clone()]);
     replica.set("a", "1");
-    let client = RemoteClient::<Store>::connect([address], ClientSecurity::none()).await.expect("it listens");
+    let client = RemoteClient::<Store>::connect([address], ClientSecurity::none())
+        .await
+        .expect("it listens");
     assert_eq!(client.request(Operation::Size).await, Ok(Reply::Int(1)));
 }
 
@@ -46,7 +51,8 @@ fn the_redis_port_and_the_client_port_share_the_limit_of_open_files() {
     let group = Group::alone();
     let mut arguments = group.arguments(0);
     arguments.extend(["--data".to_owned(), group.data(0).display().to_string()]);
-    arguments.extend(["--clients", "127.0.0.1:0", "--client-connections", "5000"].map(str::to_owned));
+    arguments
+        .extend(["--clients", "127.0.0.1:0", "--client-connections", "5000"].map(str::to_owned));
     let replica = Replica::start_with_files(812, &arguments, &group.directory.join("log-0"));
     // Half of the limit is reserved, and the rest is divided in the ratio of 10 000 to 5000.
     assert!(

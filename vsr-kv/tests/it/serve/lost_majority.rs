@@ -11,7 +11,10 @@ use vsr_test_support::until_some;
 pub(super) fn told(arguments: &[&str]) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
     let output = command.args(arguments).stdin(Stdio::null()).output().expect("the program starts");
-    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
 }
 
 #[test]
@@ -69,6 +72,9 @@ fn the_last_replica_is_forced_to_be_a_group() {
     let (done, text) = told(&["force", "--from", &data, "--data", &copy, "--peer", peer, "--yes"]);
     assert!(done && text.contains("vsr-kv serve --id 5"), "{text}");
     let (done, text) = told(&["inspect", "--data", &copy]);
-    assert!(done && text.starts_with("R5 of cluster-") && text.contains("members           R5\n"), "{text}");
+    assert!(
+        done && text.starts_with("R5 of cluster-") && text.contains("members           R5\n"),
+        "{text}"
+    );
     group.start(0).await_ready();
 }

@@ -15,9 +15,14 @@ fn each_replica_applies_its_own_limit_and_all_keep_the_same_data() {
     let group = Group::new();
     let file = group.directory.join("settings.toml").display().to_string();
     fs::write(&file, "maxmemory = '1kb'").expect("writable");
-    let flags = [&["--config", &file][..], &["--config", &file, "--maxmemory", "1m"], &["--maxmemory", "0"]];
-    let start =
-        |id: usize| group.start_with(id, &flags[id].iter().map(|flag| flag.to_string()).collect::<Vec<_>>());
+    let flags = [
+        &["--config", &file][..],
+        &["--config", &file, "--maxmemory", "1m"],
+        &["--maxmemory", "0"],
+    ];
+    let start = |id: usize| {
+        group.start_with(id, &flags[id].iter().map(|flag| flag.to_string()).collect::<Vec<_>>())
+    };
     let replicas = [0, 1, 2].map(start);
     replicas.iter().for_each(Replica::await_ready);
     replicas[1].set("a", &"v".repeat(2000));

@@ -185,7 +185,10 @@ fn an_address_is_refused_unless_the_replica_answers_there() {
     assert!(refused.starts_with("-ERR R0 of cluster-"), "{refused}");
     order(&[&first], &format!("VSR.MOVE 0 {}", address(&group.peers[0])));
     let refused = first.say("VSR.PROMOTE 7").remove(0);
-    assert!(refused.contains("no address is known for R7") && refused.contains("VSR.ADD 7"), "{refused}");
+    assert!(
+        refused.contains("no address is known for R7") && refused.contains("VSR.ADD 7"),
+        "{refused}"
+    );
 }
 
 #[test]

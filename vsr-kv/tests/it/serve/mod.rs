@@ -75,7 +75,8 @@ fn top_shows_what_any_replica_knows_of_the_others() {
     let line = |of: &Replica, id: usize| {
         let (done, text) = told(&["top", "--once", "--admin", &of.admin.to_string()]);
         assert!(done, "{text}");
-        let line = text.lines().skip(1).find(|line| line.trim_start().starts_with(&format!("R{id} ")));
+        let line =
+            text.lines().skip(1).find(|line| line.trim_start().starts_with(&format!("R{id} ")));
         line.unwrap_or_else(|| panic!("{text}")).split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let lines = |of: usize| (0..3).map(|id| line(&replicas[of], id)).collect::<Vec<_>>();
@@ -135,7 +136,11 @@ fn a_directory_of_another_replica_or_cluster_or_one_that_was_emptied_is_refused(
     fs::write(&record, good).expect("it can be written");
     let other_id = refuse(&group, &group.arguments(1), 2);
     assert_eq!(other_id.0, Some(78), "{}", other_id.1);
-    assert!(other_id.1.contains("R2 of group-0") && other_id.1.contains("R1 of group-0"), "{}", other_id.1);
+    assert!(
+        other_id.1.contains("R2 of group-0") && other_id.1.contains("R1 of group-0"),
+        "{}",
+        other_id.1
+    );
     let mut arguments = group.arguments(2);
     arguments.extend(["--cluster-id".to_owned(), "7".to_owned()]);
     let other_cluster = refuse(&group, &arguments, 2);
@@ -177,7 +182,10 @@ fn the_admin_port_answers_and_settings_come_from_a_file() {
     first.await_ready();
     others.iter().for_each(Replica::await_ready);
     // On a busy machine the view may change at any time.
-    let status = until_some(|| Some(first.status()).filter(|status| status["ready"] == true), || first.log());
+    let status = until_some(
+        || Some(first.status()).filter(|status| status["ready"] == true),
+        || first.log(),
+    );
     assert_eq!((&status["replica"], &status["storage"]["durability"]), (&0.into(), &"sync".into()));
     assert_eq!(status["peers"][0]["id"], 1);
     assert!(status["peers"][0]["transport"]["bytes_out"].as_u64() > Some(0), "{status}");
@@ -185,13 +193,20 @@ fn the_admin_port_answers_and_settings_come_from_a_file() {
     let metrics = || Some(first.get("/metrics")).filter(|(_, metrics)| metrics.contains(normal));
     let (code, metrics) = until_some(metrics, || first.get("/metrics").1);
     assert_eq!(code, 200);
-    assert!(metrics.contains("vsr_kv_errors_total{replica=\"0\",error=\"LOADING\"} 1"), "{metrics}");
+    assert!(
+        metrics.contains("vsr_kv_errors_total{replica=\"0\",error=\"LOADING\"} 1"),
+        "{metrics}"
+    );
     let (code, head, body) = first.ask("HEAD", "/status").expect("an answer");
     assert!(code == 200 && body.is_empty() && head.contains("content-length"), "{head}");
     let (code, head, _) = first.ask("POST", "/metrics").expect("an answer");
     assert!(code == 405 && head.contains("allow: get, head"), "{head}");
     assert_eq!(first.get("/nope").0, 404);
-    assert!(first.ask("GET", &format!("/{}", "x".repeat(20_000))).map_or(true, |(code, ..)| code >= 400));
+    assert!(
+        first
+            .ask("GET", &format!("/{}", "x".repeat(20_000)))
+            .map_or(true, |(code, ..)| code >= 400)
+    );
     fs::write(&settings, text.replace("data =", "dada =")).expect("it can be written");
     let (code, told) = refused(&arguments, &group.directory.join("refused"));
     assert!(code == Some(2) && told.contains("`dada`") && told.contains("settings.toml"), "{told}");

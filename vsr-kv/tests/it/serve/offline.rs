@@ -15,13 +15,15 @@ use vsr_test_support::until_some;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_vsr-kv");
 
 /// A backup with 255 keys.
-pub(super) const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/backup-ba03735.bin");
+pub(super) const BACKUP: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/backup-ba03735.bin");
 
 impl Group {
     /// Restores [`BACKUP`] as one replica. Returns the output.
     pub(super) fn restore(&self, id: usize) -> String {
         let data = self.data(id).display().to_string();
-        let (done, text) = told(&["restore", "--from", BACKUP, "--data", &data, "--peer", &self.peers[id]]);
+        let (done, text) =
+            told(&["restore", "--from", BACKUP, "--data", &data, "--peer", &self.peers[id]]);
         assert!(done, "{text}");
         text
     }
@@ -75,7 +77,11 @@ fn a_backup_leaves_other_files_alone() {
     let here = group.directory.join("backups");
     fs::create_dir(&here).expect("writable");
     fs::write(here.join("monday.part"), "foreign").expect("writable");
-    run_with_input(&here, &["backup", "--admin", &replica.admin.to_string(), "--to", "monday"], b"");
+    run_with_input(
+        &here,
+        &["backup", "--admin", &replica.admin.to_string(), "--to", "monday"],
+        b"",
+    );
     assert_eq!(fs::read_to_string(here.join("monday.part")).expect("it is still there"), "foreign");
     assert_eq!(fs::read_dir(&here).expect("readable").count(), 2);
 }
@@ -87,7 +93,8 @@ fn a_killed_restore_stops_serve_until_it_is_repeated() {
     let data = group.data(0).display().to_string();
     // It waits for a backup that never comes.
     let arguments = ["restore", "--from", "-", "--data", &data, "--peer", &group.peers[0]];
-    let restore = Command::new(PROGRAM).args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
+    let restore =
+        Command::new(PROGRAM).args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
     let mut restore = restore.expect("the program starts");
     let has_begun = || group.data(0).join("forced.new").exists().then_some(());
     until_some(has_begun, || "the restore leaves no mark".to_owned());
@@ -110,7 +117,14 @@ fn read_only_backups_and_directories_can_be_read() {
     let group = Group::alone();
     let here = group.directory.join("");
     let chmod = |arguments: &[&str]| {
-        assert!(Command::new("chmod").args(arguments).current_dir(&here).status().expect("chmod").success());
+        assert!(
+            Command::new("chmod")
+                .args(arguments)
+                .current_dir(&here)
+                .status()
+                .expect("chmod")
+                .success()
+        );
     };
     group.restore(0);
     fs::copy(BACKUP, here.join("backup")).expect("writable");

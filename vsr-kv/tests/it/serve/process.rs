@@ -37,8 +37,7 @@ impl Group {
         for peer in &self.peers {
             arguments.extend(["--peer".to_owned(), peer.clone()]);
         }
-        let more =
-            "--redis 127.0.0.1:0 --admin 127.0.0.1:0 --heartbeat-interval 20ms --heartbeat-timeout 150ms";
+        let more = "--redis 127.0.0.1:0 --admin 127.0.0.1:0 --heartbeat-interval 20ms --heartbeat-timeout 150ms";
         arguments.extend(more.split(' ').map(str::to_owned));
         arguments
     }
@@ -75,7 +74,10 @@ pub(super) struct Replica {
 }
 
 fn spawn(mut program: Command, arguments: &[String], log: &Path) -> Process {
-    Process::logging_to(program.arg("serve").args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()), log)
+    Process::logging_to(
+        program.arg("serve").args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()),
+        log,
+    )
 }
 
 /// How a replica ends that is refused: its exit code, and all it logged.
@@ -108,8 +110,14 @@ impl Replica {
         let output = process.child.stdout.take().expect("it is piped");
         BufReader::new(output).read_line(&mut line).expect("text");
         let address = |before: &str| {
-            let rest = line.split(before).nth(1).unwrap_or_else(|| panic!("{line:?}\n{}", process.output()));
-            rest.split([',', '/', '\n']).next().and_then(|address| address.parse().ok()).expect(before)
+            let rest = line
+                .split(before)
+                .nth(1)
+                .unwrap_or_else(|| panic!("{line:?}\n{}", process.output()));
+            rest.split([',', '/', '\n'])
+                .next()
+                .and_then(|address| address.parse().ok())
+                .expect(before)
         };
         let (redis, admin) = (address("redis "), address("admin http://"));
         Self { process, redis, admin }
@@ -121,7 +129,8 @@ impl Replica {
 
     /// The status code and the body of an answer of the admin port; the head, too.
     pub(super) fn ask(&self, method: &str, path: &str) -> std::io::Result<(u16, String, String)> {
-        let text = http(self.admin, &format!("{method} {path} HTTP/1.1\r\nHost: test\r\n\r\n"), None)?;
+        let text =
+            http(self.admin, &format!("{method} {path} HTTP/1.1\r\nHost: test\r\n\r\n"), None)?;
         let (head, body) = text.split_once("\r\n\r\n").expect("a head");
         let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a code");
         Ok((code, head.to_lowercase(), body.to_owned()))
@@ -174,7 +183,9 @@ impl Replica {
     pub(super) fn begin(&self, request: &str) -> TcpStream {
         let mut connection = TcpStream::connect(self.redis).expect("it listens");
         connection.set_read_timeout(Some(PATIENCE)).expect("a connection");
-        connection.write_all(format!("PING\r\n{request}\r\n").as_bytes()).expect("an open connection");
+        connection
+            .write_all(format!("PING\r\n{request}\r\n").as_bytes())
+            .expect("an open connection");
         let mut answer = [0; 7];
         connection.read_exact(&mut answer).expect("an answer");
         assert_eq!(&answer, b"+PONG\r\n");

@@ -49,11 +49,14 @@ fn a_group_gets_its_secret_in_two_rounds_of_restarts_and_does_not_forget_it() {
     assert_eq!(stranger.terminate(), Some(0));
     let settings = group.directory.join("settings.toml");
     let peers = group.peers.iter().map(|peer| format!("\"{peer}\"")).collect::<Vec<_>>().join(", ");
-    let text = format!("peer = [{peers}]\ndata = {:?}\npeer-secret-file = {secret:?}\n", group.data(0));
+    let text =
+        format!("peer = [{peers}]\ndata = {:?}\npeer-secret-file = {secret:?}\n", group.data(0));
     fs::write(&settings, text).expect("there is room");
     let (done, text) = told(&["force", "--yes", "--config", &settings.display().to_string()]);
     assert!(
-        !done && text.contains("cannot tell whether a replica") && text.contains("has another secret"),
+        !done
+            && text.contains("cannot tell whether a replica")
+            && text.contains("has another secret"),
         "{text}"
     );
     assert_eq!(replicas[0].value("writes"), "6");

@@ -51,10 +51,16 @@ fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
     let cluster = cluster.unwrap_or_else(|| panic!("the name for certificates is missing: {text}"));
     let advice = format!("start it with only `--peer {}`", group.peers[0]);
     let own = address(&group.peers[0]).to_owned();
-    for more in [&[][..], &["--cluster-id", cluster], &["--join", address(&group.peers[1]), "--listen", &own]]
-    {
+    for more in [
+        &[][..],
+        &["--cluster-id", cluster],
+        &["--join", address(&group.peers[1]), "--listen", &own],
+    ] {
         let (code, text) = group.refuses(0, more);
-        assert!(code == Some(78) && text.contains(&advice) && !text.contains("--cluster-id"), "{text}");
+        assert!(
+            code == Some(78) && text.contains(&advice) && !text.contains("--cluster-id"),
+            "{text}"
+        );
     }
     group.peers.truncate(1);
     assert_eq!(group.start(0).say("DBSIZE"), [":255"]);
@@ -87,7 +93,10 @@ fn cluster_id_is_not_advised_where_it_cannot_help() {
     first.kill();
     group.peers = three;
     let (code, text) = group.refuses(0, &[]);
-    assert!(code == Some(78) && text.contains("other members") && !text.contains("--cluster-id"), "{text}");
+    assert!(
+        code == Some(78) && text.contains("other members") && !text.contains("--cluster-id"),
+        "{text}"
+    );
 }
 
 #[test]

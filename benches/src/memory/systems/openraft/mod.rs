@@ -9,9 +9,13 @@ mod storage;
 
 use openraft::{
     OptionalSend, Raft, RaftNetwork, Snapshot, Vote,
-    error::{Fatal, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError, Unreachable},
+    error::{
+        Fatal, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError, Unreachable,
+    },
     network::RPCOption,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse},
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    },
 };
 use std::future::Future;
 use storage::{Log, Machine, Types};
@@ -93,7 +97,8 @@ struct Way {
 
 impl Way {
     fn replica(&self) -> Result<&Raft<Types>, std::io::Error> {
-        let found = self.router.replicas.get().and_then(|replicas| replicas.get(self.target as usize));
+        let found =
+            self.router.replicas.get().and_then(|replicas| replicas.get(self.target as usize));
         found.ok_or_else(|| std::io::Error::other("the replica has not started yet"))
     }
 }
@@ -119,7 +124,11 @@ impl RaftNetwork<Types> for Way {
         self.reach()?.append_entries(rpc).await.map_err(|error| self.remote(error))
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<u64>, _: RPCOption) -> Result<VoteResponse<u64>, Refused> {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<u64>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<u64>, Refused> {
         self.reach()?.vote(rpc).await.map_err(|error| self.remote(error))
     }
 

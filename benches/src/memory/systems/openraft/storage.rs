@@ -6,8 +6,8 @@
 use super::entries::Entries;
 use crate::workload::{Put, Table};
 use openraft::{
-    Entry, EntryPayload, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader, RaftSnapshotBuilder,
-    Snapshot, SnapshotMeta, StorageError, StoredMembership, Vote,
+    Entry, EntryPayload, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader,
+    RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError, StoredMembership, Vote,
     storage::{LogFlushed, RaftLogStorage, RaftStateMachine},
 };
 use std::{
@@ -167,7 +167,11 @@ impl RaftStateMachine<Types> for Machine {
         Ok(Box::default())
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta<u64, ()>, snapshot: Box<Table>) -> Stored<()> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta<u64, ()>,
+        snapshot: Box<Table>,
+    ) -> Stored<()> {
         let mut machine = self.lock();
         machine.applied = meta.last_log_id;
         machine.membership = meta.last_membership.clone();

@@ -79,7 +79,9 @@ impl History {
 
     /// Returns each bid with this outcome, and its auction afterwards.
     pub(super) fn bids(&self, outcome: &str) -> impl Iterator<Item = (&Value, &Value)> {
-        self.events.iter().filter_map(move |it| Some((it.data["change"].get(outcome)?, &it.data["auction"])))
+        self.events
+            .iter()
+            .filter_map(move |it| Some((it.data["change"].get(outcome)?, &it.data["auction"])))
     }
 
     pub(super) fn check(&self) -> Findings {
@@ -87,8 +89,9 @@ impl History {
         self.check_money(&mut findings);
         self.check_auctions(&mut findings);
         for watcher in &self.watchers {
-            let values =
-                |frames: &[Frame]| frames.iter().map(|it| json!([it.id, it.data])).collect::<Vec<_>>();
+            let values = |frames: &[Frame]| {
+                frames.iter().map(|it| json!([it.id, it.data])).collect::<Vec<_>>()
+            };
             let (expected, actual) = (values(&self.events), values(&watcher.events));
             findings.require(expected == actual, WatcherOrder, "the sequences differ");
             findings.compare(expected.into_iter(), actual.into_iter(), [WatcherGap, WatcherRepeat]);
@@ -101,8 +104,13 @@ impl History {
         findings.compare(self.requests("top-ups").cloned(), charges, [ChargeLost, ChargeDoubled]);
 
         let paid = || self.charges.iter().filter(|it| it["status"] == 200).map(|it| &it["body"]);
-        let (charged, held) = (paid().map(cents).sum::<i64>(), self.wallets.values().map(cents).sum::<i64>());
-        findings.require(charged == held, MoneyNotConserved, format!("{charged} charged, {held} in wallets"));
+        let (charged, held) =
+            (paid().map(cents).sum::<i64>(), self.wallets.values().map(cents).sum::<i64>());
+        findings.require(
+            charged == held,
+            MoneyNotConserved,
+            format!("{charged} charged, {held} in wallets"),
+        );
 
         let sales = self.auctions.iter().filter(|it| !it["best"].is_null());
         let sales = sales.map(|it| (&it["best"]["bidder"], &it["seller"], cents(&it["best"])));
@@ -111,12 +119,16 @@ impl History {
         let transfers: Vec<_> = sales.chain(gifts()).chain(top_ups).collect();
         for (name, wallet) in &self.wallets {
             let share = |party: &Value, cents: i64| if party == name { cents } else { 0 };
-            let balance: i64 = transfers.iter().map(|(from, to, it)| share(to, *it) - share(from, *it)).sum();
+            let balance: i64 =
+                transfers.iter().map(|(from, to, it)| share(to, *it) - share(from, *it)).sum();
             let given: i64 = gifts().map(|(from, _, cents)| share(from, cents)).sum();
-            let declined =
-                self.charges.iter().filter(|it| it["status"] == 402 && it["body"]["wallet"] == *name);
+            let declined = self
+                .charges
+                .iter()
+                .filter(|it| it["status"] == 402 && it["body"]["wallet"] == *name);
             let expected = [balance, given, declined.count() as i64];
-            let actual = ["cents", "given", "declined_top_ups"].map(|it| wallet[it].as_i64().unwrap_or(0));
+            let actual =
+                ["cents", "given", "declined_top_ups"].map(|it| wallet[it].as_i64().unwrap_or(0));
             findings.require(
                 actual == expected,
                 WrongWallet,
@@ -127,7 +139,8 @@ impl History {
 
     fn check_auctions(&self, findings: &mut Findings) {
         let summary = |auction: &Value| json!([auction["id"], auction["title"], auction["seller"]]);
-        let (opened, stored) = (self.requests("auctions").map(summary), self.auctions.iter().map(summary));
+        let (opened, stored) =
+            (self.requests("auctions").map(summary), self.auctions.iter().map(summary));
         findings.compare(opened, stored, [AuctionLost, AuctionDoubled]);
 
         let bids = self.bids("Accepted").chain(self.bids("Refunded"));
@@ -143,13 +156,18 @@ impl History {
                 closed.insert(id);
             } else if let Some(bid) = change.get("Accepted") {
                 let is_late = closed.contains(&id);
-                let is_highest = winners.insert(id, bid).is_none_or(|best| cents(best) < cents(bid));
+                let is_highest =
+                    winners.insert(id, bid).is_none_or(|best| cents(best) < cents(bid));
                 findings.require(is_highest && !is_late, WrongWinner, data);
             }
         }
         for auction in &self.auctions {
             let id = auction["id"].to_string();
-            findings.require(auction["is_open"] == false && closed.contains(&id), NotClosed, auction);
+            findings.require(
+                auction["is_open"] == false && closed.contains(&id),
+                NotClosed,
+                auction,
+            );
             let winner = winners.get(&id).copied().unwrap_or(&Value::Null);
             findings.require(auction["best"] == *winner, WrongWinner, auction);
         }
@@ -172,12 +190,18 @@ impl History {
             wallet["cents"] = (cents(wallet) + amount).into();
         }
         fn first_bid(history: &History) -> usize {
-            history.events.iter().position(|it| it.data["change"].is_object()).expect("there are bids")
+            history
+                .events
+                .iter()
+                .position(|it| it.data["change"].is_object())
+                .expect("there are bids")
         }
         type Damage = fn(&mut History);
         let damages: [(Violation, Damage); 16] = [
             (MoneyNotConserved, |it| add_cent(it, 0, 1)),
-            (WrongWallet, |it| [(0, 1), (1, -1)].into_iter().for_each(|(to, cent)| add_cent(it, to, cent))),
+            (WrongWallet, |it| {
+                [(0, 1), (1, -1)].into_iter().for_each(|(to, cent)| add_cent(it, to, cent))
+            }),
             (ChargeLost, |it| _ = it.charges.pop()),
             (ChargeDoubled, |it| double(&mut it.charges)),
             (BidLost, |it| _ = it.events.remove(first_bid(it))),

@@ -63,7 +63,9 @@ impl<'a> Faults<'a> {
     /// Waits until `count` further bids are acknowledged.
     pub(super) fn await_bids(&self, count: usize) {
         let goal = self.load.count("bids") + count;
-        until(|| if self.load.count("bids") >= goal { Ok(()) } else { Err("no bid succeeds".into()) });
+        until(
+            || if self.load.count("bids") >= goal { Ok(()) } else { Err("no bid succeeds".into()) },
+        );
     }
 
     fn kill(&mut self, index: usize) {
@@ -153,9 +155,11 @@ impl<'a> Faults<'a> {
 
     /// If the gift took effect anyway, the checker would find two wrong balances.
     pub(super) fn expect_gift_to_be_refused(&self) {
-        let gift = json!({ "wallet": super::load::wallet(0), "to": super::load::wallet(1), "cents": 1 });
+        let gift =
+            json!({ "wallet": super::load::wallet(0), "to": super::load::wallet(1), "cents": 1 });
         until(|| {
-            let (status, text) = post(self.site.fronts[0], "gifts", "early", &gift).expect("it answers");
+            let (status, text) =
+                post(self.site.fronts[0], "gifts", "early", &gift).expect("it answers");
             assert_eq!(status, 503, "{text}");
             // On a busy machine, a timeout has the same status.
             if text.contains("needs version 1") { Ok(()) } else { Err(text) }
@@ -167,7 +171,9 @@ impl<'a> Faults<'a> {
             await_value(*admin, "/status", "/version", "next");
         }
         self.load.may_give.store(true, SeqCst);
-        until(|| if self.load.count("gifts") >= 10 { Ok(()) } else { Err("no gift succeeds".into()) });
+        until(
+            || if self.load.count("gifts") >= 10 { Ok(()) } else { Err("no gift succeeds".into()) },
+        );
     }
 
     /// Checks that no process has exited by itself.

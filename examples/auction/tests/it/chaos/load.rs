@@ -59,7 +59,13 @@ impl Load {
     }
 
     /// Repeats a request at alternating front ends until it has an answer. Returns whether it succeeded.
-    pub(super) fn request(&self, random: &mut Random, path: &'static str, key: &str, body: Value) -> bool {
+    pub(super) fn request(
+        &self,
+        random: &mut Random,
+        path: &'static str,
+        key: &str,
+        body: Value,
+    ) -> bool {
         let (began, first) = (Instant::now(), random.below(2));
         // Kills rarely hit the moment between a commit and its answer, so some answers are dropped as well.
         let mut drops_answer = random.below(20) == 0;
@@ -105,7 +111,8 @@ impl Load {
             let (path, body) = match random.below(20) {
                 0 => {
                     // The mock declines the large amount.
-                    let cents = if random.below(8) == 0 { 200_000 } else { 200 + random.below(800) };
+                    let cents =
+                        if random.below(8) == 0 { 200_000 } else { 200 + random.below(800) };
                     ("top-ups", json!({ "wallet": me, "cents": cents }))
                 }
                 1 | 2 if self.may_give.load(SeqCst) => {
@@ -117,9 +124,13 @@ impl Load {
                     let mut auctions = self.auctions.lock().expect("no panic");
                     let latest = if random.below(5) == 0 { 16 } else { 3 };
                     let back = random.below(latest.min(auctions.len() as u64)) as usize;
-                    let (id, price) = auctions.iter_mut().nth_back(back).expect("one was opened first");
+                    let (id, price) =
+                        auctions.iter_mut().nth_back(back).expect("one was opened first");
                     *price += 3;
-                    ("bids", json!({ "auction": id, "wallet": me, "cents": *price - random.below(6) }))
+                    (
+                        "bids",
+                        json!({ "auction": id, "wallet": me, "cents": *price - random.below(6) }),
+                    )
                 }
             };
             self.request(&mut random, path, &number.to_string(), body);

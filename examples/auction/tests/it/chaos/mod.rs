@@ -48,26 +48,38 @@ fn await_idle(site: &Site) {
 
 /// Runs the users during `script`. Returns the history, and the number of interrupted requests.
 fn run(is_careless: bool, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> (History, u64) {
-    let seed = std::env::var("CHAOS_SEED").map_or(1, |seed| seed.parse().expect("CHAOS_SEED is a number"));
+    let seed =
+        std::env::var("CHAOS_SEED").map_or(1, |seed| seed.parse().expect("CHAOS_SEED is a number"));
     println!("CHAOS_SEED={seed}");
     let (site, mut random) = (Site::new(3), Random(seed));
-    let (_mock, load) = (site.start_mock(), &Load { fronts: site.fronts, is_careless, ..Load::default() });
+    let (_mock, load) =
+        (site.start_mock(), &Load { fronts: site.fronts, is_careless, ..Load::default() });
     let mut faults = Faults::start(&site, load);
     let start = &until(|| {
         let mut events = Events::open(site.fronts[0], "", None).expect("it listens");
-        std::iter::from_fn(|| events.next().ok()).find_map(|frame| frame.id).ok_or("no position".into())
+        std::iter::from_fn(|| events.next().ok())
+            .find_map(|frame| frame.id)
+            .ok_or("no position".into())
     });
     load.open(&mut random, "first", 2);
     for index in 0..BIDDERS {
-        load.request(&mut random, "top-ups", "first", json!({ "wallet": wallet(index), "cents": 2000 }));
+        load.request(
+            &mut random,
+            "top-ups",
+            "first",
+            json!({ "wallet": wallet(index), "cents": 2000 }),
+        );
     }
 
     let (watchers, events) = thread::scope(|scope| {
         let _abort = Abort(load);
-        let watchers = [0, 1, 0].map(|front| scope.spawn(move || load.watch(front, start, !is_careless)));
+        let watchers =
+            [0, 1, 0].map(|front| scope.spawn(move || load.watch(front, start, !is_careless)));
         let users = (0..=BIDDERS).map(|index| {
             let random = random.fork();
-            scope.spawn(move || if index < BIDDERS { load.bid(random, index) } else { load.sell(random) })
+            scope.spawn(
+                move || if index < BIDDERS { load.bid(random, index) } else { load.sell(random) },
+            )
         });
         let users: Vec<_> = users.collect();
         faults.await_bids(100);
@@ -82,7 +94,9 @@ fn run(is_careless: bool, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> 
         let reference = scope.spawn(|| load.watch(0, start, true));
         let is_done = || reference.is_finished() && watchers.iter().all(|it| it.is_finished());
         until(|| if is_done() { Ok(()) } else { Err("a watcher misses the last event".into()) });
-        let join = |watcher: thread::ScopedJoinHandle<'_, _>| watcher.join().expect("the frames are valid");
+        let join = |watcher: thread::ScopedJoinHandle<'_, _>| {
+            watcher.join().expect("the frames are valid")
+        };
         (watchers.map(join).into(), join(reference).events)
     });
 
@@ -139,7 +153,8 @@ fn the_site_survives_kills_a_lost_disk_and_an_upgrade() {
 
     let repeated = |entries: &[Value]| entries.iter().filter(|it| it["attempts"] != 1).count();
     let late = history.bids("Refunded").filter(|(_, auction)| auction["is_open"] == false).count();
-    let reconnects = history.watchers.iter().map(|it| it.connections - 1).min().expect("there are watchers");
+    let reconnects =
+        history.watchers.iter().map(|it| it.connections - 1).min().expect("there are watchers");
     // A run in which little happened would prove little.
     for (what, count, least) in [
         ("kills of servers", kills[..3].iter().sum::<u64>() as usize, 15),
@@ -161,7 +176,10 @@ fn the_site_survives_kills_a_lost_disk_and_an_upgrade() {
         println!("{count:>6} {what}");
         assert!(count >= least, "only {count} {what}");
     }
-    assert!(history.watchers.iter().all(|it| it.resets == 0), "the group keeps all events of so short a run");
+    assert!(
+        history.watchers.iter().all(|it| it.resets == 0),
+        "the group keeps all events of so short a run"
+    );
 }
 
 #[test]
@@ -172,14 +190,16 @@ fn the_checker_finds_each_kind_of_damage() {
 #[test]
 #[ignore = "part of the chaos test: see .ci/release"]
 fn careless_users_are_detected() {
-    let (history, _) = run(true, |faults, _| FRONTS.into_iter().for_each(|front| faults.crash(front)));
+    let (history, _) =
+        run(true, |faults, _| FRONTS.into_iter().for_each(|front| faults.crash(front)));
     let found = history.check().0;
     assert!(
         found.contains_key(&Violation::BidDoubled) && found.contains_key(&Violation::WatcherGap),
         "{found:#?}"
     );
     assert!(
-        !found.contains_key(&Violation::BidLost) && !found.contains_key(&Violation::MoneyNotConserved),
+        !found.contains_key(&Violation::BidLost)
+            && !found.contains_key(&Violation::MoneyNotConserved),
         "{found:#?}"
     );
 }

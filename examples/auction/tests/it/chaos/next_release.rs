@@ -34,10 +34,15 @@ impl Actor for Wallet {
         matches!(message, WalletMessage::Give { .. }).into()
     }
 
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: WalletMessage) -> Self::Reply {
+    fn handle_commit(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        message: WalletMessage,
+    ) -> Self::Reply {
         match message {
             WalletMessage::Give { to, cents } => {
-                self.cents = self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
+                self.cents =
+                    self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
                 self.given += u64::from(cents);
                 cx.send::<Wallet>(to, WalletMessage::Credit(cents));
             }
@@ -45,8 +50,12 @@ impl Actor for Wallet {
             WalletMessage::Declined => self.declined_top_ups += 1,
             WalletMessage::Credit(cents) => self.cents += u64::from(cents),
             WalletMessage::Bid { auction, cents } => {
-                self.cents = self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
-                cx.send::<Auction>(auction, AuctionMessage::Bid(Bid { bidder: cx.key().into(), cents }));
+                self.cents =
+                    self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
+                cx.send::<Auction>(
+                    auction,
+                    AuctionMessage::Bid(Bid { bidder: cx.key().into(), cents }),
+                );
             }
         }
         cx.publish(self.clone());

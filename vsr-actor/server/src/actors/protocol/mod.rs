@@ -106,5 +106,6 @@ pub(super) fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
         return Ok(());
     }
     let known: Vec<_> = stats.actors.keys().map(|name| json::word(name)).collect();
-    Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", ")).into())
+    Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", "))
+        .into())
 }

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use tokio::task::JoinSet;
 use vsr_actor::actors::{ActorError, ActorSystem, EffectStatus, PendingEffect, Position, Stats};
 
-const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
+const NOT_FAILED: &str =
+    "does not exist or has not failed, or it was discarded: see `effects list`";
 const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
 
 pub(super) async fn hold_all(system: &ActorSystem) -> Outcome {
@@ -26,13 +27,19 @@ pub(super) async fn hold_type(group: &Group, stats: &Stats, name: &str) -> Outco
     group.system.hold_effects(Some(name)).await?;
 
     let name = json::word(name);
-    let note = format!("Attempts in flight continue. `effects resume --type {name}` ends the hold.");
-    Ok(Answer { output: format!("held the effects of type {name}\n"), note: Some(note), next: None })
+    let note =
+        format!("Attempts in flight continue. `effects resume --type {name}` ends the hold.");
+    Ok(Answer {
+        output: format!("held the effects of type {name}\n"),
+        note: Some(note),
+        next: None,
+    })
 }
 
 pub(super) async fn resume_all(system: &ActorSystem, stats: &Stats) -> Outcome {
     system.resume_effects().await?;
-    let output = if held(stats).is_some() { "resumed the effects\n" } else { "effects are not held\n" };
+    let output =
+        if held(stats).is_some() { "resumed the effects\n" } else { "effects are not held\n" };
 
     // The operator may not expect that the holds of single types end too.
     let ended = if stats.held_effect_types.is_empty() { None } else { held_effects(stats) };
@@ -88,7 +95,8 @@ pub(super) async fn change_type(
 
     // A busy group always has another page, so the command ends at the position at which it began.
     let head = after.map_or(stats.position, |(_, head)| head);
-    let page = change_page(&group.system, &name, discards, after.map(|(last, _)| last), head).await?;
+    let page =
+        change_page(&group.system, &name, discards, after.map(|(last, _)| last), head).await?;
     let count = count + page.changed.len() as u64;
 
     // A discard cannot be undone, so the operator needs to know what it has hit.
@@ -101,12 +109,16 @@ pub(super) async fn change_type(
     }
 
     if let Some(last) = page.continues_after {
-        answer.next = Some(Request::ChangeEffects { name, discards, after: Some((last, head)), count });
+        answer.next =
+            Some(Request::ChangeEffects { name, discards, after: Some((last, head)), count });
         return Ok(answer);
     }
 
     let warning = if discards && count > 0 {
-        Some("This includes effects that had not failed. An attempt in flight may still succeed.".into())
+        Some(
+            "This includes effects that had not failed. An attempt in flight may still succeed."
+                .into(),
+        )
     } else {
         held(stats)
     };

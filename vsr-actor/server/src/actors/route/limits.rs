@@ -5,16 +5,19 @@ use serde_json::Value;
 use vsr_actor::actors::{ActorSystem, Stats};
 
 /// Applies the changes, if there are any, and returns the table of the limits.
-pub(super) async fn change(system: &ActorSystem, stats: &Stats, changes: &[(String, String)]) -> Outcome {
+pub(super) async fn change(
+    system: &ActorSystem,
+    stats: &Stats,
+    changes: &[(String, String)],
+) -> Outcome {
     // As JSON, the limits can be found by name, so a new limit needs no code here.
     let mut actor_fields = serde_json::to_value(stats.limits)?;
     let mut disk_fields = serde_json::to_value(stats.disk_limits)?;
     for (name, text) in changes {
         let key = name.replace('-', "_");
-        let field = actor_fields
-            .get_mut(&key)
-            .or(disk_fields.get_mut(&key))
-            .ok_or_else(|| format!("there is no limit {}: `actors limits` lists them", json::string(name)))?;
+        let field = actor_fields.get_mut(&key).or(disk_fields.get_mut(&key)).ok_or_else(|| {
+            format!("there is no limit {}: `actors limits` lists them", json::string(name))
+        })?;
         *field = parse_like(field, text)
             .map_err(|wanted| format!("{name} cannot be {}: give {wanted}", json::string(text)))?;
     }

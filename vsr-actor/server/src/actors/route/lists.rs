@@ -93,8 +93,10 @@ async fn some_effects(
     }
 
     let system = &group.system;
-    let effects = if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
-    let chosen = effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
+    let effects =
+        if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
+    let chosen =
+        effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
 
     Ok(Page {
         header: after.is_none().then_some(table::EFFECT_HEADER),

@@ -39,7 +39,9 @@ impl Group {
 /// Answers a request. The command puts the binary's name before the commands that an error names.
 pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
     let request: Request = serde_json::from_str(&body).map_err(|error| {
-        format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
+        format!(
+            "the request is invalid ({error}): use the commands of the binary that the replica runs"
+        )
     })?;
 
     let audit = request.audit();
@@ -49,13 +51,18 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
         _ => "effects or dead letters",
     };
 
-    let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+    let mut answer =
+        execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
 
     // A change of several pages is logged once, with the total on its last page.
     if let Some(command) = audit
         && answer.next.is_none()
     {
-        tracing::info!(command, outcome = answer.output.lines().last(), "an operator has changed {subject}");
+        tracing::info!(
+            command,
+            outcome = answer.output.lines().last(),
+            "an operator has changed {subject}"
+        );
     }
 
     answer.note = answer.note.map(|note| program.message(&note));
@@ -68,7 +75,9 @@ async fn execute(group: &Group, request: Request) -> Outcome {
 
     match request {
         Request::List { list, json } => lists::page(group, stats, list, json).await,
-        Request::Workflows(request) => workflows::route::answer(system, group.send, stats, request).await,
+        Request::Workflows(request) => {
+            workflows::route::answer(system, group.send, stats, request).await
+        }
 
         Request::Indexes { json } => Ok(find::indexes(stats, json).into()),
         Request::Find(search) => find::page(system, stats, search).await,
@@ -76,7 +85,9 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         Request::Show { type_name, key } => Ok(show(system, stats, &type_name, &key).await?.into()),
         Request::Send(call) => send(group, stats, &call).await,
         Request::DeleteActor { type_name, key } => delete_actor(system, &type_name, &key).await,
-        Request::DeleteType { type_name, count } => delete_page(system, stats, type_name, count).await,
+        Request::DeleteType { type_name, count } => {
+            delete_page(system, stats, type_name, count).await
+        }
         Request::Limits(changes) => limits::change(system, stats, &changes).await,
 
         Request::RetryDeadLetters(id) => {
@@ -103,7 +114,8 @@ async fn execute(group: &Group, request: Request) -> Outcome {
 
 async fn send(group: &Group, stats: &Stats, call: &Call) -> Outcome {
     check_type(stats, &call.type_name)?;
-    let sending = (group.send)(&group.system, call).ok_or("this binary does not have that actor type")?;
+    let sending =
+        (group.send)(&group.system, call).ok_or("this binary does not have that actor type")?;
     Ok(json::harmless(&sending.await?).into())
 }
 
@@ -125,11 +137,23 @@ async fn show(system: &ActorSystem, stats: &Stats, type_name: &str, key: &str) -
 
 async fn delete_actor(system: &ActorSystem, type_name: &str, key: &str) -> Outcome {
     let count = u64::from(system.delete_actor(type_name, key).await?);
-    Ok(changed("deleted", "actor", Some(json::word(key)), count, "does not exist: see `actors list`")?.into())
+    Ok(changed(
+        "deleted",
+        "actor",
+        Some(json::word(key)),
+        count,
+        "does not exist: see `actors list`",
+    )?
+    .into())
 }
 
 /// Deletes the next actors of a type, after `before` others.
-async fn delete_page(system: &ActorSystem, stats: &Stats, type_name: String, before: u64) -> Outcome {
+async fn delete_page(
+    system: &ActorSystem,
+    stats: &Stats,
+    type_name: String,
+    before: u64,
+) -> Outcome {
     /// A line shows the progress after this many.
     const REPORTED: u64 = 100_000;
 
@@ -139,15 +163,29 @@ async fn delete_page(system: &ActorSystem, stats: &Stats, type_name: String, bef
     }
 
     let is_reported = count == before || count / REPORTED > before / REPORTED;
-    let output =
-        if is_reported { format!("deleted {count} actors and dead letters\n") } else { String::new() };
+    let output = if is_reported {
+        format!("deleted {count} actors and dead letters\n")
+    } else {
+        String::new()
+    };
     let has_effects = stats.effect_types.iter().any(|effects| effects.actor_type == type_name);
-    let note = has_effects.then(|| "Their pending effects may create them again: see `effects list`.".into());
-    Ok(Answer { output, note, next: (count > before).then_some(Request::DeleteType { type_name, count }) })
+    let note = has_effects
+        .then(|| "Their pending effects may create them again: see `effects list`.".into());
+    Ok(Answer {
+        output,
+        note,
+        next: (count > before).then_some(Request::DeleteType { type_name, count }),
+    })
 }
 
 /// Describes a change. An id that matched nothing is an error.
-fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &str) -> Outcome<String> {
+fn changed(
+    verb: &str,
+    noun: &str,
+    id: Option<impl ToString>,
+    count: u64,
+    why: &str,
+) -> Outcome<String> {
     match (id.map(|id| id.to_string()), count) {
         (Some(id), 0) => Err(format!("{noun} {id} {why}").into()),
         (Some(id), _) => Ok(format!("{verb} {noun} {id}\n")),

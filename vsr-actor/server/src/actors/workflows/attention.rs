@@ -9,7 +9,8 @@ use crate::actors::{
 };
 use std::{cmp::Reverse, collections::BTreeMap};
 use vsr_actor::actors::{
-    ActorError, ActorSystem, EffectStatus, Failure, PAGE_MAX, PendingEffect, Stats, workflows::WorkflowInfo,
+    ActorError, ActorSystem, EffectStatus, Failure, PAGE_MAX, PendingEffect, Stats,
+    workflows::WorkflowInfo,
 };
 
 /// The most workflows in the list, and in each group of steps.
@@ -55,7 +56,8 @@ impl Failing {
 
     fn add(&mut self, effect: PendingEffect, stats: &Stats) {
         let type_name = effect.actor.type_name();
-        let Some(step) = effect.workflow_step().filter(|_| stats.workflows.contains_key(type_name)) else {
+        let Some(step) = effect.workflow_step().filter(|_| stats.workflows.contains_key(type_name))
+        else {
             return self.others.push(effect);
         };
 
@@ -154,14 +156,17 @@ async fn oldest(system: &ActorSystem, stats: &Stats) -> (Vec<Row>, Option<String
             Err(ActorError::Failed(Failure::IndexNotReady { .. })) => {
                 gap = Some(format!("The index of {} is not filled yet", json::word(name)))
             }
-            Err(error) => gap = Some(format!("The index of {} cannot be read: {error}", json::word(name))),
+            Err(error) => {
+                gap = Some(format!("The index of {} cannot be read: {error}", json::word(name)))
+            }
         }
     }
 
     found.sort_by_key(|(_, info)| info.needs_operator_since);
     let rows = found.iter().take(ROWS_MAX).map(|(name, info)| workflow_row(name, info)).collect();
-    let note =
-        gap.map(|gap| format!("{gap}. `workflows list --status stuck --status undo-failed` lists all."));
+    let note = gap.map(|gap| {
+        format!("{gap}. `workflows list --status stuck --status undo-failed` lists all.")
+    });
     (rows, note)
 }
 
@@ -179,7 +184,8 @@ fn workflow_row(name: &str, info: &WorkflowInfo) -> Row {
 fn step_row(failure: &StepFailure, effects: &[PendingEffect]) -> Row {
     let step = format!("{}{}", if failure.is_undo { "undo: " } else { "" }, failure.step);
     let error = json::string(&failure.error);
-    let keys: Vec<_> = effects.iter().take(KEYS_MAX).map(|effect| json::word(effect.actor.key())).collect();
+    let keys: Vec<_> =
+        effects.iter().take(KEYS_MAX).map(|effect| json::word(effect.actor.key())).collect();
     let cells = vec![
         json::word(&failure.type_name),
         json::harmless(&step),

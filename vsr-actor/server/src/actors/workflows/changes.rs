@@ -33,7 +33,8 @@ const NAMES_MAX: usize = 20;
 
 const UNCHANGED: &str =
     "the workflow has ended, has committed, or was cancelled before: see `workflows show`";
-const NOT_UNDO_FAILED: &str = "only a workflow that is undo-failed can be resolved: see `workflows show`";
+const NOT_UNDO_FAILED: &str =
+    "only a workflow that is undo-failed can be resolved: see `workflows show`";
 
 pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: Change) -> Outcome {
     let before = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?;
@@ -57,7 +58,11 @@ pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: 
         }
     };
 
-    Ok(Answer { output: format!("{verb} {} {}\n", json::word(name), json::word(key)), note, next: None })
+    Ok(Answer {
+        output: format!("{verb} {} {}\n", json::word(name), json::word(key)),
+        note,
+        next: None,
+    })
 }
 
 fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
@@ -67,7 +72,8 @@ fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
         );
     }
 
-    let is_failing = timeline.entries.iter().any(|entry| entry.effect.is_some() && entry.error.is_some());
+    let is_failing =
+        timeline.entries.iter().any(|entry| entry.effect.is_some() && entry.error.is_some());
     is_failing.then_some(
         "It waits for a step that is being retried. If that cannot succeed, `workflows show` has its effect \
          for `effects discard`.",
@@ -76,7 +82,8 @@ fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
 
 /// Names what a deleted workflow leaves behind. The journal does not say which operation an undo action reverses.
 fn deletion_note(timeline: &Timeline) -> Option<String> {
-    let is_done = |entry: &TimelineEntry| entry.ended_at.is_some() && !entry.has_failed && !entry.is_dropped;
+    let is_done =
+        |entry: &TimelineEntry| entry.ended_at.is_some() && !entry.has_failed && !entry.is_dropped;
     let operations = timeline.entries.iter().filter(|entry| entry.has_effect);
     let (done, uncertain): (Vec<_>, Vec<_>) = operations.partition(|entry| is_done(entry));
     let (undone, done): (Vec<_>, Vec<_>) = done.into_iter().partition(|entry| entry.is_undo);
@@ -120,7 +127,10 @@ async fn retry(system: &ActorSystem, name: &str, before: &Timeline) -> Outcome<S
     Ok(match timeout(TURN_TIMEOUT, status_after_turn(system, name, key)).await {
         Ok(Ok(status)) => json::harmless(&status),
         Ok(Err(error)) => format!("Its new status cannot be read: {error}."),
-        Err(_) => "Its code has not finished its turn yet: see `workflows show` and `effects list`.".into(),
+        Err(_) => {
+            "Its code has not finished its turn yet: see `workflows show` and `effects list`."
+                .into()
+        }
     })
 }
 
@@ -156,8 +166,10 @@ pub(super) async fn retry_page(
     let mut retries = JoinSet::new();
     for info in page {
         if info.needs_decision {
-            output +=
-                &format!("skipped {}: read its reason, and retry it by its key\n", json::word(&info.key));
+            output += &format!(
+                "skipped {}: read its reason, and retry it by its key\n",
+                json::word(&info.key)
+            );
         } else if needs_operator(&info) {
             let system = system.clone();
             let name = name.clone();
@@ -181,21 +193,32 @@ pub(super) async fn signal(system: &ActorSystem, send: SendJson, message: Messag
 
     // The text is passed on, because a parsed value would round the largest numbers.
     parse(&value)?;
-    let call = Call { type_name: name, key, message: json::object(&[("Signal", value)]), idempotency_key };
+    let call =
+        Call { type_name: name, key, message: json::object(&[("Signal", value)]), idempotency_key };
     send(system, &call).ok_or("this binary does not have that workflow type")?.await?;
     Ok(output.into())
 }
 
-pub(super) async fn update(system: &ActorSystem, stats: &Stats, update: &str, message: Message) -> Outcome {
+pub(super) async fn update(
+    system: &ActorSystem,
+    stats: &Stats,
+    update: &str,
+    message: Message,
+) -> Outcome {
     let Message { name, key, value, idempotency_key } = message;
     let known = stats.workflow_updates.get(&name).map_or(&[][..], Vec::as_slice);
     if !known.iter().any(|known| known == update) {
         let known = if known.is_empty() { "none".into() } else { known.join(", ") };
-        return Err(format!("there is no update {}: this type has {known}", json::string(update)).into());
+        return Err(
+            format!("there is no update {}: this type has {known}", json::string(update)).into()
+        );
     }
 
     let value = parse(&value)?;
-    match system.update_workflow(&name, &key, update, Plain(&value), idempotency_key.as_deref()).await {
+    match system
+        .update_workflow(&name, &key, update, Plain(&value), idempotency_key.as_deref())
+        .await
+    {
         Ok(Ok(reply)) => Ok(format!("{}\n", json::value(&reply)).into()),
         Ok(Err(refusal)) => {
             Err(format!("the workflow has refused the update: {}", json::value(&refusal)).into())

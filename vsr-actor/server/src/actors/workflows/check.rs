@@ -26,7 +26,8 @@ pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
     };
 
     process::run(&app.program, Level::WARN, async {
-        let check = effects.check_backup::<T, VERSION>(input_path(&file), crate::progress::reporter())?;
+        let check =
+            effects.check_backup::<T, VERSION>(input_path(&file), crate::progress::reporter())?;
         for (workflow, reason) in &check.stuck {
             print(&format!(
                 "{} {}: {}\n",
@@ -37,14 +38,18 @@ pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
         }
         print_warnings(&check.warnings);
         if check.still_stuck > 0 {
-            print(&format!("stuck already, and not resumed by this binary: {}\n", check.still_stuck));
+            print(&format!(
+                "stuck already, and not resumed by this binary: {}\n",
+                check.still_stuck
+            ));
         }
 
         let stuck = check.stuck.len();
         let all = check.replayed - check.still_stuck;
         if stuck > 0 {
-            let verdict =
-                format!("{stuck} of {all} unfinished workflows would be stuck: do not deploy this binary");
+            let verdict = format!(
+                "{stuck} of {all} unfinished workflows would be stuck: do not deploy this binary"
+            );
             return Err(verdict.into());
         }
 
@@ -61,7 +66,8 @@ fn print_warnings(warnings: &[(ActorId, String)]) {
     }
 
     for ((name, warning), keys) in keys {
-        let others = if keys.len() > 1 { format!(" and {} more", keys.len() - 1) } else { String::new() };
+        let others =
+            if keys.len() > 1 { format!(" and {} more", keys.len() - 1) } else { String::new() };
         eprintln!(
             "warning: {} {}{others}: {}",
             json::word(name),

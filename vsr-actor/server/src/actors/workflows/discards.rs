@@ -14,7 +14,9 @@ pub(in crate::actors) async fn before_discard(
 ) -> Result<Option<String>, ActorError> {
     let is_chosen = |effect: &PendingEffect| match id {
         Some(id) => effect.id == id,
-        None => stats.effects_held_after_restore || matches!(effect.status, EffectStatus::Failed(_)),
+        None => {
+            stats.effects_held_after_restore || matches!(effect.status, EffectStatus::Failed(_))
+        }
     };
 
     let mut chosen = Vec::new();

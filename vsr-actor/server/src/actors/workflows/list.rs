@@ -27,10 +27,12 @@ pub(super) async fn page(
     filter: Filter,
     json: bool,
 ) -> Outcome {
-    let (page, last) = candidates(system, &name, after.as_deref(), filter.is_within_index()).await?;
+    let (page, last) =
+        candidates(system, &name, after.as_deref(), filter.is_within_index()).await?;
 
     let header = if after.is_none() { rows::WORKFLOW_HEADER } else { &[] };
-    let rows = page.iter().filter(|info| filter.takes(info)).map(|info| rows::workflow(&name, info, &[]));
+    let rows =
+        page.iter().filter(|info| filter.takes(info)).map(|info| rows::workflow(&name, info, &[]));
     let output = page_text(header, rows.collect(), json);
 
     let next = last.map(|last| Request::List { name, after: Some(last), filter, json });
@@ -76,7 +78,8 @@ impl Filter {
     }
 
     fn takes(&self, info: &WorkflowInfo) -> bool {
-        let age = (UNIX_EPOCH + Duration::from_nanos(info.started_at)).elapsed().unwrap_or_default();
+        let age =
+            (UNIX_EPOCH + Duration::from_nanos(info.started_at)).elapsed().unwrap_or_default();
         let is_failing = info.waits_for.as_ref().is_some_and(|wait| wait.error.is_some());
         let has_status = if self.status.is_empty() {
             self.older_than.is_none() || is_unfinished(info)

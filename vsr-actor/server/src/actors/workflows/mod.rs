@@ -136,7 +136,12 @@ impl One {
     }
 
     fn message(self, Content { value, idempotency_key }: Content) -> Option<Message> {
-        Some(Message { name: self.name, key: unquoted(self.key, self.quoted)?, value, idempotency_key })
+        Some(Message {
+            name: self.name,
+            key: unquoted(self.key, self.quoted)?,
+            value,
+            idempotency_key,
+        })
     }
 }
 
@@ -181,8 +186,9 @@ pub(super) fn command<T: ActorTypes, const VERSION: u32, S: Layer + 'static>(
 
     let mut found = HasWorkflow(false);
     T::visit(&mut found);
-    let command =
-        Command::new("workflows", move |app, command| run::<T, VERSION, S>(app, make.as_ref(), command));
+    let command = Command::new("workflows", move |app, command| {
+        run::<T, VERSION, S>(app, make.as_ref(), command)
+    });
     found.0.then_some(command)
 }
 
@@ -206,15 +212,20 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
         Action::List { name, filter, layout } => {
             return wide::list(program, &client, name, &filter, layout.json);
         }
-        Action::Show { workflow: One { name, key, quoted }, layout } => match unquoted(key, quoted) {
+        Action::Show { workflow: One { name, key, quoted }, layout } => match unquoted(key, quoted)
+        {
             Some(key) if layout.is_wide() => return wide::show(program, &client, &name, &key),
             key => key.map(|key| Request::Show { name, key, json: layout.json, wide: false }),
         },
         Action::Cancel(workflow) => workflow.change(Change::Cancel),
         Action::Delete(workflow) => workflow.change(Change::Delete),
         Action::Resolve { workflow, note } => workflow.change(Change::Resolve { note }),
-        Action::Retry { name, key: Some(key), quoted, .. } => One { name, key, quoted }.change(Change::Retry),
-        Action::Retry { name, key: None, .. } => Some(Request::RetryAll { name, after: None, count: 0 }),
+        Action::Retry { name, key: Some(key), quoted, .. } => {
+            One { name, key, quoted }.change(Change::Retry)
+        }
+        Action::Retry { name, key: None, .. } => {
+            Some(Request::RetryAll { name, after: None, count: 0 })
+        }
         Action::Signal { workflow, content } => workflow.message(content).map(Request::Signal),
         Action::Update { workflow, update, content } => {
             workflow.message(content).map(|message| Request::Update { update, message })

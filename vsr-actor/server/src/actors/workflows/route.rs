@@ -20,7 +20,9 @@ pub(in crate::actors) async fn answer(
 
     match request {
         Request::Counts { json } => Ok(list::counts(stats, json).into()),
-        Request::List { name, after, filter, json } => list::page(system, name, after, filter, json).await,
+        Request::List { name, after, filter, json } => {
+            list::page(system, name, after, filter, json).await
+        }
         Request::Attention { json } => attention::report(system, stats, json).await,
         Request::Headline => attention::headline(system, stats).await,
         Request::Show { name, key, json, wide } => {
@@ -29,9 +31,13 @@ pub(in crate::actors) async fn answer(
             Ok(output.into())
         }
         Request::Change { name, key, change } => changes::change(system, &name, &key, change).await,
-        Request::RetryAll { name, after, count } => changes::retry_page(system, name, after, count).await,
+        Request::RetryAll { name, after, count } => {
+            changes::retry_page(system, name, after, count).await
+        }
         Request::Signal(message) => changes::signal(system, send, message).await,
-        Request::Update { update, message } => changes::update(system, stats, &update, message).await,
+        Request::Update { update, message } => {
+            changes::update(system, stats, &update, message).await
+        }
     }
 }
 
@@ -41,5 +47,9 @@ fn check_type(stats: &Stats, name: &str) -> Result<(), String> {
     }
 
     let known: Vec<_> = stats.workflows.keys().map(|name| json::word(name)).collect();
-    Err(format!("there is no workflow type {}: use one of {}", json::string(name), known.join(", ")))
+    Err(format!(
+        "there is no workflow type {}: use one of {}",
+        json::string(name),
+        known.join(", ")
+    ))
 }

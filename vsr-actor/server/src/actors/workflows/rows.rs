@@ -14,10 +14,16 @@ pub(super) const ENTRY_HEADER: &[&str] =
 
 pub(super) fn counts(name: &str, counts: &WorkflowCounts) -> Row {
     let WorkflowCounts { running, stuck, undo_failed, completed, failed, cancelled, .. } = *counts;
-    let numbers = [running, stuck, undo_failed, completed, failed, cancelled].map(|count| count.to_string());
-    let fields: Vec<_> =
-        [("type", json::string(name))].into_iter().chain(STATUSES.into_iter().zip(numbers.clone())).collect();
-    Row { cells: [json::word(name)].into_iter().chain(numbers).collect(), json: json::object(&fields) }
+    let numbers =
+        [running, stuck, undo_failed, completed, failed, cancelled].map(|count| count.to_string());
+    let fields: Vec<_> = [("type", json::string(name))]
+        .into_iter()
+        .chain(STATUSES.into_iter().zip(numbers.clone()))
+        .collect();
+    Row {
+        cells: [json::word(name)].into_iter().chain(numbers).collect(),
+        json: json::object(&fields),
+    }
 }
 
 pub(super) fn reason(info: &WorkflowInfo) -> Option<String> {
@@ -70,9 +76,9 @@ pub(super) fn is_undoing(info: &WorkflowInfo) -> bool {
 pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
     let operation = entry.to_string();
     let value = entry.value.as_ref().map(json::value);
-    let took = entry
-        .ended_at
-        .map(|end| humantime::format_duration(Duration::from_nanos(end - entry.started_at)).to_string());
+    let took = entry.ended_at.map(|end| {
+        humantime::format_duration(Duration::from_nanos(end - entry.started_at)).to_string()
+    });
     let status = match entry.ended_at {
         None => "pending",
         Some(_) if entry.is_dropped => "dropped",

@@ -25,7 +25,8 @@ impl Details {
     pub(super) async fn read(system: &ActorSystem, name: &str, key: &str) -> Outcome<Self> {
         let timeline = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?;
         let pending = timeline.entries.iter().filter(|entry| entry.ended_at.is_none());
-        let children: Vec<_> = pending.filter_map(|entry| entry.child.clone()).take(CHILDREN_MAX).collect();
+        let children: Vec<_> =
+            pending.filter_map(|entry| entry.child.clone()).take(CHILDREN_MAX).collect();
 
         let mut child_errors = BTreeMap::new();
         for child in children {
@@ -42,9 +43,9 @@ impl Details {
 
     pub(super) fn json(&self, name: &str, stats: &Stats) -> String {
         let Timeline { info, input, entries, parents, .. } = &self.timeline;
-        let entries = entries
-            .iter()
-            .map(|entry| rows::entry(entry, &[("child_error", json_text(self.child_error(entry)))]).json);
+        let entries = entries.iter().map(|entry| {
+            rows::entry(entry, &[("child_error", json_text(self.child_error(entry)))]).json
+        });
         let updates = stats.workflow_updates.get(name).into_iter().flatten();
         let state = info.state.as_ref();
 
@@ -92,7 +93,11 @@ impl Details {
             ("state", state),
             ("output", info.output.as_ref().map(json::value)),
             ("committed", info.committed.then(|| "yes".into())),
-            ("unread", (info.unread_signals > 0).then(|| format!("{} of its signals", info.unread_signals))),
+            (
+                "unread",
+                (info.unread_signals > 0)
+                    .then(|| format!("{} of its signals", info.unread_signals)),
+            ),
         ];
 
         if is_wide {

@@ -117,14 +117,23 @@ pub(super) fn list(
     })
 }
 
-async fn type_names(program: &Program, client: &AdminClient) -> Result<Vec<String>, Box<dyn Error>> {
-    let counts = ask(program, client, &ActorRequest::Workflows(Request::Counts { json: true })).await?;
+async fn type_names(
+    program: &Program,
+    client: &AdminClient,
+) -> Result<Vec<String>, Box<dyn Error>> {
+    let counts =
+        ask(program, client, &ActorRequest::Workflows(Request::Counts { json: true })).await?;
     counts.output.lines().map(|line| Ok(serde_json::from_str::<Listed>(line)?.name)).collect()
 }
 
 pub(super) fn show(program: &Program, client: &AdminClient, name: &str, key: &str) -> ExitCode {
     let request = |wide| {
-        ActorRequest::Workflows(Request::Show { name: name.into(), key: key.into(), json: false, wide })
+        ActorRequest::Workflows(Request::Show {
+            name: name.into(),
+            key: key.into(),
+            json: false,
+            wide,
+        })
     };
 
     process::run(program, Level::WARN, async {

@@ -54,7 +54,8 @@ struct Kept {
 
 impl Kept {
     fn keep(&mut self, events: Events) -> Weak<Events> {
-        let (bytes, events) = (events.iter().map(|(_, event)| event.size()).sum(), Arc::new(events));
+        let (bytes, events) =
+            (events.iter().map(|(_, event)| event.size()).sum(), Arc::new(events));
         let shared = Arc::downgrade(&events);
         // A list without a weak reference was taken by all its watchers.
         while let Some((first, size)) = self.lists.front()
@@ -76,7 +77,8 @@ impl Topic {
             if mem::replace(&mut subscriber.told, through) == through {
                 return !subscriber.notices.is_closed();
             }
-            let notice = events.clone().map_or(Notice::Progress(through), |it| Notice::Events(it, through));
+            let notice =
+                events.clone().map_or(Notice::Progress(through), |it| Notice::Events(it, through));
             subscriber.notices.try_send(notice).is_ok()
         });
     }
@@ -131,11 +133,16 @@ impl Fanout {
         };
         let skipped = usize::from(events.len() > 1 && Bug::SkipEvent.is_planted());
         for (position, event) in &events[skipped..] {
-            let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
-            topics.into_iter().flatten().for_each(|topic| topic.events.push((*position, event.clone())));
+            let topics =
+                [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
+            topics
+                .into_iter()
+                .flatten()
+                .for_each(|topic| topic.events.push((*position, event.clone())));
         }
         for (_, event) in &events {
-            let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
+            let topics =
+                [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
             topics
                 .into_iter()
                 .flatten()

@@ -61,7 +61,10 @@ pub(in crate::actors) async fn read_events(
     }
 }
 
-async fn run(connection: Arc<dyn GroupClient>, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
+async fn run(
+    connection: Arc<dyn GroupClient>,
+    mut subscriptions: mpsc::UnboundedReceiver<Subscription>,
+) {
     let (mut fanout, mut commits) = (Fanout::default(), Commits::new(connection.clone()));
     let (mut has_more, mut progress_at) = (false, Instant::now());
     let mut last_op = 0;

@@ -111,9 +111,12 @@ impl Watcher {
 
     async fn step(&mut self) -> Result<(), ActorError> {
         match (self.follower.phase, &mut self.notices) {
-            (Phase::Attach | Phase::Live, Some(notices)) => self.follower.on_notice(notices.recv().await),
+            (Phase::Attach | Phase::Live, Some(notices)) => {
+                self.follower.on_notice(notices.recv().await)
+            }
             (Phase::CatchUp | Phase::Join(_), _) => {
-                let read = Read::Events { after: Some(self.follower.cursor), filter: self.filter.clone() };
+                let read =
+                    Read::Events { after: Some(self.follower.cursor), filter: self.filter.clone() };
                 self.follower.on_batch(read_events(&*self.feed.connection, read).await?);
             }
             _ => {
@@ -127,7 +130,8 @@ impl Watcher {
 
 impl<E: DeserializeOwned> Watch<E> {
     pub(in crate::actors) fn new(feed: Arc<Feed>, filter: Filter, position: Position) -> Self {
-        let watcher = Box::new(Watcher { feed, filter, follower: Follower::new(position), notices: None });
+        let watcher =
+            Box::new(Watcher { feed, filter, follower: Follower::new(position), notices: None });
         Self { next: ReusableBoxFuture::new(watcher.next()), time: None, event: PhantomData }
     }
 
@@ -154,7 +158,11 @@ impl<E: DeserializeOwned> Stream for Watch<E> {
             Ok(match item? {
                 Item::Event(position, event) => {
                     self.time = event.system_time();
-                    Watched::Event { key: event.actor.key.into(), event: event.bytes.decode()?, position }
+                    Watched::Event {
+                        key: event.actor.key.into(),
+                        event: event.bytes.decode()?,
+                        position,
+                    }
                 }
                 Item::Progress(position) => Watched::Progress(position),
                 Item::Reset => {

@@ -16,7 +16,10 @@ use crate::{
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Replaces the contents of `into` with the encoding of `value`.
-pub(in crate::actors) fn encode<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), Failure> {
+pub(in crate::actors) fn encode<T: Serialize>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), Failure> {
     into.clear();
     codec::encode_unmarked_leniently(value, into).map_err(Failure::unencodable::<T>)
 }

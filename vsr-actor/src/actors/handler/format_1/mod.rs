@@ -30,7 +30,8 @@ pub(in crate::actors) fn handle<A: Actor>(
     let stored = record.exists().then(|| stored::<A>(record));
     let (version, limits) = (call.commit.version, call.limits);
     let handled = caught(|| {
-        let mut actor = stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
+        let mut actor =
+            stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
         let mut cx = ActorContext::new(call);
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]

@@ -76,7 +76,9 @@ impl JournalWriter<'_, '_> {
         let is_running = run == self.progress.run && self.progress.end.is_none();
         let is_open = is_running && (id == TURN_ID || self.open(id).is_some());
         match obstacle {
-            Obstacle::UndoneChild(_) if !is_open => return Err(self.unnoticed_child("its work was undone")),
+            Obstacle::UndoneChild(_) if !is_open => {
+                return Err(self.unnoticed_child("its work was undone"));
+            }
             _ if is_open
                 && obstacle.is_of_child()
                 && self.progress.is_cancelled

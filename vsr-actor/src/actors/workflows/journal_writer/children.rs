@@ -42,7 +42,9 @@ impl JournalWriter<'_, '_> {
         input: &Encoded,
         accepted: Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let Some((sender, waiter)) = self.call.sender.cloned().zip(starter.waiter()) else { return accepted };
+        let Some((sender, waiter)) = self.call.sender.cloned().zip(starter.waiter()) else {
+            return accepted;
+        };
         self.safeguards.turned_away.remove(&waiter.run);
         let is_undone = self.safeguards.undone_by.is_some_and(|run| run != waiter.run);
 
@@ -51,10 +53,13 @@ impl JournalWriter<'_, '_> {
                 let start = (self.rules.start_for)(input, parent)?;
                 self.turn_away((sender, waiter), Obstacle::CrowdedChild(start));
             }
-            (Err(failure), Starter::Parent(_)) => self.send(sender, Control::NotStarted(waiter, failure)),
+            (Err(failure), Starter::Parent(_)) => {
+                self.send(sender, Control::NotStarted(waiter, failure))
+            }
             (Err(failure), _) => self.tell((sender, waiter), Err(failure.into())),
             (Ok(()), Starter::Parent(parent)) if is_undone && !parent.accepts_undone => {
-                let start = (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
+                let start =
+                    (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
                 self.turn_away((sender, waiter), Obstacle::UndoneChild(start));
             }
             (Ok(()), _) => match self.progress.end.clone() {
@@ -114,7 +119,11 @@ impl JournalWriter<'_, '_> {
         }
         self.safeguards.undone_by = Some(parent);
 
-        let later = self.safeguards.children.len().saturating_sub(self.within_outputs(PARENTS_MAX) as usize);
+        let later = self
+            .safeguards
+            .children
+            .len()
+            .saturating_sub(self.within_outputs(PARENTS_MAX) as usize);
         let itself = (later > 0).then(|| self.call.actor.clone());
         for receiver in self.safeguards.children.split_off(later).into_iter().chain(itself) {
             self.send(receiver, Control::Undone { by: parent });
@@ -123,7 +132,9 @@ impl JournalWriter<'_, '_> {
 
     pub(super) fn tell(&mut self, (parent, waiter): (ActorId, Waiter), outcome: Outcome) {
         let control = match outcome {
-            Err(error) if self.safeguards.has_final_work => Control::FailedAfterCommit(waiter, error),
+            Err(error) if self.safeguards.has_final_work => {
+                Control::FailedAfterCommit(waiter, error)
+            }
             outcome => Control::Done(waiter, outcome, Attempts::default()),
         };
         self.send(parent, control);
@@ -144,7 +155,9 @@ impl JournalWriter<'_, '_> {
     /// Replaces the errors that would seem to describe the parent.
     pub(super) fn error_of_child(&self, key: String, error: WorkflowError) -> WorkflowError {
         match error {
-            WorkflowError::Cancelled if !self.progress.is_cancelled || self.safeguards.is_undoing => {
+            WorkflowError::Cancelled
+                if !self.progress.is_cancelled || self.safeguards.is_undoing =>
+            {
                 WorkflowError::ChildCancelled { key }
             }
             WorkflowError::UndoFailed(_) | WorkflowError::JournalFull => {

@@ -8,15 +8,19 @@ use crate::actors::{
     model::{ActorId, Encoded, Failure, ask::AskHeader, outputs::Output},
     workflows::{
         WorkflowError,
-        journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key},
+        journal::{
+            Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key,
+        },
         messages::{Command, Control, Decision, NextTurn, Step, encoded},
         stored::{Drain, PendingOperation},
     },
 };
 use std::mem;
 
-const NO_ROOM: &str = "its journal is full: raise state_bytes_max, or cancel the workflow to undo its work";
-const NO_ROOM_TO_UNDO: &str = "its journal has no room for the next undo action: raise state_bytes_max";
+const NO_ROOM: &str =
+    "its journal is full: raise state_bytes_max, or cancel the workflow to undo its work";
+const NO_ROOM_TO_UNDO: &str =
+    "its journal has no room for the next undo action: raise state_bytes_max";
 
 /// No limit can be raised for it, so the code gets the error.
 fn is_invalid_key(failure: &Failure) -> bool {
@@ -28,7 +32,8 @@ impl JournalWriter<'_, '_> {
         if !mem::take(&mut self.progress.is_in_turn) || self.progress.end.is_some() {
             return;
         }
-        let is_outdated = decision.as_ref().is_ok_and(|decision| decision.seen < self.safeguards.must_see);
+        let is_outdated =
+            decision.as_ref().is_ok_and(|decision| decision.seen < self.safeguards.must_see);
         if is_outdated || !self.safeguards.blocked.is_empty() {
             self.progress.needs_turn = true;
             return;
@@ -43,7 +48,9 @@ impl JournalWriter<'_, '_> {
     /// Returns why the workflow is stuck, if an operation cannot start.
     fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
         self.publish(&mut decision)?;
-        self.safeguards.drain.take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
+        self.safeguards
+            .drain
+            .take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
         self.safeguards.has_final_work |= decision.has_final_work || decision.is_committed;
         if decision.is_committed {
             self.safeguards.is_committed = true;
@@ -61,11 +68,14 @@ impl JournalWriter<'_, '_> {
 
         let awaits_replies = !(decision.ends() && self.is_format_2());
         let mut details = mem::take(&mut decision.details).into_iter().peekable();
-        let last_start = decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
+        let last_start =
+            decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
         for (label, command) in mem::take(&mut decision.starts) {
             let details = details.next_if(|(id, _)| *id == label.id).map(|(_, details)| details);
-            let input_bytes =
-                details.as_ref().and_then(|details| details.input.as_ref()).map_or(0, |input| input.len());
+            let input_bytes = details
+                .as_ref()
+                .and_then(|details| details.input.as_ref())
+                .map_or(0, |input| input.len());
             if !self.has_room_for(&label, input_bytes) {
                 return self.run_out_of_room(&label, decision.accepts_refusal);
             }
@@ -111,7 +121,8 @@ impl JournalWriter<'_, '_> {
         }
 
         // The code's consent holds only for the journal that it has seen.
-        let has_consent = accepts_refusal && (self.safeguards.lacks_room || self.progress.is_cancelled);
+        let has_consent =
+            accepts_refusal && (self.safeguards.lacks_room || self.progress.is_cancelled);
         if has_consent || !self.is_format_2() {
             self.progress.is_full = !self.is_format_2() || !self.progress.is_cancelled;
             self.feed(&Entry::Full);
@@ -127,9 +138,10 @@ impl JournalWriter<'_, '_> {
 
     fn checked(&self, command: Command) -> Command {
         match &command {
-            Command::Send(to, message) => {
-                self.call.check_message(to, message).map_or_else(Command::Refused, |()| command.clone())
-            }
+            Command::Send(to, message) => self
+                .call
+                .check_message(to, message)
+                .map_or_else(Command::Refused, |()| command.clone()),
             _ => command,
         }
     }
@@ -155,11 +167,18 @@ impl JournalWriter<'_, '_> {
         let id = label.id;
         match command {
             Command::Refused(failure) => return Some(Err(failure.into())),
-            Command::Send(to, message) => return self.issue_message(&label, to, message, awaits_replies),
+            Command::Send(to, message) => {
+                return self.issue_message(&label, to, message, awaits_replies);
+            }
             Command::Step(number) => {
                 self.progress.open.push((
                     id,
-                    PendingOperation::Step { name: label.name, number, effect: None, is_stopped: false },
+                    PendingOperation::Step {
+                        name: label.name,
+                        number,
+                        effect: None,
+                        is_stopped: false,
+                    },
                 ));
                 let next = if is_last { self.offer_next_turn(id) } else { None };
                 self.request_step_with(id, next);
@@ -172,7 +191,9 @@ impl JournalWriter<'_, '_> {
                 let now = self.call.commit.timestamp.div_ceil(MILLISECOND);
                 self.progress.open.push((id, PendingOperation::Timer(now.saturating_add(delay))));
             }
-            Command::SleepUntil(time) => self.progress.open.push((id, PendingOperation::Timer(time))),
+            Command::SleepUntil(time) => {
+                self.progress.open.push((id, PendingOperation::Timer(time)))
+            }
             Command::Commit => {}
             Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
             Command::AwaitOperator(error) => self.await_operator(id, error, &decision.leftovers),
@@ -227,7 +248,8 @@ impl JournalWriter<'_, '_> {
         let operation = self.waiter(id);
         let is_format_2 = self.is_format_2();
         let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);
-        let Some((_, PendingOperation::Step { name, number, effect: effect @ None, is_stopped })) = found
+        let Some((_, PendingOperation::Step { name, number, effect: effect @ None, is_stopped })) =
+            found
         else {
             return;
         };
@@ -266,7 +288,11 @@ impl JournalWriter<'_, '_> {
                 let child = child.clone();
                 self.send(
                     child,
-                    if needs_result { Control::CancelOwnChild(waiter) } else { Control::CancelChild(waiter) },
+                    if needs_result {
+                        Control::CancelOwnChild(waiter)
+                    } else {
+                        Control::CancelChild(waiter)
+                    },
                 );
             }
             Some(PendingOperation::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
@@ -284,9 +310,11 @@ impl JournalWriter<'_, '_> {
             let is_turned_away =
                 self.safeguards.blocked.get(&id).is_some_and(|obstacle| obstacle.is_of_child());
             match self.open(id) {
-                Some(&mut PendingOperation::Step { effect: Some(effect), is_stopped: false, .. })
-                    if !is_repeat && outputs.next().is_some() =>
-                {
+                Some(&mut PendingOperation::Step {
+                    effect: Some(effect),
+                    is_stopped: false,
+                    ..
+                }) if !is_repeat && outputs.next().is_some() => {
                     self.call.emit(|_| Ok(Output::WithdrawEffect(effect)));
                 }
                 Some(PendingOperation::Step { effect: None, .. }) if !is_repeat => {

@@ -3,7 +3,9 @@
 use super::JournalWriter;
 use crate::{
     actors::{
-        model::{Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus},
+        model::{
+            Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus,
+        },
         workflows::{
             WorkflowError,
             journal::{Entry, Outcome, entries, no_value},
@@ -101,13 +103,15 @@ impl JournalWriter<'_, '_> {
             self.end(Err("an operator has deleted the workflow".into()));
         }
         // The next workflow with this key is new work, so its steps need other keys.
-        self.safeguards.deletions += u64::from(self.rules.has_unique_keys && self.call.has_format_6);
+        self.safeguards.deletions +=
+            u64::from(self.rules.has_unique_keys && self.call.has_format_6);
         self.forget();
     }
 
     /// Removes the result, and the key unless that is kept for longer.
     pub(super) fn expire(&mut self) {
-        let keeps_key = self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
+        let keeps_key =
+            self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
         let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
         let fingerprint = self.progress.input_fingerprint;
         // The receivers would take a new charge for the one that was refunded.
@@ -123,7 +127,8 @@ impl JournalWriter<'_, '_> {
 
     fn forget(&mut self) {
         *self.progress = Progress { wake_at: self.progress.wake_at, ..Progress::default() };
-        *self.safeguards = Safeguards { deletions: self.safeguards.deletions, ..Safeguards::default() };
+        *self.safeguards =
+            Safeguards { deletions: self.safeguards.deletions, ..Safeguards::default() };
         self.journal.clear();
     }
 }
@@ -131,7 +136,11 @@ impl JournalWriter<'_, '_> {
 /// A workflow of format 1 has its first error only within the text of its failed undo.
 fn cause_in(failure: &str) -> WorkflowError {
     let cause = failure.split_once(FOLLOWED).map_or(failure, |(_, cause)| cause);
-    if cause == WorkflowError::Cancelled.to_string() { WorkflowError::Cancelled } else { cause.into() }
+    if cause == WorkflowError::Cancelled.to_string() {
+        WorkflowError::Cancelled
+    } else {
+        cause.into()
+    }
 }
 
 /// Marks the signals that the code has not taken, and returns their number.
@@ -158,7 +167,9 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
             Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
             Entry::Update(_, change) => *change = Default::default(),
             Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
-            Entry::Details(details) => _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES),
+            Entry::Details(details) => {
+                _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES)
+            }
             _ => {}
         }
 

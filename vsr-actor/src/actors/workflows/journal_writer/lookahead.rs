@@ -25,11 +25,18 @@ impl JournalWriter<'_, '_> {
     pub(super) fn offer_next_turn(&self, step: u32) -> Option<NextTurn> {
         let from = self.progress.turn_length;
         let entries = self.journal.get(from as usize..)?;
-        let is_offered = self.is_format_2() && self.waits_only_for(step) && entries.len() <= NEW_BYTES;
+        let is_offered =
+            self.is_format_2() && self.waits_only_for(step) && entries.len() <= NEW_BYTES;
         is_offered.then(|| NextTurn(from, Encoded(entries.into()), self.limits_when_idle()))
     }
 
-    pub(super) fn finish_ahead(&mut self, step: u32, value: Encoded, ahead: Lookahead, decision: Decision) {
+    pub(super) fn finish_ahead(
+        &mut self,
+        step: u32,
+        value: Encoded,
+        ahead: Lookahead,
+        decision: Decision,
+    ) {
         if !self.waits_only_for(step) || !self.still_holds(ahead) {
             return self.finish(step, Ok(value), Attempts::FIRST);
         }

@@ -23,7 +23,8 @@ use crate::{
     actors::{
         handler::types::Call,
         model::{
-            ActorId, Encoded, Failure, actor::Compare, outputs::Output, value::append, workflow::Retention,
+            ActorId, Encoded, Failure, actor::Compare, outputs::Output, value::append,
+            workflow::Retention,
         },
     },
     util::random::mix,
@@ -100,7 +101,11 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Input::Start(input, starter) => self.start(&input, starter),
             Input::SignalWithStart(input, signal) => {
                 let is_new = self.start(&input, Starter::Caller)?;
-                if has_only_key { Err(Failure::WorkflowEnded) } else { self.signal(signal).map(|()| is_new) }
+                if has_only_key {
+                    Err(Failure::WorkflowEnded)
+                } else {
+                    self.signal(signal).map(|()| is_new)
+                }
             }
             Input::Control(control, answer) => self.control(control, answer).map(|()| true),
             Input::Delete if self.progress.run != 0 || has_only_key => {
@@ -138,8 +143,13 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     fn begin(&mut self, input: Encoded, input_fingerprint: u64, starter: Starter) {
         let run = self.call.random() | 1;
         let version = self.call.commit.version;
-        *self.progress =
-            Progress { run, version, started_at: self.now, input_fingerprint, ..Progress::default() };
+        *self.progress = Progress {
+            run,
+            version,
+            started_at: self.now,
+            input_fingerprint,
+            ..Progress::default()
+        };
 
         if self.call.has_format_6 {
             // A restored group draws another run, so the seed comes from elsewhere if it can.
@@ -161,7 +171,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     }
 
     fn cancel(&mut self) -> bool {
-        if self.progress.end.is_some() || self.progress.is_cancelled || self.safeguards.is_committed {
+        if self.progress.end.is_some() || self.progress.is_cancelled || self.safeguards.is_committed
+        {
             return false;
         }
 
@@ -198,7 +209,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     fn control(&mut self, control: Control, answer: Option<Answer>) -> Result<(), Failure> {
         let own = self.progress.run;
         match control {
-            Control::Decided { run, turn, decision } if (run, turn) == (own, self.progress.turn) => {
+            Control::Decided { run, turn, decision }
+                if (run, turn) == (own, self.progress.turn) =>
+            {
                 self.end_turn(decision.map(|decision| *decision))
             }
             Control::Done(Waiter { run, id }, outcome, attempts) if run == own => {

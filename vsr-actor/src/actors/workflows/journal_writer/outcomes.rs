@@ -106,7 +106,9 @@ impl JournalWriter<'_, '_> {
 
     /// Ends an operation, unless it has ended before.
     pub(super) fn record(&mut self, id: u32, mut outcome: Outcome, mut attempts: Attempts) {
-        let Some(index) = self.progress.open.iter().position(|(open, _)| *open == id) else { return };
+        let Some(index) = self.progress.open.iter().position(|(open, _)| *open == id) else {
+            return;
+        };
         self.progress.open.remove(index);
         self.safeguards.blocked.remove(&id);
         self.safeguards.repeats.remove(&id);

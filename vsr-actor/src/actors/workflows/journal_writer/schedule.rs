@@ -63,9 +63,13 @@ impl JournalWriter<'_, '_> {
         let note = self.call.writer.unwrap_or_default().into();
         // A time beyond the end of the clock never comes.
         self.call.emit(|_| match wake_at.and_then(|time| time.checked_mul(MILLISECOND)) {
-            Some(due) => {
-                Ok(Output::SetTimer { name, due, period: 0, note, message: Control::Wake.into_message() })
-            }
+            Some(due) => Ok(Output::SetTimer {
+                name,
+                due,
+                period: 0,
+                note,
+                message: Control::Wake.into_message(),
+            }),
             None => Ok(Output::CancelTimer(name)),
         });
     }
@@ -101,7 +105,9 @@ impl JournalWriter<'_, '_> {
     /// There are none while a limit holds back the result of an operation that was in time.
     fn timers(&self) -> impl Iterator<Item = (u64, u32)> {
         self.progress.open.iter().filter_map(|(id, open)| match open {
-            PendingOperation::Timer(due) if self.safeguards.succeeded.is_empty() => Some((*due, *id)),
+            PendingOperation::Timer(due) if self.safeguards.succeeded.is_empty() => {
+                Some((*due, *id))
+            }
             _ => None,
         })
     }

@@ -36,7 +36,8 @@ impl JournalWriter<'_, '_> {
     ) -> Result<bool, Failure> {
         self.check_updatable()?;
         let state = self.safeguards.state.clone().unwrap_or_default();
-        let (verdict, changed) = (declared.apply)(&state, update, self.call.writer.unwrap_or_default())?;
+        let (verdict, changed) =
+            (declared.apply)(&state, update, self.call.writer.unwrap_or_default())?;
         self.call.outputs.reply = Some(encoded(&verdict));
         let Some(change) = changed else { return Ok(false) };
         let state = change.after.clone();

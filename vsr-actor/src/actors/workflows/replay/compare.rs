@@ -25,7 +25,8 @@ pub(super) fn issue(
     changed: &mut ChangedMessages,
 ) -> Result<(), String> {
     let id = recorded.id;
-    let differs = |how: String| format!("operation {id} was `{recorded}`, but the code now {how}: {ADVICE}");
+    let differs =
+        |how: String| format!("operation {id} was `{recorded}`, but the code now {how}: {ADVICE}");
     let start = operations.starts.pop_front().ok_or_else(|| differs("does nothing".into()))?;
     if start.label != *recorded {
         return Err(differs(format!("does `{}`", start.label)));
@@ -48,11 +49,15 @@ pub(super) fn issue(
 fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str> {
     let own = &start.details;
     if own.random_numbers != recorded.random_numbers {
-        return Err("calls `cx.random()` more or less often before it, which changes the later numbers");
+        return Err(
+            "calls `cx.random()` more or less often before it, which changes the later numbers",
+        );
     }
 
     match (start.rehash, &recorded.input) {
-        (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => Ok(()),
+        (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => {
+            Ok(())
+        }
         (None, None) if own.number == recorded.number => Ok(()),
         (None, None) => {
             Err("gives it another key, because an undo action was added or removed before its own")
@@ -78,7 +83,9 @@ impl ChangedMessages {
             messages.entry((record.is_undo, record.signature.clone())).or_default().1.push(outcome);
         }
 
-        for record in operations.starts.iter().filter_map(|start| operations.history.get(&start.label.id)) {
+        for record in
+            operations.starts.iter().filter_map(|start| operations.history.get(&start.label.id))
+        {
             let signature = &record.signature;
             if messages
                 .get(&(record.is_undo, signature.clone()))
@@ -90,11 +97,14 @@ impl ChangedMessages {
             }
         }
 
-        let moved = messages.iter().find(|(_, (sent, known))| !sent.is_empty() && !known.is_empty());
+        let moved =
+            messages.iter().find(|(_, (sent, known))| !sent.is_empty() && !known.is_empty());
         let is_reordered = messages.values().all(|(sent, known)| sent.len() == known.len());
         let is_harmless = messages.values().all(|(sent, known)| sent == known);
         match moved {
-            Some(((_, signature), _)) if !is_harmless && (is_reordered || operations.is_undoing()) => {
+            Some(((_, signature), _))
+                if !is_harmless && (is_reordered || operations.is_undoing()) =>
+            {
                 Err(format!("the messages of {signature} now come in another order: {ADVICE}"))
             }
             _ => Ok(()),
@@ -106,7 +116,8 @@ impl ChangedMessages {
         let mut warnings = BTreeSet::new();
         if operations.is_format_1 {
             warnings.insert(
-                "its journal has format 1, so its messages, inputs and keys cannot be compared".into(),
+                "its journal has format 1, so its messages, inputs and keys cannot be compared"
+                    .into(),
             );
         }
         for (id, _) in &self.0 {

@@ -42,7 +42,9 @@ impl LoadedWorkflow {
         operations.state_type = Some(state_type);
         operations.state_reads += u64::from(size_of::<T>() > 0);
         let moment = operations.moment;
-        if operations.trial_until.is_some_and(|until| moment >= until) && after.value != before.value {
+        if operations.trial_until.is_some_and(|until| moment >= until)
+            && after.value != before.value
+        {
             operations.before_writes.push((moment, before));
         }
         operations.state = Some(after);
@@ -54,7 +56,9 @@ impl LoadedWorkflow {
         // When the update was accepted, the journal had all that the code had stopped.
         let operations = self.lock();
         let mut stopped = operations.stops.iter().filter_map(|id| operations.open.get(id));
-        if let Some(wait) = stopped.find(|operation| operation.is_issued && operation.label.kind.is_timer()) {
+        if let Some(wait) =
+            stopped.find(|operation| operation.is_issued && operation.label.kind.is_timer())
+        {
             return Err(format!(
                 "the code now ends `{}` before an update that was accepted during it: guard the change with `cx.version()`",
                 wait.label
@@ -63,7 +67,8 @@ impl LoadedWorkflow {
         drop(operations);
 
         if let Some((current, StateType { content, .. })) = self.typed_state()
-            && let Some(field) = change.conflict_with(&current, |state| content(state, self.origin.deployed))
+            && let Some(field) =
+                change.conflict_with(&current, |state| content(state, self.origin.deployed))
         {
             return Err(format!(
                 "an accepted update has changed `{field}`, which the code now leaves with another value before it: guard \
@@ -85,10 +90,14 @@ impl LoadedWorkflow {
         let writes = mem::take(&mut self.lock().before_writes);
         let (_, before) = writes.into_iter().find(|(moment, _)| *moment >= since)?;
         let (after, state_type) = self.typed_state()?;
-        let before =
-            if before.value.is_empty() { (state_type.initial)(self.origin.deployed)? } else { before };
+        let before = if before.value.is_empty() {
+            (state_type.initial)(self.origin.deployed)?
+        } else {
+            before
+        };
 
-        let [old, new] = [&before, &after].map(|state| (state_type.content)(state, self.origin.deployed));
+        let [old, new] =
+            [&before, &after].map(|state| (state_type.content)(state, self.origin.deployed));
         (old != new).then(|| StateChange::between(&before, after))
     }
 
@@ -117,7 +126,11 @@ impl LoadedWorkflow {
     }
 
     /// Completes a timer if its condition holds, and otherwise keeps that for the next change. Returns whether it holds.
-    pub(in crate::actors::workflows) fn await_condition(&self, id: u32, condition: Condition) -> bool {
+    pub(in crate::actors::workflows) fn await_condition(
+        &self,
+        id: u32,
+        condition: Condition,
+    ) -> bool {
         let state = self.lock().state.get_or_insert_default().clone();
         if !self.lock().open.get(&id).is_some_and(|timer| timer.is_wanted) {
             return false;

@@ -42,7 +42,10 @@ impl Replay {
         decision.is_committed = operations.is_committed;
         decision.has_final_work = operations.has_final_work;
         let is_tied_child = |id: &u32| {
-            operations.history.get(id).is_some_and(|record| record.child.is_some() && record.has_tied_action)
+            operations
+                .history
+                .get(id)
+                .is_some_and(|record| record.child.is_some() && record.has_tied_action)
         };
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
         if decision.starts.last().is_some_and(|(label, _)| label.kind == Kind::End) {
@@ -71,11 +74,14 @@ impl Replay {
         };
         let signals_read =
             self.signals.iter().rposition(|arrival| !is_unread(arrival)).map_or(0, |last| last + 1);
-        let signals_skipped = (0..signals_read).filter(|index| is_unread(&self.signals[*index])).collect();
+        let signals_skipped =
+            (0..signals_read).filter(|index| is_unread(&self.signals[*index])).collect();
 
         let has_succeeded = matches!(operations.returned, Some(Ok(_)));
-        let unawaited =
-            operations.history.iter().filter(|(_, record)| has_succeeded && record.first_polled_at.is_none());
+        let unawaited = operations
+            .history
+            .iter()
+            .filter(|(_, record)| has_succeeded && record.first_polled_at.is_none());
         let refused: Vec<_> = unawaited
             .filter_map(|(id, record)| match &record.outcome {
                 Some(Err(WorkflowError::Refused(failure))) => {
@@ -129,7 +135,8 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
     let mut places = 0..turn.places;
     let mut bytes = 0;
     for Start { label, command, details, .. } in &operations.starts {
-        let needs_place = label.kind.has_effect() && (label.kind != Kind::Child || operations.is_format_1);
+        let needs_place =
+            label.kind.has_effect() && (label.kind != Kind::Child || operations.is_format_1);
         if needs_place && places.next().is_none() {
             // The others follow once an operation in flight has ended.
             return;
@@ -137,11 +144,16 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
 
         let size = match command {
             Command::Send(_, value) | Command::End(Ok(value)) => value.len(),
-            _ => details.input.as_ref().filter(|_| !operations.is_format_1).map_or(0, |input| input.len()),
+            _ => details
+                .input
+                .as_ref()
+                .filter(|_| !operations.is_format_1)
+                .map_or(0, |input| input.len()),
         } as u64;
         let fits = at_most("message_bytes_max", size, turn.bytes_max);
-        bytes +=
-            COMMAND_BYTES + 2 * label.name.len() as u64 + if fits.is_ok() { size } else { COMMAND_BYTES };
+        bytes += COMMAND_BYTES
+            + 2 * label.name.len() as u64
+            + if fits.is_ok() { size } else { COMMAND_BYTES };
         decision.has_more = decision.starts.len() as u64 == turn.batch
             || bytes > turn.bytes_max && !decision.starts.is_empty();
         if decision.has_more {
@@ -151,7 +163,9 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
         if !operations.is_format_1 && fits.is_ok() && *details != Default::default() {
             decision.details.push((label.id, details.clone()));
         }
-        decision.starts.push((label.clone(), fits.map_or_else(Command::Refused, |()| command.clone())));
+        decision
+            .starts
+            .push((label.clone(), fits.map_or_else(Command::Refused, |()| command.clone())));
     }
 }
 
@@ -160,6 +174,7 @@ fn add_stops(decision: &mut Decision, operations: &Operations, turn: &Turn) {
     let mut stops = operations.stops.iter().copied().filter(is_issued);
     decision.stops = stops.by_ref().take(turn.batch as usize).collect();
 
-    let stops_a_start = decision.starts.iter().any(|(label, _)| operations.stops.contains(&label.id));
+    let stops_a_start =
+        decision.starts.iter().any(|(label, _)| operations.stops.contains(&label.id));
     decision.has_more |= stops.next().is_some() || stops_a_start;
 }

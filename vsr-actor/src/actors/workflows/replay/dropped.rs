@@ -39,8 +39,12 @@ type Dropped = Vec<(u32, Record)>;
 pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
     let dropped = workflow.lock().dropped_with_effect();
     let undone_in_advance = workflow.lock().undone_in_advance();
-    let mut search =
-        Search { workflow, undone_in_advance, findings: Findings::default(), fruitless: BTreeMap::new() };
+    let mut search = Search {
+        workflow,
+        undone_in_advance,
+        findings: Findings::default(),
+        fruitless: BTreeMap::new(),
+    };
     let (polled, unpolled): (Dropped, Dropped) =
         dropped.into_iter().partition(|(_, record)| record.first_polled_at.is_some());
     search.complete_behind_failures(&unpolled);
@@ -104,7 +108,11 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Gives each operation its outcome at a moment. Returns those that the code did not await then.
-    fn complete_at(&mut self, dropped: Dropped, moment_of: fn(&Record) -> Option<Moment>) -> Dropped {
+    fn complete_at(
+        &mut self,
+        dropped: Dropped,
+        moment_of: fn(&Record) -> Option<Moment>,
+    ) -> Dropped {
         let mut by_moment = BTreeMap::<_, Dropped>::new();
         for (id, record) in dropped {
             by_moment.entry(moment_of(&record).unwrap_or_default()).or_default().push((id, record));
@@ -113,7 +121,9 @@ impl Search<'_> {
         let mut unheard = Vec::new();
         for (moment, mut left) in by_moment.into_iter().rev() {
             left.retain(|(_, record)| {
-                self.fruitless.get(&record.signature).is_none_or(|trials| *trials < Some(FRUITLESS_MAX))
+                self.fruitless
+                    .get(&record.signature)
+                    .is_none_or(|trials| *trials < Some(FRUITLESS_MAX))
             });
             // One outcome can end the other branches, which then need a trial of their own.
             while !left.is_empty() && self.complete_in_one_trial(moment, &mut left) {}
@@ -134,8 +144,9 @@ impl Search<'_> {
             self.collect(&copy, known_actions, (*id, record), moment + 1);
 
             let trials = self.fruitless.entry(record.signature.clone()).or_insert(Some(0));
-            *trials =
-                trials.filter(|_| is_fruitless).map(|count| count + usize::from(is_taken && before == 1));
+            *trials = trials
+                .filter(|_| is_fruitless)
+                .map(|count| count + usize::from(is_taken && before == 1));
             !is_taken
         });
         self.inherit(trial, &copy);
@@ -144,16 +155,17 @@ impl Search<'_> {
 
     /// For code that starts several operations and awaits them in turn, so that a failure keeps it from the later ones.
     fn complete_behind_failures(&mut self, unpolled: &Dropped) {
-        let moments: BTreeSet<_> = unpolled.iter().filter_map(|(_, record)| record.dropped_at).collect();
+        let moments: BTreeSet<_> =
+            unpolled.iter().filter_map(|(_, record)| record.dropped_at).collect();
         let history = self.workflow.lock().history.clone();
         for moment in moments {
             let mut failed = history
                 .iter()
                 .filter(|(_, record)| record.taken_at == Some(moment) && !record.has_succeeded());
             let Some(first) = failed.next() else { continue };
-            let later = history
-                .iter()
-                .filter(|(_, record)| record.dropped_at == Some(moment) && record.created_at < moment);
+            let later = history.iter().filter(|(_, record)| {
+                record.dropped_at == Some(moment) && record.created_at < moment
+            });
 
             let mut trial = Replay::trial(&self.workflow.origin, moment - 1);
             let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));

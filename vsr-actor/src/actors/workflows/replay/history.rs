@@ -78,14 +78,18 @@ pub(super) struct Record {
 impl Record {
     /// Returns the text of an actor's `Err` reply.
     pub(super) fn refusal(&self) -> Option<String> {
-        let reply = self.outcome.as_ref()?.as_ref().ok().filter(|_| self.signature.kind == Kind::Call)?;
+        let reply =
+            self.outcome.as_ref()?.as_ref().ok().filter(|_| self.signature.kind == Kind::Call)?;
         let mut error = reply.strip_prefix(ERR_PREFIX)?;
-        Some(rmpv::decode::read_value(&mut error).map(|error| error.to_string()).unwrap_or_default())
+        Some(
+            rmpv::decode::read_value(&mut error).map(|error| error.to_string()).unwrap_or_default(),
+        )
     }
 
     /// Whether it is a step that may or may not have reached its receiver.
     pub(super) fn is_unknown(&self) -> bool {
-        self.signature.kind == Kind::Step && matches!(self.outcome, Some(Err(WorkflowError::GaveUp { .. })))
+        self.signature.kind == Kind::Step
+            && matches!(self.outcome, Some(Err(WorkflowError::GaveUp { .. })))
     }
 
     pub(super) fn has_succeeded(&self) -> bool {

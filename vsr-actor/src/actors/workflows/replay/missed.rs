@@ -23,7 +23,10 @@ pub(super) struct MissedAction {
 }
 
 /// Returns the operation that the code has created right after it has registered an action.
-pub(super) fn next_operation<'a>(history: &'a History, action: &UndoAction) -> Option<(&'a u32, &'a Record)> {
+pub(super) fn next_operation<'a>(
+    history: &'a History,
+    action: &UndoAction,
+) -> Option<(&'a u32, &'a Record)> {
     history
         .range(action.precedes..)
         .next()
@@ -51,7 +54,8 @@ pub(super) fn without_substitute(
                 && missed.action.first_operation.as_ref() == Some(&record.signature)
         };
         let is_same_action = |action: &&UndoAction| missed.is_replaced_by(action, &history);
-        !remove_first(&mut operations, is_same_operation) && !remove_first(&mut actions, is_same_action)
+        !remove_first(&mut operations, is_same_operation)
+            && !remove_first(&mut actions, is_same_action)
     });
     missed
 }
@@ -62,7 +66,8 @@ fn remove_first<T>(items: &mut Vec<T>, is_chosen: impl Fn(&T) -> bool) -> bool {
 
 impl MissedAction {
     fn is_replaced_by(&self, action: &UndoAction, history: &History) -> bool {
-        let is_alike = action.code.tied_to.is_none() && action.first_operation == self.action.first_operation;
+        let is_alike =
+            action.code.tied_to.is_none() && action.first_operation == self.action.first_operation;
         if !is_alike || action.registered_at < self.since {
             return false;
         }
@@ -70,7 +75,8 @@ impl MissedAction {
         let has_values = action.first_operation.as_ref().is_some_and(|first| first.hash.is_some());
         let is_same_work = has_values || action.code.closure == self.action.code.closure;
         let follows_drop = self.was_dropped_then && action.registered_at == self.since;
-        let cause = action.follows.and_then(|id| history.get(&id)).filter(|cause| cause.has_succeeded());
+        let cause =
+            action.follows.and_then(|id| history.get(&id)).filter(|cause| cause.has_succeeded());
         // Without one, it follows the timeout itself.
         let Some(cause) = cause else { return follows_drop };
 
@@ -82,6 +88,10 @@ impl MissedAction {
         let next = next_operation(history, action)
             .map(|(_, next)| &next.signature)
             .filter(|next| !next.has_name_of(&self.operation));
-        is_same_work && is_fallback && self.was_dropped_then && next.is_some() && next == self.next.as_ref()
+        is_same_work
+            && is_fallback
+            && self.was_dropped_then
+            && next.is_some()
+            && next == self.next.as_ref()
     }
 }

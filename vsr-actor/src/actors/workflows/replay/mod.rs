@@ -173,7 +173,12 @@ impl Replay {
     }
 
     /// Replays a whole journal.
-    pub(super) fn of(code: &Code, deployed: u32, actor: &ActorId, stored: &Stored) -> Result<Self, String> {
+    pub(super) fn of(
+        code: &Code,
+        deployed: u32,
+        actor: &ActorId,
+        stored: &Stored,
+    ) -> Result<Self, String> {
         let mut replay = Self::new(code, deployed, actor, stored.progress.run);
         replay.feed(&stored.journal).map(|()| replay)
     }
@@ -222,7 +227,8 @@ impl Replay {
     /// earlier entries for that.
     pub(super) fn follow(&mut self, from: usize, entries: &[u8]) -> Result<bool, String> {
         if let Some(guessed_from) = self.guessed_from {
-            let Some(stored) = guessed_from.checked_sub(from).map(|at| entries.get(at..).unwrap_or_default())
+            let Some(stored) =
+                guessed_from.checked_sub(from).map(|at| entries.get(at..).unwrap_or_default())
             else {
                 return Ok(false);
             };
@@ -296,7 +302,8 @@ impl Replay {
                 compare::issue(&mut operations, &label, details, &mut self.changed)?;
             }
             Entry::Stopped(id) if operations.stops.remove(&id) => {
-                if operations.open.get(&id).is_some_and(|operation| operation.label.kind.is_timer()) {
+                if operations.open.get(&id).is_some_and(|operation| operation.label.kind.is_timer())
+                {
                     operations.open.remove(&id);
                 }
             }
@@ -307,9 +314,16 @@ impl Replay {
                 _ = operations.history.entry(id).and_modify(|record| record.has_committed = true)
             }
             Entry::Repeatable(id, is_repeatable) => {
-                operations.history.entry(id).and_modify(|record| record.is_repeatable = is_repeatable);
+                operations
+                    .history
+                    .entry(id)
+                    .and_modify(|record| record.is_repeatable = is_repeatable);
             }
-            Entry::Done(..) | Entry::Signal(_) | Entry::Update(..) | Entry::Cancel | Entry::Full => {
+            Entry::Done(..)
+            | Entry::Signal(_)
+            | Entry::Update(..)
+            | Entry::Cancel
+            | Entry::Full => {
                 operations.now = self.started_at + time;
                 operations.arrival += 1;
                 drop(operations);
@@ -337,7 +351,8 @@ impl Replay {
             operations: Mutex::new(operations),
         });
         // tokio's `select!` yields when the task's budget is used up, which would differ between replays.
-        let future = tokio::task::unconstrained(run(workflow.clone(), input, self.trial_until.is_some()));
+        let future =
+            tokio::task::unconstrained(run(workflow.clone(), input, self.trial_until.is_some()));
 
         self.started_at = time;
         self.started = Some((workflow, Box::pin(future)));
@@ -411,7 +426,11 @@ impl Replay {
     }
 
     /// Refuses all operations that the journal does not have, now and later. A cancellation goes before `error`.
-    fn refuse_all(&mut self, workflow: &LoadedWorkflow, error: WorkflowError) -> Result<(), String> {
+    fn refuse_all(
+        &mut self,
+        workflow: &LoadedWorkflow,
+        error: WorkflowError,
+    ) -> Result<(), String> {
         let mut operations = workflow.lock();
         let is_format_1 = operations.is_format_1;
         let error = if operations.is_cancelled && !is_format_1 {
@@ -473,8 +492,9 @@ impl Replay {
             }
             let Some(next) = next else {
                 operations.poller = None;
-                let waits_durably =
-                    is_trial_over || operations.outcomes.are_awaited() || operations.idle_waker.is_some();
+                let waits_durably = is_trial_over
+                    || operations.outcomes.are_awaited()
+                    || operations.idle_waker.is_some();
                 return if waits_durably { Ok(()) } else { Err(NOT_DURABLE.into()) };
             };
             drop(operations);
@@ -491,7 +511,10 @@ impl Replay {
 
     /// Returns what this replay cannot prove, although it matches its journal.
     pub(super) fn warnings(&self) -> BTreeSet<String> {
-        self.started.as_ref().map(|(workflow, _)| self.changed.warnings(&workflow.lock())).unwrap_or_default()
+        self.started
+            .as_ref()
+            .map(|(workflow, _)| self.changed.warnings(&workflow.lock()))
+            .unwrap_or_default()
     }
 }
 

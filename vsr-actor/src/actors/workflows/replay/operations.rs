@@ -60,8 +60,8 @@ impl LoadedWorkflow {
 
     /// Locks the operations for the workflow's own code. A replay could not repeat a use from anywhere else.
     pub(in crate::actors::workflows) fn lock_for_code(&self) -> MutexGuard<'_, Operations> {
-        let operations =
-            Some(self.lock()).filter(|operations| operations.poller == Some(thread::current().id()));
+        let operations = Some(self.lock())
+            .filter(|operations| operations.poller == Some(thread::current().id()));
         operations
             .expect("a step or a task has used the workflow's context, or a closure for its state has: read what it needs before")
     }
@@ -208,7 +208,8 @@ impl Operations {
     /// Numbers the next operation. [`start`](Self::start) must follow.
     pub(in crate::actors::workflows) fn prepare(&mut self, mut signature: Signature) -> Ticket {
         signature.hash.take_if(|_| self.is_format_1);
-        let refusal = self.refusal().filter(|_| !self.is_undoing() && !signature.kind.is_bookkeeping());
+        let refusal =
+            self.refusal().filter(|_| !self.is_undoing() && !signature.kind.is_bookkeeping());
         self.refusals += u32::from(refusal.is_some());
         let mut ticket = Ticket {
             id: self.next_id,
@@ -276,13 +277,15 @@ impl Operations {
             };
             self.remember(ticket, child, value_type);
         }
-        if let Some(outcome) = ticket.done_before.as_ref().and_then(|record| record.outcome.clone()) {
+        if let Some(outcome) = ticket.done_before.as_ref().and_then(|record| record.outcome.clone())
+        {
             return self.outcomes.insert(id, self.arrival, outcome);
         }
 
         let label = Label { id, kind, name, is_undo: self.is_undoing() && !kind.is_bookkeeping() };
         let (input, rehash) = ticket.input.clone().unzip();
-        let details = Details { number: ticket.number, hash, random_numbers: self.random_numbers, input };
+        let details =
+            Details { number: ticket.number, hash, random_numbers: self.random_numbers, input };
         let start = Start { label, command, details, rehash };
         match ticket.refusal.clone() {
             Some(error) => self.refuse(start, error),
@@ -301,7 +304,8 @@ impl Operations {
             has_tied_action: false,
             is_from_earlier_run: earlier.is_some(),
             has_committed: false,
-            is_repeatable: earlier.map_or(ticket.signature.kind == Kind::Step, |record| record.is_repeatable),
+            is_repeatable: earlier
+                .map_or(ticket.signature.kind == Kind::Step, |record| record.is_repeatable),
             outcome: earlier.and_then(|record| record.outcome.clone()),
             stand_in: ticket.stand_in,
             times_read: self.undoing.as_ref().map_or(0, |(_, run)| run.times_read),
@@ -315,7 +319,10 @@ impl Operations {
 
     fn enqueue(&mut self, start: Start, code: Option<StepCode>, is_wanted: bool) {
         let label = start.label.clone();
-        self.open.insert(label.id, Operation { label, code, is_issued: false, is_wanted, is_stopped: false });
+        self.open.insert(
+            label.id,
+            Operation { label, code, is_issued: false, is_wanted, is_stopped: false },
+        );
         self.starts.push_back(start);
     }
 
@@ -397,7 +404,8 @@ impl Operations {
 
     /// Completes one operation that needs no further entry of the journal. Returns whether there was one.
     fn complete_next(&mut self) -> bool {
-        let mut waits = self.open.values().filter(|open| open.label.kind == Kind::Signal && open.is_wanted);
+        let mut waits =
+            self.open.values().filter(|open| open.label.kind == Kind::Signal && open.is_wanted);
         if !self.signals.is_empty()
             && let Some(id) = waits.next().map(|wait| wait.label.id)
             && let Some((arrival, signal)) = self.signals.pop_first()
@@ -463,7 +471,8 @@ impl Operations {
         if let Some(record) = self.history.get_mut(&id) {
             record.dropped_at = Some(self.moment);
             // The code has learned of the refusal from another branch, and gives this one up because of it.
-            let is_awaited = record.first_polled_at.is_some() || record.signature.kind != Kind::Send;
+            let is_awaited =
+                record.first_polled_at.is_some() || record.signature.kind != Kind::Send;
             if is_awaited && self.refusal_seen_at > record.created_at {
                 self.withheld.remove(&id);
             }
@@ -477,7 +486,11 @@ impl Operations {
     }
 
     fn stop(&mut self, id: u32) {
-        if self.open.get_mut(&id).is_some_and(|operation| !mem::replace(&mut operation.is_stopped, true)) {
+        if self
+            .open
+            .get_mut(&id)
+            .is_some_and(|operation| !mem::replace(&mut operation.is_stopped, true))
+        {
             self.stops.insert(id);
         }
     }
@@ -497,9 +510,12 @@ impl Operations {
 
     pub(super) fn stop_children(&mut self, includes_dropped: bool) {
         let is_chosen = |child: &&Operation| {
-            child.label.kind == Kind::Child && (child.is_wanted || includes_dropped) && !self.runs_on(child)
+            child.label.kind == Kind::Child
+                && (child.is_wanted || includes_dropped)
+                && !self.runs_on(child)
         };
-        let children: Vec<_> = self.open.values().filter(is_chosen).map(|child| child.label.id).collect();
+        let children: Vec<_> =
+            self.open.values().filter(is_chosen).map(|child| child.label.id).collect();
         for id in children {
             self.stop(id);
         }
@@ -519,7 +535,9 @@ impl Operations {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.open.values().all(|operation| operation.label.kind.is_timer() || self.runs_on(operation))
+        self.open
+            .values()
+            .all(|operation| operation.label.kind.is_timer() || self.runs_on(operation))
     }
 }
 
@@ -527,8 +545,10 @@ pub(super) type Condition = Box<dyn Fn(&StoredState) -> bool + Send>;
 
 /// Starts an action. One that is tied to an operation receives its value, if that is known. It returns whether its
 /// own value is an `Err`, if that is a `Result`.
-type ActionCode =
-    Box<dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>> + Send>;
+type ActionCode = Box<
+    dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>>
+        + Send,
+>;
 
 /// An undo action as the application has written it.
 pub(in crate::actors::workflows) struct UndoCode {

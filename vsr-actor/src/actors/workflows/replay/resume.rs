@@ -53,10 +53,15 @@ fn success_after<'a>(failed: &Record, records: &'a [Record]) -> Option<&'a Recor
 fn risk_of(repeated: &Record, records: &[Record]) -> Option<String> {
     let signature = &repeated.signature;
     if repeated.is_unknown() && !repeated.is_repeatable {
-        return Some(format!("a retry runs {signature} again, which may have reached its receiver"));
+        return Some(format!(
+            "a retry runs {signature} again, which may have reached its receiver"
+        ));
     }
     let later = success_after(repeated, records).filter(|_| !repeated.has_succeeded())?;
-    Some(format!("a retry runs {signature} again, although the action has gone on with {}", later.signature))
+    Some(format!(
+        "a retry runs {signature} again, although the action has gone on with {}",
+        later.signature
+    ))
 }
 
 impl EarlierRun {
@@ -65,7 +70,8 @@ impl EarlierRun {
         // If an exact retry has failed at the same place, it may have used a token or a deadline that has expired.
         let first_failure = records.iter().position(|record| !record.has_succeeded());
         let has_stalled = self.is_exact
-            && first_failure == self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
+            && first_failure
+                == self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
         let last_binding = records.iter().rposition(is_binding).filter(|_| !has_stalled);
         self.times.truncate(last_binding.map_or(0, |index| records[index].times_read));
 
@@ -117,8 +123,10 @@ impl EarlierRun {
 
     /// Returns the operation that a new one repeats, and whether its outcome stands.
     pub(super) fn claim(&mut self, signature: &Signature) -> Option<(Record, bool)> {
-        let is_equal = |earlier: &Earlier| !earlier.is_claimed && earlier.record.signature == *signature;
-        let index = self.operations.iter().position(is_equal).or_else(|| self.in_place_of(signature))?;
+        let is_equal =
+            |earlier: &Earlier| !earlier.is_claimed && earlier.record.signature == *signature;
+        let index =
+            self.operations.iter().position(is_equal).or_else(|| self.in_place_of(signature))?;
         let earlier = &mut self.operations[index];
         earlier.is_claimed = true;
         Some((earlier.record.clone(), earlier.is_kept))
@@ -128,10 +136,13 @@ impl EarlierRun {
     /// the code may take another path from there.
     fn in_place_of(&self, signature: &Signature) -> Option<usize> {
         let index = self.operations.iter().position(|earlier| !earlier.is_claimed)?;
-        let is_on_same_path =
-            self.operations[..index].iter().all(|earlier| earlier.is_kept || earlier.record.has_succeeded());
+        let is_on_same_path = self.operations[..index]
+            .iter()
+            .all(|earlier| earlier.is_kept || earlier.record.has_succeeded());
         let other = &self.operations[index].record.signature;
-        (is_on_same_path && other.has_name_of(signature) && other.hash.is_some() == signature.hash.is_some())
-            .then_some(index)
+        (is_on_same_path
+            && other.has_name_of(signature)
+            && other.hash.is_some() == signature.hash.is_some())
+        .then_some(index)
     }
 }

@@ -46,7 +46,9 @@ impl Operations {
 
     /// Returns whether an action must run, which a tied one need not if its operation has had no effect.
     fn needs(&self, action: &UndoAction) -> bool {
-        let Some(record) = action.code.tied_to.and_then(|id| self.history.get(&id)) else { return true };
+        let Some(record) = action.code.tied_to.and_then(|id| self.history.get(&id)) else {
+            return true;
+        };
         // In format 1, a step that has run can end with other errors too.
         record.has_succeeded()
             || record.is_unknown()
@@ -74,7 +76,10 @@ impl Operations {
         });
         let children: Vec<_> = undone.filter_map(|record| record.child.clone()).collect();
         for child in children {
-            self.note(Kind::Notice, Command::Send(child, Control::Undone { by: run }.into_message()));
+            self.note(
+                Kind::Notice,
+                Command::Send(child, Control::Undone { by: run }.into_message()),
+            );
         }
     }
 }
@@ -138,8 +143,10 @@ impl Undoing<'_> {
         if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
             self.ask_operator(format!("nothing is undone yet, because {doubt}. Retry the workflow to undo it anyway, or delete it to keep its work")).await;
         }
-        let dropped =
-            doubtful.first().map(|missed| missed.operation.clone()).or(findings.missed_write.clone());
+        let dropped = doubtful
+            .first()
+            .map(|missed| missed.operation.clone())
+            .or(findings.missed_write.clone());
         self.run_until_done(&mut actions, dropped).await;
 
         let relies_on_state =
@@ -153,7 +160,8 @@ impl Undoing<'_> {
         }
 
         let left = without_substitute(self.workflow, doubtful, &actions);
-        let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
+        let (unknown, left): (Vec<_>, Vec<_>) =
+            left.into_iter().partition(|missed| missed.is_unknown);
         if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
             self.ask_operator(format!(
                 "the code has dropped {operation}, so its undo action was never registered ({} in all). \
@@ -169,15 +177,19 @@ impl Undoing<'_> {
                 left.len()
             ))
             .await;
-            self.run_until_done(&mut Vec::from_iter(left.into_iter().map(|missed| missed.action)), None)
-                .await;
+            self.run_until_done(
+                &mut Vec::from_iter(left.into_iter().map(|missed| missed.action)),
+                None,
+            )
+            .await;
         }
     }
 
     /// Returns why it may be wrong to undo anything.
     fn doubt(&self, missed_commit: Option<Signature>) -> Option<String> {
         let mut operations = self.workflow.lock();
-        let mut records = operations.history.range(operations.committed_before..).map(|(_, record)| record);
+        let mut records =
+            operations.history.range(operations.committed_before..).map(|(_, record)| record);
         let final_work = match missed_commit {
             Some(operation) => Some(format!(
                 "the code has dropped {operation}, which may have succeeded, and `commit` would have followed"
@@ -213,7 +225,9 @@ impl Undoing<'_> {
                 .cloned();
             match risky {
                 Some(risk) => self.ask_operator(format!("{risk}: {failure}")).await,
-                None => _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure))).await,
+                None => {
+                    _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure))).await
+                }
             }
 
             self.run_remaining(actions).await;
@@ -245,8 +259,10 @@ impl Undoing<'_> {
         }
         let records: Vec<_> =
             operations.history.range(first_id..).map(|(_, record)| record.clone()).collect();
-        action.failure =
-            action.failure.take().or_else(|| overlooked_failure(&records, action.code.value_type, is_err));
+        action.failure = action
+            .failure
+            .take()
+            .or_else(|| overlooked_failure(&records, action.code.value_type, is_err));
         action.first_operation = records.first().map(|record| record.signature.clone());
         if let Some((_, earlier_run)) = &mut operations.undoing {
             action.earlier_run = mem::take(earlier_run).followed_by(&records);
@@ -265,7 +281,8 @@ impl Undoing<'_> {
         }
         let shared = self.workflow.lock().state.clone();
         // Without a state there is nothing to go back to, and callers must not get one.
-        let earlier = action.states.take().filter(|[first, _]| shared.is_some() || !first.value.is_empty());
+        let earlier =
+            action.states.take().filter(|[first, _]| shared.is_some() || !first.value.is_empty());
         if let Some([first, _]) = &earlier {
             self.workflow.lock().state = Some(first.clone());
         }
@@ -315,7 +332,8 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
     /// The text of an error is cut off, so several failures share this many characters.
     const SHARED_CHARS: usize = 700;
 
-    let failures: Vec<_> = actions.iter().rev().filter_map(|action| action.failure.as_ref()).collect();
+    let failures: Vec<_> =
+        actions.iter().rev().filter_map(|action| action.failure.as_ref()).collect();
     let brief = |failure: &&WorkflowError| -> String {
         failure.to_string().chars().take(SHARED_CHARS / failures.len().min(10)).collect()
     };
@@ -331,18 +349,25 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
         ),
     };
     if waiting > 0 {
-        text +=
-            &format!(". The remaining actions ({waiting}) have not run, because that one reads the state");
+        text += &format!(
+            ". The remaining actions ({waiting}) have not run, because that one reads the state"
+        );
     }
     Some(match dropped {
-        Some(operation) => format!("{text}. The code has also dropped {operation}, which may need an undo"),
+        Some(operation) => {
+            format!("{text}. The code has also dropped {operation}, which may need an undo")
+        }
         None => text,
     })
 }
 
 /// Finds the failure of an action that has returned `Ok`: its value is an actor's `Err` reply or holds one, or it has
 /// never awaited an operation that has failed.
-fn overlooked_failure(records: &[Record], value_type: &str, is_err: Option<bool>) -> Option<WorkflowError> {
+fn overlooked_failure(
+    records: &[Record],
+    value_type: &str,
+    is_err: Option<bool>,
+) -> Option<WorkflowError> {
     records.iter().rev().find_map(|record| {
         let is_in_value = is_err.unwrap_or(value_type.contains(record.value_type));
         let is_unawaited = record.first_polled_at.is_none();

@@ -96,8 +96,12 @@ impl<W: Workflow> TestWorkflow<W> {
         let input = expect(encoded_checked(&input));
         let code = Code::new(code);
         let mut run = |interruption| {
-            let mut workflow =
-                Self::start_with(TestActor::new(&key), decoded(input.clone()), code.clone(), interruption);
+            let mut workflow = Self::start_with(
+                TestActor::new(&key),
+                decoded(input.clone()),
+                code.clone(),
+                interruption,
+            );
             test(&mut workflow);
             if let Some(reason) = workflow.timeline().info.stuck {
                 panic!("the workflow is stuck: {reason}");
@@ -118,7 +122,9 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     pub(super) fn fault_at(&self, operation: u32) -> Option<Fault> {
-        self.interruption.filter(|planned| planned.operation == operation).map(|planned| planned.fault)
+        self.interruption
+            .filter(|planned| planned.operation == operation)
+            .map(|planned| planned.fault)
     }
 
     pub(super) fn cancel_if_due(&mut self) {
@@ -133,9 +139,12 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Returns the answer to a call or to the start of a child, if that must fail.
     pub(super) fn failure_for(&self, message: &Encoded) -> Option<Control> {
         let (question, _) = AskHeader::split(message);
-        let with_waiter = question.as_ref().and_then(|question| question.then(true)).unwrap_or(message);
+        let with_waiter =
+            question.as_ref().and_then(|question| question.then(true)).unwrap_or(message);
         let (waiter, error) = match with_waiter.decode().ok()? {
-            LibraryMessage::Internal(Control::Replied(waiter)) => (waiter, Failure::Panicked.into()),
+            LibraryMessage::Internal(Control::Replied(waiter)) => {
+                (waiter, Failure::Panicked.into())
+            }
             LibraryMessage::StartFor(_, parent) => (parent.waiter, INTERRUPTED.into()),
             _ => return None,
         };

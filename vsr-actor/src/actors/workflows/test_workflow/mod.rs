@@ -3,8 +3,8 @@
 mod interruptions;
 
 use super::{
-    FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowState,
-    WorkflowUpdate,
+    FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
+    WorkflowState, WorkflowUpdate,
     journal::{Attempts, Label, MILLISECOND, Outcome, no_value},
     messages::{Control, LibraryMessage, Parent, Step, Turn},
     replay::{Code, Replay},
@@ -145,7 +145,9 @@ impl<W: Workflow> TestWorkflow<W> {
     ) -> &mut Self {
         self.steps.insert(
             name,
-            Box::new(move |attempt| mock(attempt).map(|output| Ok(expect(encoded_checked(&output))))),
+            Box::new(move |attempt| {
+                mock(attempt).map(|output| Ok(expect(encoded_checked(&output))))
+            }),
         );
         self.run()
     }
@@ -175,7 +177,8 @@ impl<W: Workflow> TestWorkflow<W> {
         mut mock: impl FnMut(&str, C) -> Result<C::Output, WorkflowError> + 'static,
     ) -> &mut Self {
         let child = move |key: &str, message| {
-            let WorkflowMessage::<C>::StartFor(input, Parent { waiter: parent, .. }) = decoded(message)
+            let WorkflowMessage::<C>::StartFor(input, Parent { waiter: parent, .. }) =
+                decoded(message)
             else {
                 return None;
             };
@@ -206,7 +209,8 @@ impl<W: Workflow> TestWorkflow<W> {
 
     /// Lets time pass, and ends each sleep when it is due. The result of a workflow that has ended does not expire.
     pub fn advance(&mut self, time: Duration) {
-        let until = self.actor.now() + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
+        let until = self.actor.now()
+            + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
         while let Some((_, due)) =
             self.actor.timers().pop().filter(|(_, due)| *due <= until && self.result().is_none())
         {
@@ -276,9 +280,9 @@ impl<W: Workflow> TestWorkflow<W> {
         let effects = &self.actor.effects;
         let turn = effects.iter().find(|(_, effect)| effect.name == TURN);
         let step = || {
-            effects
-                .iter()
-                .find(|(_, effect)| effect.is_cancelled || self.steps.contains_key(effect.name.as_str()))
+            effects.iter().find(|(_, effect)| {
+                effect.is_cancelled || self.steps.contains_key(effect.name.as_str())
+            })
         };
         let (&id, _) = turn.or_else(step)?;
         let requested = self.actor.effects.remove(&id)?;
@@ -296,40 +300,46 @@ impl<W: Workflow> TestWorkflow<W> {
             (Some(mock), _) => mock(attempt),
             (None, _) => Err("its actor has cancelled it".into()),
         };
-        let attempts =
-            Attempts { count: self.steps.contains_key(requested.name.as_str()).into(), error: None };
+        let attempts = Attempts {
+            count: self.steps.contains_key(requested.name.as_str()).into(),
+            error: None,
+        };
         let gave_up = |reason| WorkflowError::GaveUp { step: requested.name.into(), reason };
         Some(step.done(result.map_err(gave_up).flatten(), attempts))
     }
 
     fn take_turn(&mut self, turn: &Turn) -> Control {
-        let replay = Replay::of(&self.code, self.actor.deployed, &self.actor.id, &self.actor.state().stored);
+        let replay =
+            Replay::of(&self.code, self.actor.deployed, &self.actor.id, &self.actor.state().stored);
         self.warnings.extend(replay.iter().flat_map(Replay::warnings));
 
         let decision = replay.map(|replay| replay.decision(turn));
         let labels = decision.iter().flat_map(|decision| &decision.starts).map(|(label, _)| label);
-        self.issued
-            .extend(labels.filter(|label| !label.uses_reserve()).map(|label| (label.id, label.clone())));
+        self.issued.extend(
+            labels.filter(|label| !label.uses_reserve()).map(|label| (label.id, label.clone())),
+        );
         turn.decided(decision)
     }
 
     /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
     fn next_message(&mut self) -> Option<(Option<ActorId>, Encoded)> {
         let cancelled_child = |message: &Encoded| match message.decode() {
-            Ok(LibraryMessage::Internal(Control::CancelChild(parent) | Control::CancelOwnChild(parent))) => {
-                Some(parent)
-            }
+            Ok(LibraryMessage::Internal(
+                Control::CancelChild(parent) | Control::CancelOwnChild(parent),
+            )) => Some(parent),
             _ => None,
         };
-        let has_mock = |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
+        let has_mock =
+            |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
         let can_end = |(to, message): &(ActorId, Encoded)| {
             has_mock(to.type_name()) || cancelled_child(message).is_some()
         };
         let index = self.actor.sent.iter().position(can_end)?;
         let (to, message) = self.actor.sent.remove(index);
 
-        let cancelled = cancelled_child(&message)
-            .map(|parent| Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default()));
+        let cancelled = cancelled_child(&message).map(|parent| {
+            Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default())
+        });
         let control = cancelled
             .or_else(|| self.failure_for(&message))
             .or_else(|| self.children.get_mut(to.type_name())?(to.key(), message.clone()));
@@ -360,8 +370,9 @@ impl<W: WorkflowState> TestWorkflow<W> {
         W: WorkflowUpdate<U>,
     {
         self.request(WorkflowMessage::Refresh)?;
-        let verdict =
-            self.actor.request_as(WorkflowMessage::Update(W::UPDATE.into(), encoded_checked(&update)?))?;
+        let verdict = self
+            .actor
+            .request_as(WorkflowMessage::Update(W::UPDATE.into(), encoded_checked(&update)?))?;
         self.run();
         typed_verdict::<W, U>(verdict).map_err(|error| Failure::unencodable::<U>(error.why))
     }
@@ -379,7 +390,7 @@ impl<W> fmt::Debug for TestWorkflow<W> {
 }
 
 fn decoded<T: DeserializeOwned>(value: Encoded) -> T {
-    value
-        .decode()
-        .unwrap_or_else(|error| panic!("the workflow has sent another type than the test expects: {error}"))
+    value.decode().unwrap_or_else(|error| {
+        panic!("the workflow has sent another type than the test expects: {error}")
+    })
 }

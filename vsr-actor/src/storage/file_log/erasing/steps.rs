@@ -25,8 +25,10 @@ impl Engine {
         let Journal::Open(tail) = &self.journal else { return None };
 
         let covered = self.snapshots.older();
-        let is_covered = tail.older.iter().all(|(segment, op)| *segment > erasure.segment || *op <= covered);
-        (is_covered && covered > erasure.snapshot && tail.segment.number > erasure.segment).then_some(covered)
+        let is_covered =
+            tail.older.iter().all(|(segment, op)| *segment > erasure.segment || *op <= covered);
+        (is_covered && covered > erasure.snapshot && tail.segment.number > erasure.segment)
+            .then_some(covered)
     }
 
     pub(in crate::storage::file_log) fn finish_erasure(&mut self) -> Result<(), Fault> {

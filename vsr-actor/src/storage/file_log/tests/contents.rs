@@ -11,7 +11,9 @@ use std::{collections::BTreeSet, io::ErrorKind, slice};
 use vsr_core::{LogState, Write};
 
 fn write_all<'a>(engine: &mut Engine, writes: impl IntoIterator<Item = &'a Write>) {
-    writes.into_iter().for_each(|write| engine.write(slice::from_ref(write)).expect("the disk is good"));
+    writes
+        .into_iter()
+        .for_each(|write| engine.write(slice::from_ref(write)).expect("the disk is good"));
 }
 
 /// What it holds is what the simple storage holds.
@@ -53,7 +55,8 @@ fn a_snapshot_beyond_the_end_leaves_no_gap() {
     let after = asked([10; 20]);
     let snapshot = script::newest_snapshot(&after);
     let op = snapshot.op();
-    let entries = after.iter().flat_map(|write| write.entries.clone()).filter(|entry| entry.first() > op);
+    let entries =
+        after.iter().flat_map(|write| write.entries.clone()).filter(|entry| entry.first() > op);
     let entries: Vec<_> = entries.collect();
     assert!(!entries.is_empty());
     let write = Write {
@@ -75,7 +78,8 @@ fn a_snapshot_beyond_the_end_leaves_no_gap() {
 #[test]
 fn entries_that_do_not_follow_one_another_are_no_log() {
     let mut writes = asked([10, 20]);
-    let last = writes.iter().rposition(|write| !write.entries.is_empty()).expect("there are entries");
+    let last =
+        writes.iter().rposition(|write| !write.entries.is_empty()).expect("there are entries");
     writes.remove(last - 1);
     let disk = Memory::default();
     let (mut engine, _) = open(&disk).expect("it is empty");
@@ -109,14 +113,16 @@ fn a_long_log_is_kept_in_a_few_segments_of_any_size() {
 #[test]
 fn without_room_no_gap_is_left_between_segments() {
     let writes = asked([1500; 40]);
-    for step in [Step::Remove, Step::Rename, Step::SyncNames, Step::Create, Step::Write, Step::Sync] {
+    for step in [Step::Remove, Step::Rename, Step::SyncNames, Step::Create, Step::Write, Step::Sync]
+    {
         let disk = Memory::default();
         let (mut engine, _) = open(&disk).expect("it is empty");
         let mut stalls = 0;
         for write in &writes {
             let log = if matches!(step, Step::Remove | Step::Rename) { "log-" } else { "spare-" };
             disk.rule(move |is, name| {
-                let of_segment = name.is_empty() || name.starts_with("spare-") || name.starts_with(log);
+                let of_segment =
+                    name.is_empty() || name.starts_with("spare-") || name.starts_with(log);
                 (is == step && of_segment).then_some(ErrorKind::StorageFull)
             });
             let written = engine.write(slice::from_ref(write));

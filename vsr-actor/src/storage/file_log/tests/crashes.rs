@@ -73,7 +73,9 @@ fn no_crash_while_opening_loses_anything() {
         let disk = Memory::default();
         let (mut engine, _) = open_with(&disk, sizing.clone()).expect("it is empty");
         let upto = batches.len() - 4;
-        batches[..upto].iter().for_each(|batch| write(&mut engine, batch).expect("the disk is good"));
+        batches[..upto]
+            .iter()
+            .for_each(|batch| write(&mut engine, batch).expect("the disk is good"));
         disk.record();
         write(&mut engine, &batches[upto]).expect("the disk is good");
         drop(engine);
@@ -100,8 +102,9 @@ fn no_crash_in_the_frame_that_replaces_an_unfinished_one_loses_anything() {
     for sizing in sizings() {
         let batches = script::story();
         let models = models(&batches);
-        let large =
-            |batch: &Vec<Write>| batch.iter().flat_map(|write| &write.entries).any(|it| it.bytes() > 1024);
+        let large = |batch: &Vec<Write>| {
+            batch.iter().flat_map(|write| &write.entries).any(|it| it.bytes() > 1024)
+        };
         let at = batches.iter().position(large).expect("there is one of several sectors");
         let disk = Memory::default();
         let (mut engine, _) = open_with(&disk, sizing.clone()).expect("it is empty");
@@ -112,7 +115,8 @@ fn no_crash_in_the_frame_that_replaces_an_unfinished_one_loses_anything() {
         for left in different(&disk.moments()) {
             for next in [&batches[at], &vec![script::nothing(50)]] {
                 let again = Memory::with(&left);
-                let (mut engine, found) = open_with(&again, sizing.clone()).expect("a crash is no damage");
+                let (mut engine, found) =
+                    open_with(&again, sizing.clone()).expect("a crash is no damage");
                 if which(&found, &models) != [at] {
                     continue;
                 }
@@ -155,7 +159,8 @@ fn data_whose_flush_failed_is_rewritten_before_it_is_trusted() {
         let models = models(&batches);
         let mut steps = 0;
         // What is forgotten may be on the disk all the same; here none of it is.
-        let flushed = |moments: &[Moment]| moments.iter().map(|moment| moment.flushed().contents()).collect();
+        let flushed =
+            |moments: &[Moment]| moments.iter().map(|moment| moment.flushed().contents()).collect();
         while let Some((disk, at)) = died(&sizing, &batches, steps, true) {
             counts(&sizing, &disk, at, &batches, &models, flushed);
             // The next process may fail in the same way.
@@ -220,7 +225,12 @@ fn fail_after(disk: &Memory, steps: usize, counts: fn(Step) -> bool) {
 
 /// The directory of a process that died after so many steps, and the batch it was about to write; none if it
 /// came to its end. Or one whose flushes failed after so many, and were forgotten.
-fn died(sizing: &Options, batches: &[Vec<Write>], steps: usize, forgets: bool) -> Option<(Memory, usize)> {
+fn died(
+    sizing: &Options,
+    batches: &[Vec<Write>],
+    steps: usize,
+    forgets: bool,
+) -> Option<(Memory, usize)> {
     let disk = Memory::default();
     if forgets {
         disk.forget();
@@ -262,12 +272,17 @@ fn a_crash_of_the_machine_after_flushes_were_left_out_costs_no_promise() {
     for sizing in sizings() {
         let batches = script::story();
         let (models, end) = (models(&batches), batches.len());
-        let lazy =
-            |boot: &str| Options { durability: Durability::None, boot: Some(boot.into()), ..sizing.clone() };
+        let lazy = |boot: &str| Options {
+            durability: Durability::None,
+            boot: Some(boot.into()),
+            ..sizing.clone()
+        };
         for begin in 0..end {
             let disk = Memory::default();
             let (mut engine, _) = open_with(&disk, sizing.clone()).expect("it is empty");
-            batches[..begin].iter().for_each(|batch| write(&mut engine, batch).expect("the disk is good"));
+            batches[..begin]
+                .iter()
+                .for_each(|batch| write(&mut engine, batch).expect("the disk is good"));
             drop(engine);
             disk.record();
             disk.mark(begin);
@@ -282,18 +297,26 @@ fn a_crash_of_the_machine_after_flushes_were_left_out_costs_no_promise() {
             for moment in disk.moments() {
                 // A choice of what the disk has kept makes no difference before the end, when the log is lost
                 // in any case.
-                let images = if moment.mark < end { vec![moment.flushed()] } else { moment.images() };
+                let images =
+                    if moment.mark < end { vec![moment.flushed()] } else { moment.images() };
                 for image in images {
-                    let (_, found) = open_with(&image, lazy("another")).expect("a crash is no damage");
+                    let (_, found) =
+                        open_with(&image, lazy("another")).expect("a crash is no damage");
                     let told = moment.mark.min(end)..=(moment.mark + 1).min(end);
                     let at = format!("{begin}, {}: {found:?}", moment.mark);
                     match found.log {
                         LogState::Lost => {
-                            assert!(models[told].iter().any(|model| model.record == found.record), "{at}");
+                            assert!(
+                                models[told].iter().any(|model| model.record == found.record),
+                                "{at}"
+                            );
                             assert!(moment.mark <= end, "a clean end cost the log: {at}");
                         }
                         LogState::Intact => {
-                            assert!(told.into_iter().any(|it| which(&found, &models).contains(&it)), "{at}")
+                            assert!(
+                                told.into_iter().any(|it| which(&found, &models).contains(&it)),
+                                "{at}"
+                            )
                         }
                     }
                 }
@@ -311,7 +334,11 @@ fn the_segments_of_these_tests_hold_several_frames_and_are_used_again() {
     for batch in script::story() {
         engine.write(&batch).expect("the disk is good");
         sizes.push(
-            disk.contents().keys().filter(|name| name.starts_with("log-")).cloned().collect::<Vec<_>>(),
+            disk.contents()
+                .keys()
+                .filter(|name| name.starts_with("log-"))
+                .cloned()
+                .collect::<Vec<_>>(),
         );
     }
     let first = &sizes[0][0];

@@ -102,8 +102,9 @@ fn all(cases: usize, case: impl Fn(usize) -> End + Sync) -> BTreeMap<String, usi
     };
     let mut counted = BTreeMap::new();
     thread::scope(|scope| {
-        let threads: Vec<_> =
-            (0..thread::available_parallelism().map_or(1, usize::from)).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..thread::available_parallelism().map_or(1, usize::from))
+            .map(|_| scope.spawn(work))
+            .collect();
         for thread in threads {
             for end in thread.join().expect("a case failed") {
                 *counted.entry(format!("{end:?}")).or_insert(0) += 1;
@@ -125,7 +126,9 @@ fn expected(name: &str, files: &BTreeMap<String, Vec<u8>>) -> &'static [End] {
     match name {
         "record" => &[End::AsItWas],
         _ if name.starts_with("log-") => &[End::AsItWas, End::Lost],
-        _ if Some(name) == files_called(files, "snapshot-").next().map(String::as_str) => &[End::AsItWas],
+        _ if Some(name) == files_called(files, "snapshot-").next().map(String::as_str) => {
+            &[End::AsItWas]
+        }
         _ => &[End::OlderSnapshot],
     }
 }
@@ -145,8 +148,9 @@ fn turn_bits(of: impl Fn(usize) -> Vec<usize>) {
     let (files, models) = directory();
     assert_eq!(judge(&files, &models, "as it is"), End::AsItWas);
     for (name, bytes) in &files {
-        let bits: Vec<_> =
-            (0..bytes.len()).flat_map(|byte| of(byte).into_iter().map(move |bit| byte * 8 + bit)).collect();
+        let bits: Vec<_> = (0..bytes.len())
+            .flat_map(|byte| of(byte).into_iter().map(move |bit| byte * 8 + bit))
+            .collect();
         let ends = all(bits.len(), |index| {
             let bit = bits[index];
             let mut damaged = files.clone();
@@ -155,9 +159,13 @@ fn turn_bits(of: impl Fn(usize) -> Vec<usize>) {
                 // Of this file nothing but this is used, so one bit of each byte stands for the others.
                 damaged.retain(|name, _| name == "record");
                 let disk = Memory::with(&damaged);
-                let found = RecordFile::open(&disk, &["record".into()]).expect("the other copy is good");
+                let found =
+                    RecordFile::open(&disk, &["record".into()]).expect("the other copy is good");
                 let record = found.newest.map(|newest| newest.slot.record);
-                assert!(!found.agree && record == models[models.len() - 1].record, "bit {bit} of {name}");
+                assert!(
+                    !found.agree && record == models[models.len() - 1].record,
+                    "bit {bit} of {name}"
+                );
                 return End::AsItWas;
             }
             let end = judge(&damaged, &models, name);
@@ -205,7 +213,9 @@ fn cut_to_multiples_of(step: usize) {
 #[test]
 fn every_file_that_is_gone() {
     let (files, models) = directory();
-    assert!(files_called(&files, "log-").count() > 1 && files_called(&files, "snapshot-").count() > 1);
+    assert!(
+        files_called(&files, "log-").count() > 1 && files_called(&files, "snapshot-").count() > 1
+    );
     let last = files_called(&files, "log-").last();
     for name in files.keys() {
         let mut damaged = files.clone();
@@ -249,8 +259,11 @@ fn a_damaged_copy_of_the_record_is_written_again() {
 fn every_sector_of_the_log_that_is_not_there() {
     let stamp = |sector: &[u8]| u32::from_le_bytes(sector[..4].try_into().expect("it is a sector"));
     // With growing segments the last frame is the first of its segment, so the record proves it complete.
-    let directories =
-        [(directory_of(2048), true), (directory_of(1 << 14), true), (directory_with(growing()), false)];
+    let directories = [
+        (directory_of(2048), true),
+        (directory_of(1 << 14), true),
+        (directory_with(growing()), false),
+    ];
     for ((files, models), may_be_torn) in directories {
         let logs = || files.iter().filter(|(name, _)| name.starts_with("log-"));
         let frames = || logs().flat_map(|(_, bytes)| bytes[SECTOR..].chunks(SECTOR)).map(stamp);
@@ -266,7 +279,8 @@ fn every_sector_of_the_log_that_is_not_there() {
                     cut += 1;
                     continue;
                 }
-                let expected = if sector.iter().all(|byte| *byte == 0) { End::AsItWas } else { End::Lost };
+                let expected =
+                    if sector.iter().all(|byte| *byte == 0) { End::AsItWas } else { End::Lost };
                 assert_eq!(judge(&damaged, &models, name), expected, "sector {index} of {name}");
             }
         }
@@ -293,7 +307,10 @@ fn the_newest_snapshot_is_damaged_after_each_write() {
             let mut files = disk.contents();
             let snapshots: Vec<_> = files_called(&files, "snapshot-").cloned().collect();
             if let [_, newest] = &snapshots[..] {
-                *files.get_mut(newest).and_then(|bytes| bytes.last_mut()).expect("it is not empty") ^= 1;
+                *files
+                    .get_mut(newest)
+                    .and_then(|bytes| bytes.last_mut())
+                    .expect("it is not empty") ^= 1;
                 let end = judge(&files, &models[..=index + 1], newest);
                 assert!(
                     end == End::OlderSnapshot || end == End::Lost && !never_lost,

@@ -43,7 +43,9 @@ fn failed(result: Result<(), Fault>) -> String {
 fn an_error_of_the_disk_is_final() {
     for step in [Step::Write, Step::Sync] {
         let (disk, mut engine) = written();
-        disk.rule(move |is, name| (is == step && name.starts_with("log-")).then_some(ErrorKind::Other));
+        disk.rule(move |is, name| {
+            (is == step && name.starts_with("log-")).then_some(ErrorKind::Other)
+        });
         let told = failed(engine.write(&[script::nothing(1)]));
         assert!(told.contains("memory/log-"), "{told}");
     }
@@ -75,7 +77,10 @@ fn a_write_stalls_on_a_full_disk_and_succeeds_once_there_is_space() {
                             Ok(()) => break,
                             Err(Fault::Lack(error)) => {
                                 assert!(error.to_string().contains("memory/"), "{error}");
-                                let left = disk.contents().into_keys().find(|name| name.starts_with(prefix));
+                                let left = disk
+                                    .contents()
+                                    .into_keys()
+                                    .find(|name| name.starts_with(prefix));
                                 assert_eq!(left, None, "it takes the room that is missing");
                                 stalls += 1;
                             }
@@ -110,8 +115,8 @@ fn a_batch_can_be_retried_after_a_full_disk_at_any_step() {
             loop {
                 let disk = Memory::default();
                 disk.forget();
-                let (mut engine, _) =
-                    open_with(&disk, Options { durability, ..sizing.clone() }).expect("it is empty");
+                let (mut engine, _) = open_with(&disk, Options { durability, ..sizing.clone() })
+                    .expect("it is empty");
                 let mut steps = 0;
                 disk.rule(move |_, _| {
                     steps += 1;
@@ -136,7 +141,8 @@ fn a_batch_can_be_retried_after_a_full_disk_at_any_step() {
                 disk.mark(0);
                 let left = disk.moments().first().expect("it was marked").flushed();
                 let (_, found) = open(&left).expect("it was left in order");
-                holds(&found, &model).unwrap_or_else(|wrong| panic!("{durability:?}, step {step}: {wrong}"));
+                holds(&found, &model)
+                    .unwrap_or_else(|wrong| panic!("{durability:?}, step {step}: {wrong}"));
                 if missed == before && step > 500 {
                     break;
                 }
@@ -207,7 +213,8 @@ fn a_lost_log_is_lost_until_another_takes_its_place() {
     let (mut engine, found) = open(&disk).expect("its record is good");
     assert_eq!((found.log, &found.record), (LogState::Lost, &Some(record.clone())));
     let (snapshot, entries) = (model.snapshot.clone(), model.entries.clone().into());
-    let reset = Write { reset: true, snapshot, entries, commit: model.commit, ..script::nothing(2) };
+    let reset =
+        Write { reset: true, snapshot, entries, commit: model.commit, ..script::nothing(2) };
     engine.write(&[reset]).expect("the disk is good");
     drop(engine);
     assert!(!disk.contents().contains_key(&log), "the damaged log is not needed any more");
@@ -231,7 +238,8 @@ fn unflushed_writes_are_trusted_only_until_the_machine_reboots() {
     for durability in [Durability::Interval(Duration::from_secs(1)), Durability::None] {
         let (disk, engine, options) = unflushed(durability);
         drop(engine);
-        let other_boot = |boot: Option<&str>| Options { boot: boot.map(Into::into), ..options.clone() };
+        let other_boot =
+            |boot: Option<&str>| Options { boot: boot.map(Into::into), ..options.clone() };
         let again = || Memory::with(&disk.contents());
         // The process died.
         let (_, found) = open_with(&again(), options.clone()).expect("it was left in order");
@@ -239,7 +247,11 @@ fn unflushed_writes_are_trusted_only_until_the_machine_reboots() {
         // The machine did, or it does not say.
         for boot in [Some("another boot"), Some(""), None] {
             let (_, found) = open_with(&again(), other_boot(boot)).expect("its record is good");
-            assert_eq!((found.log, found.record), (LogState::Lost, model.record.clone()), "{boot:?}");
+            assert_eq!(
+                (found.log, found.record),
+                (LogState::Lost, model.record.clone()),
+                "{boot:?}"
+            );
         }
         // Whoever asks for more finds what was flushed at the start, whatever happens then.
         let strict = again();
@@ -262,7 +274,8 @@ fn a_batch_is_flushed_once_and_only_if_the_durability_or_a_record_requires_it() 
         let disk = Memory::default();
         let (mut engine, _) = open_with(&disk, options).expect("it is empty");
         let story = script::story();
-        let bootstrap = story.iter().position(|batch| batch.len() > 1).expect("some waited together");
+        let bootstrap =
+            story.iter().position(|batch| batch.len() > 1).expect("some waited together");
         story[..bootstrap].iter().for_each(|batch| engine.write(batch).expect("the disk is good"));
         let count = Arc::new(AtomicUsize::new(0));
         let counted = count.clone();
@@ -319,8 +332,11 @@ fn files_that_go_by_themselves_are_no_failure() {
     let (disk, engine) = written();
     drop(engine);
     let mut files = disk.contents();
-    let names =
-        ["spare-0000000000000009", "stage-7", "snapshot-0000000000000001-00000000000000000000000000000007"];
+    let names = [
+        "spare-0000000000000009",
+        "stage-7",
+        "snapshot-0000000000000001-00000000000000000000000000000007",
+    ];
     files.extend(names.map(|name| (name.to_owned(), vec![1; SEGMENT as usize])));
     let disk = Memory::with(&files);
     let gone = Arc::new(AtomicUsize::new(0));

@@ -1,7 +1,9 @@
 //! Reads the checked-in directories of each format version, and verifies that the same bytes are still
 //! written.
 
-use super::{super::engine::Options, holds, memory::Memory, models, open, open_with, options, script};
+use super::{
+    super::engine::Options, holds, memory::Memory, models, open, open_with, options, script,
+};
 use std::{collections::BTreeMap, fs, path::PathBuf};
 use vsr_core::{Config, EpochNumber, Member, OpNumber, Place, Remains, ReplicaId, Restored, Write};
 
@@ -70,7 +72,8 @@ impl Fixture {
         let committed = self.committed();
         assert_eq!(files.keys().collect::<Vec<_>>(), committed.keys().collect::<Vec<_>>());
         for (name, bytes) in &files {
-            let differs = bytes.iter().zip(&committed[name]).position(|(today, then)| today != then);
+            let differs =
+                bytes.iter().zip(&committed[name]).position(|(today, then)| today != then);
             assert!(*bytes == committed[name], "{name} differs at byte {differs:?}");
         }
     }
@@ -78,7 +81,9 @@ impl Fixture {
 
 /// The same write, by a replica of a group that has changed its members.
 fn in_a_later_epoch(write: &mut Write) {
-    let Some(members) = write.record.as_mut().and_then(|record| record.membership.as_mut()) else { return };
+    let Some(members) = write.record.as_mut().and_then(|record| record.membership.as_mut()) else {
+        return;
+    };
     members.epoch = EpochNumber(1);
     members.learners = vec![Member { id: ReplicaId(7), ..members.members[0] }];
     members.since = OpNumber(1);
@@ -88,7 +93,9 @@ fn in_a_later_epoch(write: &mut Write) {
 /// The same write, by a replica of a seeded group.
 fn with_a_history(write: &mut Write) {
     in_a_later_epoch(write);
-    let Some(members) = write.record.as_mut().and_then(|record| record.membership.as_mut()) else { return };
+    let Some(members) = write.record.as_mut().and_then(|record| record.membership.as_mut()) else {
+        return;
+    };
     let mut config = Config::new(ReplicaId(0), Vec::new());
     config.replicated = members.limits;
     let seeded = Remains::empty(&config).found(&config, 0, bytes::Bytes::new());

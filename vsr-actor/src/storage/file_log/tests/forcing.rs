@@ -10,14 +10,16 @@ pub(super) const ID: ReplicaId = ReplicaId(0);
 
 /// Starts a replica that is alone, adds a number, and ends it. What comes of the number.
 pub(super) async fn add(directory: &Path, number: i64) -> Result<i64, ReplicaError> {
-    let replica = ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await?;
+    let replica =
+        ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await?;
     let sum = replica.client().request(number).await.expect("it is the whole group");
     replica.shutdown().await?;
     Ok(sum)
 }
 
 pub(super) fn files(directory: &Path) -> Vec<String> {
-    let all = fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("it is there"));
+    let all =
+        fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("it is there"));
     let files = all.filter(|entry| entry.path().is_file() && entry.file_name() != "lock");
     files.map(|entry| entry.file_name().into_string().expect("our names are text")).collect()
 }
@@ -90,7 +92,8 @@ async fn a_damaged_log_counts_up_to_the_damage() {
     let directory = &*scratch;
     assert_eq!(add(directory, 5).await.expect("it is new"), 5);
     // After a crash, the log ends with an operation instead of a snapshot.
-    let replica = ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await;
+    let replica =
+        ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await;
     let replica = replica.expect("it is there");
     assert_eq!(replica.client().request(7).await, Ok(12));
     replica.crash().await;
@@ -125,12 +128,18 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
     assert_eq!(replica.client().request(1).await.expect("it is the whole group"), 6);
     replica.shutdown().await.expect("it runs");
     assert_eq!(add(&original, 1).await.expect("it was not touched"), 6);
-    let snapshot =
-        files(&copy).into_iter().find(|name| name.starts_with("snapshot-")).expect("it began with one");
+    let snapshot = files(&copy)
+        .into_iter()
+        .find(|name| name.starts_with("snapshot-"))
+        .expect("it began with one");
     let third = FileLog::new(scratch.join("third"));
-    third.force_from(copy.join(snapshot), ID, ClusterId(77), Counter::default()).await.expect("it is whole");
+    third
+        .force_from(copy.join(snapshot), ID, ClusterId(77), Counter::default())
+        .await
+        .expect("it is whole");
     let fourth = FileLog::new(scratch.join("fourth"));
-    let nothing =
-        fourth.force_from(scratch.join("third/record"), ID, ClusterId(78), Counter::default()).await;
+    let nothing = fourth
+        .force_from(scratch.join("third/record"), ID, ClusterId(78), Counter::default())
+        .await;
     assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is not a backup")));
 }

@@ -103,7 +103,11 @@ impl Inode {
     }
 
     fn with(&self, kept: Vec<(&usize, &[u8; SECTOR])>) -> Vec<u8> {
-        let end = kept.iter().map(|(sector, _)| ((*sector + 1) * SECTOR).min(self.length)).max().unwrap_or(0);
+        let end = kept
+            .iter()
+            .map(|(sector, _)| ((*sector + 1) * SECTOR).min(self.length))
+            .max()
+            .unwrap_or(0);
         let mut bytes = self.flushed.clone();
         bytes.resize(bytes.len().max(end), 0);
         for (sector, data) in kept {
@@ -121,7 +125,8 @@ impl Inode {
     /// The sectors that a crash makes a difference to.
     fn uncertain(&self) -> impl Iterator<Item = usize> {
         let as_flushed = |(sector, data): &(&usize, &[u8; SECTOR])| {
-            self.flushed.get(*sector * SECTOR..).and_then(|rest| rest.get(..SECTOR)) == Some(&data[..])
+            self.flushed.get(*sector * SECTOR..).and_then(|rest| rest.get(..SECTOR))
+                == Some(&data[..])
         };
         self.unflushed().filter(move |it| !as_flushed(it)).map(|(sector, _)| *sector)
     }
@@ -173,7 +178,10 @@ impl Memory {
     }
 
     /// Steps that the rule has an error for fail with it.
-    pub(super) fn rule(&self, rule: impl FnMut(Step, &str) -> Option<io::ErrorKind> + Send + 'static) {
+    pub(super) fn rule(
+        &self,
+        rule: impl FnMut(Step, &str) -> Option<io::ErrorKind> + Send + 'static,
+    ) {
         self.disk().rule = Some(Box::new(rule));
     }
 
@@ -197,7 +205,11 @@ impl Memory {
         let mut disk = Disk::default();
         for (name, bytes) in files {
             disk.names.insert(name.clone(), disk.inodes.len());
-            disk.inodes.push(Inode { flushed: bytes.clone(), length: bytes.len(), ..Inode::default() });
+            disk.inodes.push(Inode {
+                flushed: bytes.clone(),
+                length: bytes.len(),
+                ..Inode::default()
+            });
         }
         disk.flushed_names = disk.names.clone();
         Self(Arc::new(Mutex::new(disk)))
@@ -215,8 +227,9 @@ fn choices(count: usize) -> Vec<Vec<bool>> {
             .map(|bits| (0..count).map(|index| bits >> index & 1 == 1).collect())
             .collect();
     }
-    let single = (0..count)
-        .flat_map(|one| [false, true].map(|rest| (0..count).map(|index| (index == one) != rest).collect()));
+    let single = (0..count).flat_map(|one| {
+        [false, true].map(|rest| (0..count).map(|index| (index == one) != rest).collect())
+    });
     let beginnings = (0..=count).map(|end| (0..count).map(|index| index < end).collect());
     single.chain(beginnings).collect()
 }
@@ -225,13 +238,15 @@ impl Moment {
     /// What a crash can leave.
     pub(super) fn images(&self) -> Vec<Memory> {
         let unflushed = self.inodes.iter().enumerate();
-        let pending: Vec<(usize, usize)> =
-            unflushed.flat_map(|(inode, it)| it.uncertain().map(move |sector| (inode, sector))).collect();
+        let pending: Vec<(usize, usize)> = unflushed
+            .flat_map(|(inode, it)| it.uncertain().map(move |sector| (inode, sector)))
+            .collect();
         let sectors = choices(pending.len());
         let image = |names: &Names, choice: &[bool]| {
             let bytes = |inode: usize| {
-                let kept =
-                    |sector| pending.iter().zip(choice).any(|(it, kept)| *it == (inode, sector) && *kept);
+                let kept = |sector| {
+                    pending.iter().zip(choice).any(|(it, kept)| *it == (inode, sector) && *kept)
+                };
                 self.inodes[inode].bytes(kept)
             };
             Memory::with(&names.iter().map(|(name, inode)| (name.clone(), bytes(*inode))).collect())
@@ -244,7 +259,9 @@ impl Moment {
     /// What a crash leaves that takes all that was not flushed.
     pub(super) fn flushed(&self) -> Memory {
         let bytes = |inode: usize| self.inodes[inode].bytes(|_| false);
-        Memory::with(&self.names.iter().map(|(name, inode)| (name.clone(), bytes(*inode))).collect())
+        Memory::with(
+            &self.names.iter().map(|(name, inode)| (name.clone(), bytes(*inode))).collect(),
+        )
     }
 
     fn names_after(&self, choice: &[bool]) -> Names {
@@ -269,7 +286,11 @@ impl MemoryFile {
     /// By the name it has now.
     fn try_step(&self, step: Step) -> (MutexGuard<'_, Disk>, io::Result<()>) {
         let mut disk = self.disk.disk();
-        let name = disk.names.iter().find(|(_, inode)| **inode == self.inode).map(|(name, _)| name.clone());
+        let name = disk
+            .names
+            .iter()
+            .find(|(_, inode)| **inode == self.inode)
+            .map(|(name, _)| name.clone());
         let done = disk.step(step, &name.unwrap_or_default());
         (disk, done)
     }

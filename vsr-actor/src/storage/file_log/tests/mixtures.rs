@@ -27,7 +27,8 @@ fn history(operations: u64, fill: u8, bytes: usize) -> Contents {
 
 /// What is found in such a directory, and what an operator is told of it.
 fn noted(files: &Contents) -> (Restored, Vec<String>) {
-    let opened = opening::open(Arc::new(Memory::with(files)), options()).expect("its record is good");
+    let opened =
+        opening::open(Arc::new(Memory::with(files)), options()).expect("its record is good");
     (opened.restored, opened.notes)
 }
 
@@ -69,7 +70,10 @@ fn segments_of_two_histories_do_not_make_a_log() {
     one.insert(second.into(), other[second].clone());
     let (found, notes) = noted(&one);
     assert_eq!(found.log, LogState::Lost);
-    assert!(notes.iter().any(|note| note.contains("does not follow the one before it")), "{notes:?}");
+    assert!(
+        notes.iter().any(|note| note.contains("does not follow the one before it")),
+        "{notes:?}"
+    );
 }
 
 #[test]

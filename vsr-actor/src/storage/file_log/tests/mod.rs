@@ -86,7 +86,8 @@ fn open_with(disk: &Memory, options: Options) -> Result<(Engine, Restored), Stor
 fn models(batches: &[Vec<Write>]) -> Vec<Restored> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("it needs nothing");
     let mut storage = MemoryStorage::default();
-    let mut models = vec![runtime.block_on(storage.open(Persisted::default())).expect("it is empty")];
+    let mut models =
+        vec![runtime.block_on(storage.open(Persisted::default())).expect("it is empty")];
     for batch in batches {
         for write in batch {
             storage.append(write.clone()).expect("memory takes it");
@@ -98,7 +99,8 @@ fn models(batches: &[Vec<Write>]) -> Vec<Restored> {
 
 /// Whether two storages hold the same, as far as a replica can tell: one may hold more at the beginning.
 fn holds(found: &Restored, model: &Restored) -> Result<(), String> {
-    let same = |what: &str, equal: bool| if equal { Ok(()) } else { Err(format!("another {what}")) };
+    let same =
+        |what: &str, equal: bool| if equal { Ok(()) } else { Err(format!("another {what}")) };
     same("record", found.record == model.record)?;
     same("state of the log", found.log == model.log)?;
     same("commit-number", found.commit == model.commit)?;
@@ -112,8 +114,9 @@ fn same_entries(found: &[Entry], model: &[Entry]) -> Result<(), String> {
     if found[extra..] != *model {
         return Err("other entries".into());
     }
-    let follow =
-        |pair: &[Entry]| pair[1].first() == pair[0].last().next() && pair[1].parent() == pair[0].hash();
+    let follow = |pair: &[Entry]| {
+        pair[1].first() == pair[0].last().next() && pair[1].parent() == pair[0].hash()
+    };
     if found.windows(2).all(follow) { Ok(()) } else { Err("entries with a gap".into()) }
 }
 

@@ -42,7 +42,9 @@ fn assert_foreign(directory: &Path, names: &[&str], after: &str) {
 /// All files below a directory, with their checksums.
 fn tree(directory: &Path) -> BTreeMap<PathBuf, u64> {
     let mut found = BTreeMap::new();
-    for path in fs::read_dir(directory).expect("readable").map(|entry| entry.expect("readable").path()) {
+    for path in
+        fs::read_dir(directory).expect("readable").map(|entry| entry.expect("readable").path())
+    {
         if path.is_dir() {
             found.extend(tree(&path));
         } else {
@@ -61,7 +63,9 @@ async fn seed(directory: &Path, total: i64) -> Result<Record, ReplicaError> {
 async fn snapshot(scratch: &Scratch) -> PathBuf {
     let directory = scratch.join("source");
     seed(&directory, 5).await.expect("an empty directory");
-    directory.join(files(&directory).iter().find(|name| name.starts_with("snapshot-")).expect("a snapshot"))
+    directory.join(
+        files(&directory).iter().find(|name| name.starts_with("snapshot-")).expect("a snapshot"),
+    )
 }
 
 #[tokio::test]
@@ -98,7 +102,10 @@ async fn an_interrupted_seed_stops_the_replica_until_it_is_repeated() {
         assert_eq!(FileLog::new(directory).record().expect("readable"), None);
         seed(directory, 5).await.expect("it can be repeated");
         assert_eq!(add(directory, 1).await.expect("it starts"), 6);
-        assert!(tree(directory).keys().all(|path| path.parent() == Some(directory)), "nothing is left below");
+        assert!(
+            tree(directory).keys().all(|path| path.parent() == Some(directory)),
+            "nothing is left below"
+        );
     }
 }
 
@@ -121,7 +128,10 @@ async fn a_restore_that_cannot_read_its_source_leaves_no_mark() {
     let bytes = fs::read(snapshot(&scratch).await).expect("readable");
     fs::write(&cut, &bytes[..bytes.len() - 1]).expect("writable");
     let log = FileLog::new(&directory);
-    let error = log.force_from(&cut, ID, ClusterId(7), Counter::default()).await.expect_err("it is cut off");
+    let error = log
+        .force_from(&cut, ID, ClusterId(7), Counter::default())
+        .await
+        .expect_err("it is cut off");
     assert!(ErrorChain(&error).to_string().contains("truncated"), "{error}");
     assert_eq!(add(&directory, 1).await.expect("the directory is empty"), 1);
     seed(&directory, 5).await.expect_err("the directory is in use");
@@ -137,7 +147,9 @@ async fn a_second_force_keeps_the_files_of_the_first() {
     let first = log.force(Counter::default()).await.expect("a whole log");
     let aside = directory.join(format!("before-{}", epoch(&first)));
     // The operator undoes the force with a copy of the old files, and forces again.
-    files(directory).iter().for_each(|name| fs::remove_file(directory.join(name)).expect("it exists"));
+    files(directory)
+        .iter()
+        .for_each(|name| fs::remove_file(directory.join(name)).expect("it exists"));
     for name in &old {
         fs::copy(aside.join(name), directory.join(name)).expect("it exists");
     }
@@ -206,7 +218,13 @@ async fn a_group_that_never_had_an_operation_is_forced_but_a_lost_log_is_not() {
     let cluster = crate::Cluster::builder(2, Counter::default).data_dir(&*scratch).start().await;
     let cluster = cluster.expect("a valid configuration");
     for id in cluster.ids() {
-        cluster.handle(*id).expect("it runs").client().read_linearizable(|_| ()).await.expect("a quorum");
+        cluster
+            .handle(*id)
+            .expect("it runs")
+            .client()
+            .read_linearizable(|_| ())
+            .await
+            .expect("a quorum");
     }
     cluster.shutdown().await.expect("healthy replicas");
     let [first, second] = ["replica-0", "replica-1"].map(|name| FileLog::new(scratch.join(name)));

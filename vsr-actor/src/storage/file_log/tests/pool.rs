@@ -145,11 +145,14 @@ fn a_log_without_a_thread_is_fsynced_after_its_interval() {
     let durability = Durability::Interval(Duration::from_millis(20));
     let (mut work, _) = work(&disk, Options { durability, segment_bytes: 1 << 14, ..options() });
     let bootstrap = batches.iter().position(|batch| batch.len() > 1).expect("some waited together");
-    batches[..bootstrap].iter().for_each(|batch| assert!(work.write(batch).expect("the disk is good")));
+    batches[..bootstrap]
+        .iter()
+        .for_each(|batch| assert!(work.write(batch).expect("the disk is good")));
     work.flush().expect("the disk is good");
     let (report, steps) = channel();
     disk.rule(move |step, _| report.send(step).ok().and(None));
-    let mut writer = Writer::start(pool(1, NEVER, SOON), work, || {}).expect("a thread can be started");
+    let mut writer =
+        Writer::start(pool(1, NEVER, SOON), work, || {}).expect("a thread can be started");
     assert!(writer.append(batches[bootstrap][0].clone()));
     assert_eq!(steps.iter().take(2).collect::<Vec<_>>(), [Step::Write, Step::Sync]);
 }
@@ -159,7 +162,10 @@ fn a_log_shrinks_by_itself() {
     let disk = Memory::default();
     let idle_after = Duration::from_millis(20);
     let (work, _) = work(&disk, Options { idle_after, first_segment_bytes: u64::MAX, ..growing() });
-    let mut writer = Writer::start(pool(1, NEVER, SOON), work, || {}).expect("a thread can be started");
+    let mut writer =
+        Writer::start(pool(1, NEVER, SOON), work, || {}).expect("a thread can be started");
     assert!(writer.append(story().0[0][0].clone()));
-    wait_until(|| disk.contents().get("log-0000000000000001").is_some_and(|bytes| bytes.len() == 1024));
+    wait_until(|| {
+        disk.contents().get("log-0000000000000001").is_some_and(|bytes| bytes.len() == 1024)
+    });
 }

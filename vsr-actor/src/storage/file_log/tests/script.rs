@@ -16,7 +16,8 @@ pub(super) fn nothing(sequence: u64) -> Write {
 /// view's tail, a log that takes the place of all before.
 pub(super) fn story() -> Vec<Vec<Write>> {
     let mut alone = Alone::new();
-    let mut batches: Vec<Vec<Write>> = alone.writes().into_iter().map(|write| vec![write]).collect();
+    let mut batches: Vec<Vec<Write>> =
+        alone.writes().into_iter().map(|write| vec![write]).collect();
     for number in 0..3 {
         alone.ask(vec![number; 5]);
     }
@@ -56,7 +57,8 @@ pub(super) fn story() -> Vec<Vec<Write>> {
     let after: Vec<Write> = fork.writes();
     let snapshot = newest_snapshot(&after);
     let entries: Vec<Entry> = after.iter().flat_map(|write| write.entries.clone()).collect();
-    let entries: Vec<Entry> = entries.into_iter().filter(|entry| entry.first() > snapshot.op()).collect();
+    let entries: Vec<Entry> =
+        entries.into_iter().filter(|entry| entry.first() > snapshot.op()).collect();
     let commit = snapshot.op();
     let snapshot = Some(snapshot);
     let reset = Write {

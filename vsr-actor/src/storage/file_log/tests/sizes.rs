@@ -23,8 +23,10 @@ struct OnDisk(vsr_test_support::Directory);
 
 impl OnDisk {
     fn open(&self) -> (Engine, Restored) {
-        let opened =
-            opening::open(Arc::new(Directory(self.0.to_path_buf())), FileLog::new(&*self.0).options());
+        let opened = opening::open(
+            Arc::new(Directory(self.0.to_path_buf())),
+            FileLog::new(&*self.0).options(),
+        );
         opened.map(|opened| (opened.engine, opened.restored)).expect("the log is intact")
     }
 
@@ -32,7 +34,10 @@ impl OnDisk {
         let mut names = Directory(self.0.to_path_buf()).list().expect("the directory exists");
         names.retain(|name| names::segment_number(name).is_some());
         names.sort();
-        names.iter().map(|name| fs::metadata(self.0.join(name)).expect("the file exists").len()).collect()
+        names
+            .iter()
+            .map(|name| fs::metadata(self.0.join(name)).expect("the file exists").len())
+            .collect()
     }
 }
 
@@ -84,7 +89,14 @@ fn a_copy_of_several_chunks_is_complete_or_discarded() {
     let mut answers = [false, true].into_iter();
     engine.shrink(|| answers.next().expect("it stops")).expect("the disk is good");
     assert_eq!((answers.len(), disk.segments().last()), (0, Some(&(2 * MIB))));
-    assert!(!engine.files.list().expect("the directory exists").iter().any(|name| names::is_spare(name)));
+    assert!(
+        !engine
+            .files
+            .list()
+            .expect("the directory exists")
+            .iter()
+            .any(|name| names::is_spare(name))
+    );
     engine.shrink(|| false).expect("the disk is good");
     assert!((MIB..3 * MIB / 2).contains(&disk.segments()[3]), "{:?}", disk.segments());
     drop(engine);
@@ -117,12 +129,19 @@ fn wasteful() -> (Memory, Engine, Restored) {
 
 fn segments(disk: &Memory) -> Vec<usize> {
     let files = disk.contents().into_iter();
-    files.filter(|(name, _)| names::segment_number(name).is_some()).map(|(_, bytes)| bytes.len()).collect()
+    files
+        .filter(|(name, _)| names::segment_number(name).is_some())
+        .map(|(_, bytes)| bytes.len())
+        .collect()
 }
 
 fn survives_every_crash(disk: &Memory, model: &Restored) {
-    let images =
-        disk.moments().iter().flat_map(Moment::images).map(|it| it.contents()).collect::<BTreeSet<_>>();
+    let images = disk
+        .moments()
+        .iter()
+        .flat_map(Moment::images)
+        .map(|it| it.contents())
+        .collect::<BTreeSet<_>>();
     for image in images {
         let (_, found) = open(&Memory::with(&image)).expect("a crash is no damage");
         holds(&found, model).unwrap_or_else(|wrong| panic!("{wrong}: {:?}", image.keys()));
@@ -182,7 +201,10 @@ fn only_segments_for_small_frames_are_filled_with_zeros() {
             engine.write(slice::from_ref(write)).expect("the disk is good");
         }
         let Journal::Open(tail) = &engine.journal else { panic!("the log is open") };
-        tail.segment.file.write_at(tail.offset - 512, &[0; 512]).expect("this tears the last frame");
+        tail.segment
+            .file
+            .write_at(tail.offset - 512, &[0; 512])
+            .expect("this tears the last frame");
         let prepared = disk.0.join(names::segment(engine.next_number));
         drop(engine);
 
@@ -190,6 +212,10 @@ fn only_segments_for_small_frames_are_filled_with_zeros() {
         let entries = writes[..writes.len() - 1].iter().flat_map(|write| &write.entries);
         assert!(disk.open().1.entries.iter().eq(entries));
         let prepared = fs::metadata(prepared).expect("a busy log prepares a segment");
-        assert_eq!(prepared.blocks() * 512 < prepared.len() / 8, is_sparse, "frames of {bytes} bytes");
+        assert_eq!(
+            prepared.blocks() * 512 < prepared.len() / 8,
+            is_sparse,
+            "frames of {bytes} bytes"
+        );
     }
 }

@@ -24,12 +24,17 @@ use vsr_core::{Snapshot, State};
 /// However large the parts are that it comes in: the log's flushes wait for each of these.
 #[test]
 fn a_large_state_is_flushed_as_it_is_written() {
-    let (disk, written, unflushed) = (Memory::default(), Arc::new(AtomicUsize::new(0)), AtomicUsize::new(0));
+    let (disk, written, unflushed) =
+        (Memory::default(), Arc::new(AtomicUsize::new(0)), AtomicUsize::new(0));
     let writes = written.clone();
     disk.rule(move |step, name| {
         match step {
             Step::Write if name.starts_with("stage-") => {
-                assert_eq!(unflushed.fetch_add(1, Ordering::Relaxed), 0, "the one before is not flushed");
+                assert_eq!(
+                    unflushed.fetch_add(1, Ordering::Relaxed),
+                    0,
+                    "the one before is not flushed"
+                );
                 writes.fetch_add(1, Ordering::Relaxed);
             }
             Step::Sync if name.starts_with("stage-") => unflushed.store(0, Ordering::Relaxed),
@@ -54,8 +59,9 @@ fn a_large_state_is_flushed_as_it_is_written() {
 #[test]
 fn a_slow_disk_gets_larger_chunks_per_flush() {
     let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(10));
-    let after =
-        |took: &[Duration]| took.iter().fold(FLUSHED_AT_ONCE, |chunk, took| after_a_flush(chunk, *took));
+    let after = |took: &[Duration]| {
+        took.iter().fold(FLUSHED_AT_ONCE, |chunk, took| after_a_flush(chunk, *took))
+    };
     assert_eq!(after(&[quick; 3]), FLUSHED_AT_ONCE);
     assert_eq!(after(&[slow]), 2 * FLUSHED_AT_ONCE);
     assert_eq!(after(&[slow; 9]), 1 << 20, "the log waits for it");
@@ -73,7 +79,8 @@ fn a_snapshot_that_is_given_up_can_be_read_to_its_end() {
         stage.write_all(&all(snapshot.state())).expect("there is room");
         let state = stage.finish_file().expect("there is room");
         Arc::new(
-            Snapshot::assemble(*snapshot.header(), snapshot.protocol().clone(), state).expect("they fit"),
+            Snapshot::assemble(*snapshot.header(), snapshot.protocol().clone(), state)
+                .expect("they fit"),
         )
     };
     let mut engine = open().engine;
@@ -123,7 +130,8 @@ fn all(state: &State) -> Vec<u8> {
 #[cfg(unix)]
 #[test]
 fn a_large_file_is_freed_little_by_little() {
-    let (files, name) = (Directory(std::env::temp_dir()), format!("vsr-freed-{}", std::process::id()));
+    let (files, name) =
+        (Directory(std::env::temp_dir()), format!("vsr-freed-{}", std::process::id()));
     let file = files.create(&name).expect("there is room");
     file.write_at(0, &vec![7; 5 << 20]).expect("there is room");
     let seen = fs::File::open(files.path(&name)).expect("it is there");

@@ -57,7 +57,8 @@ fn both_formats_of_the_marker_are_read() {
     assert_eq!(files[UNFLUSHED], format_2);
     for marker in [format_1, format_2] {
         files.insert(UNFLUSHED.into(), marker.into());
-        holds(&open_with(&Memory::with(&files), machine.clone()).expect("it is intact").1, &model).unwrap();
+        holds(&open_with(&Memory::with(&files), machine.clone()).expect("it is intact").1, &model)
+            .unwrap();
         let rebooted = Options { boot: Some("another boot".into()), ..machine.clone() };
         let (_, found) = open_with(&Memory::with(&files), rebooted).expect("its record is good");
         assert_eq!(found.log, LogState::Lost);
@@ -100,7 +101,9 @@ fn a_frame_that_only_the_cache_has_is_not_trusted_on_a_full_disk() {
 fn a_log_without_room_for_the_marker_fsyncs_every_write() {
     let (files, model) = after_the_story(options());
     let disk = Memory::with(&files);
-    disk.rule(|step, name| (step == Step::Write && name == UNFLUSHED).then_some(ErrorKind::StorageFull));
+    disk.rule(|step, name| {
+        (step == Step::Write && name == UNFLUSHED).then_some(ErrorKind::StorageFull)
+    });
     let (mut engine, _) = open_with(&disk, without_fsyncs()).expect("the marker is not needed");
     engine.write(&[script::nothing(1)]).expect("the segment has room");
     assert_eq!(engine.unflushed, 0);
@@ -115,7 +118,8 @@ async fn actors_on_a_log_without_fsyncs_get_a_warning() {
 
     let directory = std::env::temp_dir().join(format!("vsr-fsync-warning-{}", std::process::id()));
     for (durability, warns) in [(Durability::Sync, false), (Durability::None, true)] {
-        let (mut log, persisted) = (FileLog::new(&directory).durability(durability), Persisted::default());
+        let (mut log, persisted) =
+            (FileLog::new(&directory).durability(durability), Persisted::default());
         log.open(persisted.clone()).await.expect("it is new");
         assert!(log.engine_set().is_some());
         let notes = persisted.take_events().map(|events| events.notes).unwrap_or_default();

@@ -49,8 +49,10 @@ fn last(batch: &[Write]) -> u64 {
 fn a_write_is_reported_with_its_batch_when_that_was_flushed() {
     let disk = Memory::default();
     let (mut work, persisted) = work(&disk, options());
-    for (batch, before) in
-        story().0.iter().scan(0, |before, batch| Some((batch, std::mem::replace(before, last(batch)))))
+    for (batch, before) in story()
+        .0
+        .iter()
+        .scan(0, |before, batch| Some((batch, std::mem::replace(before, last(batch)))))
     {
         let (told, flushes) = (Arc::new(Mutex::new(Vec::new())), persisted.clone());
         let seen = told.clone();
@@ -71,7 +73,9 @@ fn a_write_is_reported_with_its_batch_when_that_was_flushed() {
 #[test]
 fn queued_writes_are_written_in_order_and_flushed_at_a_clean_shutdown() {
     let (batches, model) = story();
-    for durability in [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None] {
+    for durability in
+        [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None]
+    {
         let disk = Memory::default();
         let (writes, waiting) = channel();
         let (mut work, persisted) = work(&disk, Options { durability, ..options() });
@@ -83,7 +87,8 @@ fn queued_writes_are_written_in_order_and_flushed_at_a_clean_shutdown() {
         disk.record();
         disk.mark(0);
         let left = disk.moments().first().expect("it was marked").flushed();
-        let (_, found) = open_with(&left, Options { boot: None, ..options() }).expect("it was left in order");
+        let (_, found) =
+            open_with(&left, Options { boot: None, ..options() }).expect("it was left in order");
         holds(&found, &model).unwrap_or_else(|wrong| panic!("{durability:?}: {wrong}"));
     }
 }
@@ -134,9 +139,12 @@ fn queued_writes_do_not_postpone_an_fsync_that_is_due() {
 #[test]
 fn after_an_error_nothing_is_tried_again() {
     let (batches, _) = story();
-    for (step, prefix) in
-        [(Step::Write, "log-"), (Step::Sync, "log-"), (Step::Write, "record"), (Step::Sync, "record")]
-    {
+    for (step, prefix) in [
+        (Step::Write, "log-"),
+        (Step::Sync, "log-"),
+        (Step::Write, "record"),
+        (Step::Sync, "record"),
+    ] {
         let disk = Memory::default();
         let (writes, waiting) = channel();
         let (mut work, persisted) = work(&disk, options());
@@ -148,7 +156,10 @@ fn after_an_error_nothing_is_tried_again() {
             let meant = is == step && name.starts_with(prefix);
             (meant && count.fetch_add(1, Ordering::Relaxed) == 0).then_some(ErrorKind::Other)
         });
-        batches[1..3].iter().flatten().for_each(|write| writes.send(write.clone()).expect("it is taken"));
+        batches[1..3]
+            .iter()
+            .flatten()
+            .for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
         let told = run(&mut work, &waiting).expect_err("the disk has failed").to_string();
         assert!(told.contains(&format!("memory/{prefix}")), "{told}");
@@ -248,7 +259,9 @@ fn shrinking_is_postponed_on_a_full_disk_and_fails_on_a_broken_one() {
     let before = disk.contents();
     disk.rule(|step, _| (step == Step::Write).then_some(ErrorKind::StorageFull));
     work.turn(&waiting).expect("a full disk is no failure");
-    assert!(work.shrink_at.is_some() && persisted.why_stalled().is_none() && disk.contents() == before);
+    assert!(
+        work.shrink_at.is_some() && persisted.why_stalled().is_none() && disk.contents() == before
+    );
     disk.rule(|step, _| (step == Step::Sync).then_some(ErrorKind::Other));
     work.shrink_at = Some(Instant::now());
     let error = work.turn(&waiting).expect_err("the disk has failed").to_string();

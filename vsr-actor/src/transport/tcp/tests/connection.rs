@@ -102,7 +102,10 @@ async fn bytes_that_are_no_message_end_the_connection_with_a_reason() {
     *bytes.last_mut().expect("there are some") ^= 1;
     pair.there.write_all(&bytes).await.expect("there is room");
     let arrived = pair.arrived.clone();
-    assert_eq!(pair.ended().await, ConnectionError::Frame(FrameError::Decode(DecodeError::Damaged)));
+    assert_eq!(
+        pair.ended().await,
+        ConnectionError::Frame(FrameError::Decode(DecodeError::Damaged))
+    );
     assert_eq!(arrived.lock().expect("no panic").len(), 1, "what came before is good");
 
     let mut pair = connect(ROOM);
@@ -171,7 +174,11 @@ async fn an_idle_connection_sends_keep_alives() {
     pair.there.read_exact(&mut frame).await.expect("it is open");
     assert_eq!(frame, KEEP_ALIVE);
     let interval = pair.shared.config.keep_alive;
-    assert!(begun.elapsed() >= interval && begun.elapsed() <= interval * 2, "{:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() >= interval && begun.elapsed() <= interval * 2,
+        "{:?}",
+        begun.elapsed()
+    );
 }
 
 #[tokio::test(start_paused = true)]

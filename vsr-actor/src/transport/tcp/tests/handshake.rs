@@ -108,7 +108,8 @@ async fn another_format_of_messages_is_refused() {
     let newer = Hello { format: FORMAT_VERSION + 1, ..hello(&a, B, 7) };
     let mut caller = None;
     let own = |heard: &Hello| Ok(hello(&b, heard.from, 0));
-    let (called, answered) = tokio::join!(dial(&mut near, &a, newer), answer(&mut far, &b, own, &mut caller));
+    let (called, answered) =
+        tokio::join!(dial(&mut near, &a, newer), answer(&mut far, &b, own, &mut caller));
     let refusal = PeerRefusal::Format { wanted: FORMAT_VERSION, offered: FORMAT_VERSION + 1 };
     assert_eq!(called, Err(HandshakeError::Refused { by: Side::There, refusal: refusal.clone() }));
     assert_eq!(answered.expect_err("differs"), HandshakeError::Refused { by: Side::Here, refusal });
@@ -137,7 +138,9 @@ async fn answered(bytes: &[u8]) -> (Result<IncomingHello, HandshakeError>, Vec<u
 
 fn bytes(hex: &str) -> Vec<u8> {
     let digits: Vec<_> = hex.chars().filter(char::is_ascii_hexdigit).collect();
-    let byte = |pair: &[char]| u8::from_str_radix(&pair.iter().collect::<String>(), 16).expect("two digits");
+    let byte = |pair: &[char]| {
+        u8::from_str_radix(&pair.iter().collect::<String>(), 16).expect("two digits")
+    };
     digits.chunks(2).map(byte).collect()
 }
 
@@ -202,8 +205,12 @@ async fn bytes_of_refusals_are_golden() {
         ("version", HELLO.replacen(" 0100 ", " 0200 ", 1)),
     ] {
         let (result, told) = answered(&bytes(&said)).await;
-        assert!(matches!(result, Err(HandshakeError::Refused { by: Side::Here, .. })), "{name}: {result:?}");
-        let wanted = REFUSED.iter().find(|(other, _)| *other == name).expect("it is in the table").1;
+        assert!(
+            matches!(result, Err(HandshakeError::Refused { by: Side::Here, .. })),
+            "{name}: {result:?}"
+        );
+        let wanted =
+            REFUSED.iter().find(|(other, _)| *other == name).expect("it is in the table").1;
         assert_eq!(told, bytes(wanted), "{name}");
     }
 }
@@ -214,7 +221,10 @@ async fn bytes_of_refusals_are_golden() {
 async fn another_protocol_version_is_refused_with_the_supported_version() {
     let (result, told) = answered(&bytes("56535274 0900 0300 aabbcc")).await;
     let refusal = PeerRefusal::Version { wanted: 1, offered: 9 };
-    assert_eq!(result.expect_err("it is another"), HandshakeError::Refused { by: Side::Here, refusal });
+    assert_eq!(
+        result.expect_err("it is another"),
+        HandshakeError::Refused { by: Side::Here, refusal }
+    );
     assert_eq!(told[..6], bytes("56535274 0100"), "the answer names the own version");
     // The dialler of an old version hears it as well.
     let (mut near, mut far) = duplex(1024);
@@ -268,7 +278,10 @@ async fn the_dialler_refuses_a_listener_that_answers_with_another_id() {
     let (called, answered) = tokio::join!(dial(&mut near, &a, hello(&a, B, 7)), answering);
     let refusal = PeerRefusal::Receiver { wanted: ReplicaId(6), offered: B };
     assert_eq!(called, Err(HandshakeError::Refused { by: Side::Here, refusal: refusal.clone() }));
-    assert_eq!(answered.expect_err("it was refused"), HandshakeError::Refused { by: Side::There, refusal });
+    assert_eq!(
+        answered.expect_err("it was refused"),
+        HandshakeError::Refused { by: Side::There, refusal }
+    );
 }
 
 #[tokio::test]

@@ -11,8 +11,8 @@ use super::{TcpConfig, address_book::StaticAddresses, state::TransportState};
 use bytes::Bytes;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use vsr_core::{
-    Body, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Message, NewState, Nonce, OpNumber, Part,
-    Piece, ReplicaId, SnapshotHeader, ViewNumber,
+    Body, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Message, NewState, Nonce, OpNumber,
+    Part, Piece, ReplicaId, SnapshotHeader, ViewNumber,
 };
 
 /// Who the messages of these tests are from.
@@ -70,7 +70,8 @@ pub(super) fn message(bytes: usize) -> Message {
 
 /// One side of the two, as a transport keeps it.
 fn shared(id: ReplicaId) -> TransportState {
-    let shared = TransportState::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]), LOCAL);
+    let shared =
+        TransportState::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]), LOCAL);
     [FROM, TO].into_iter().filter(|peer| *peer != id).for_each(|peer| drop(shared.know(peer)));
     shared
 }

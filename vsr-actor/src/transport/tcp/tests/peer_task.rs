@@ -28,7 +28,10 @@ fn the_side_that_is_not_the_arbiter_accepts_every_incoming_connection() {
 fn the_arbiter_accepts_an_incoming_connection_unless_both_sides_dialled_at_once() {
     let current = |boot, dialled| Some(Current { boot, dialled });
     assert!(goes_with(true, BOOT, 0, None), "there is no other");
-    assert!(goes_with(true, BOOT, 0, current(BOOT, None)), "the peer dialled both: it has lost the first");
+    assert!(
+        goes_with(true, BOOT, 0, current(BOOT, None)),
+        "the peer dialled both: it has lost the first"
+    );
     assert!(!goes_with(true, BOOT, 0, current(BOOT, Some(1))), "both dialled at once");
     assert!(!goes_with(true, BOOT, 3, current(BOOT, Some(4))), "again");
     assert!(goes_with(true, BOOT, 4, current(BOOT, Some(4))), "the peer has seen it, and lost it");
@@ -55,7 +58,10 @@ fn waits(peer_task: &mut PeerTask, count: usize, error: &ConnectionError) -> Vec
 }
 
 fn unreachable() -> ConnectionError {
-    ConnectionError::Dial { address: ([127, 0, 0, 1], 1).into(), reason: "connection refused".into() }
+    ConnectionError::Dial {
+        address: ([127, 0, 0, 1], 1).into(),
+        reason: "connection refused".into(),
+    }
 }
 
 fn refused() -> ConnectionError {
@@ -103,15 +109,19 @@ async fn a_peer_whose_connection_lasted_is_dialled_again_at_once() {
     peer_task.ended_after(Duration::from_millis(1));
     peer_task.ended_after(Duration::from_millis(1));
     let wait = peer_task.not_before - Instant::now();
-    assert!(wait >= Duration::from_millis(150), "{wait:?}: one that breaks at once is no better than none");
+    assert!(
+        wait >= Duration::from_millis(150),
+        "{wait:?}: one that breaks at once is no better than none"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn queued_messages_are_dropped_when_a_connection_attempt_fails() {
     let _alone = alone().await;
     let (mut peer_task, shared) = peer_task(1, FROM);
-    (0..5)
-        .for_each(|number| shared.directory.get(FROM).expect("it is a member").queue.push(numbered(number)));
+    (0..5).for_each(|number| {
+        shared.directory.get(FROM).expect("it is a member").queue.push(numbered(number))
+    });
     peer_task.failed(unreachable());
     let status = shared.directory.get(FROM).expect("it is a member").status();
     assert_eq!((status.queued, status.queued_bytes, status.dropped), (0, 0, 5));

@@ -15,8 +15,8 @@ use std::{
 };
 use tokio::io::{AsyncRead, ReadBuf, join};
 use vsr_core::{
-    Body, ClusterId, EpochNumber, GroupId, Head, Incarnation, Message, Origin, ReplicaId, Run, ViewNumber,
-    checksum,
+    Body, ClusterId, EpochNumber, GroupId, Head, Incarnation, Message, Origin, ReplicaId, Run,
+    ViewNumber, checksum,
 };
 
 const ANSWER: u8 = b'a';
@@ -33,7 +33,9 @@ const LISTENER: ReplicaId = ReplicaId(5);
 /// frames.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let mut frames = KEEP_ALIVE.to_vec();
-    [0, 20].into_iter().for_each(|bytes| assert!(put(&request(bytes), FRAME_BYTES_MAX, &mut frames)));
+    [0, 20]
+        .into_iter()
+        .for_each(|bytes| assert!(put(&request(bytes), FRAME_BYTES_MAX, &mut frames)));
     let mut streams = vec![(FRAMES, frames.clone()), (FRAMES_AFTER_A_LARGE_ONE, frames)];
     let hello = shake(DIAL, &[], &[usize::MAX]).written;
     for address in [None, "127.0.0.1:7400".parse().ok(), "[::1]:7400".parse().ok()] {
@@ -50,8 +52,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
 fn refusal_of_certificate(names: &str) -> Vec<u8> {
     let hello = shake(DIAL, &[], &[usize::MAX]).written;
     let mut connection = join(&hello[..], Vec::new());
-    let refusal = PeerRefusal::Certificate { cluster: ClusterId(1), id: DIALLER, names: names.into() };
-    now(answer(&mut connection, &identity(LISTENER), |_| Err(refusal), &mut None)).expect_err("it refuses");
+    let refusal =
+        PeerRefusal::Certificate { cluster: ClusterId(1), id: DIALLER, names: names.into() };
+    now(answer(&mut connection, &identity(LISTENER), |_| Err(refusal), &mut None))
+        .expect_err("it refuses");
     connection.into_inner().1
 }
 
@@ -82,12 +86,14 @@ fn check_frames(stream: &[u8], sizes: &[usize]) -> bool {
 }
 
 fn read_frames(stream: &[u8], sizes: &[usize]) -> (Vec<Message>, Option<FrameError>) {
-    let (mut stream, mut frames) = (Chunks { stream, sizes, reads: 0 }, Frames::new(FRAME_BYTES_MAX));
+    let (mut stream, mut frames) =
+        (Chunks { stream, sizes, reads: 0 }, Frames::new(FRAME_BYTES_MAX));
     let mut messages = Vec::new();
     loop {
         match frames.next() {
             Ok(Some(message)) => messages.push(message),
-            Ok(None) if now(frames.fill(&mut stream)).expect("reading from memory cannot fail") > 0 => {}
+            Ok(None)
+                if now(frames.fill(&mut stream)).expect("reading from memory cannot fail") > 0 => {}
             end => return (messages, end.err()),
         }
     }
@@ -98,7 +104,8 @@ fn sealed(stream: &[u8]) -> Vec<u8> {
     let mut sealed = stream.to_vec();
     let mut rest = &mut sealed[..];
     while let Some((length, after)) = rest.split_first_chunk_mut()
-        && let Some((frame, after)) = after.split_at_mut_checked(u32::from_le_bytes(*length) as usize)
+        && let Some((frame, after)) =
+            after.split_at_mut_checked(u32::from_le_bytes(*length) as usize)
     {
         if let Some(([_, _, _, _, _, sum @ ..], covered)) = frame.split_first_chunk_mut::<13>() {
             *sum = checksum(covered).to_le_bytes();
@@ -125,7 +132,10 @@ fn check_handshake(role: u8, stream: &[u8], sizes: &[usize]) -> bool {
             // The refusal may follow a hello, whose length is in the last two of its first eight bytes.
             let (first, second) = whole.written.split_at(8 + usize::from(whole.written[6]));
             let heard = shake(DIAL, if second.is_empty() { first } else { second }, sizes).result;
-            assert_eq!(heard, Err(HandshakeError::Refused { by: Side::There, refusal: refusal.clone() }));
+            assert_eq!(
+                heard,
+                Err(HandshakeError::Refused { by: Side::There, refusal: refusal.clone() })
+            );
         }
         Err(error) => assert!(!error.to_string().is_empty()),
     }
@@ -152,7 +162,10 @@ fn identity(id: ReplicaId) -> Identity {
 }
 
 fn request(bytes: usize) -> Message {
-    let run = Run::from_parts(vec![Head { origin: Origin::Tick, end: bytes as u32 }], vec![7; bytes].into());
+    let run = Run::from_parts(
+        vec![Head { origin: Origin::Tick, end: bytes as u32 }],
+        vec![7; bytes].into(),
+    );
     Message {
         cluster: ClusterId(1),
         group: GroupId(2),
@@ -185,7 +198,8 @@ impl AsyncRead for Chunks<'_> {
         _: &mut Context<'_>,
         to: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let len = self.sizes[self.reads % self.sizes.len()].min(self.stream.len()).min(to.remaining());
+        let len =
+            self.sizes[self.reads % self.sizes.len()].min(self.stream.len()).min(to.remaining());
         let (chunk, rest) = self.stream.split_at(len);
         to.put_slice(chunk);
         (self.stream, self.reads) = (rest, self.reads + 1);
@@ -212,8 +226,10 @@ fn mutated_streams_give_the_same_result_in_any_chunks() {
 fn a_refusal_with_a_long_list_of_names_reaches_the_dialler() {
     for names in ["r6.example.org, ".repeat(40), "€".repeat(100)] {
         let heard = shake(DIAL, &refusal_of_certificate(&names), &[usize::MAX]).result;
-        let Err(HandshakeError::Refused { refusal: PeerRefusal::Certificate { names: heard, .. }, .. }) =
-            heard
+        let Err(HandshakeError::Refused {
+            refusal: PeerRefusal::Certificate { names: heard, .. },
+            ..
+        }) = heard
         else {
             panic!("{heard:?}")
         };

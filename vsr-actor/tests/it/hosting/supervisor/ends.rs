@@ -16,8 +16,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use vsr_actor::{
-    Config, ConfigError, Handle, Health, MemoryStorage, ReplicaError, ReplicaId, Restart, Supervisor,
-    SupervisorConfig, SupervisorError, prelude::*,
+    Config, ConfigError, Handle, Health, MemoryStorage, ReplicaError, ReplicaId, Restart,
+    Supervisor, SupervisorConfig, SupervisorError, prelude::*,
 };
 
 fn tasks() -> usize {
@@ -77,7 +77,8 @@ async fn each_child_hands_its_view_over_before_the_next_one_is_stopped() {
     let backups = cluster.ids().iter().filter(|id| **id != primary);
     for id in backups.chain([&primary]) {
         let start = replica_of(&cluster, *id);
-        let child = supervisor.start(id.to_string(), Restart::Permanent, start).await.expect("it goes on");
+        let child =
+            supervisor.start(id.to_string(), Restart::Permanent, start).await.expect("it goes on");
         child.await_running().await.expect("it runs");
     }
     let mut primaries = cluster.primary_changes();
@@ -99,8 +100,10 @@ async fn a_child_that_does_not_shut_down_in_time_is_aborted_and_named() {
     let mut config = SupervisorConfig::default();
     config.shutdown_timeout = Duration::from_secs(1);
     let quit = CancellationToken::new();
-    let supervisor = Supervisor::builder().config(config).until(quit.clone()).start().expect("valid");
-    let beside = supervisor.start("beside", Restart::Permanent, journal()).await.expect("it goes on");
+    let supervisor =
+        Supervisor::builder().config(config).until(quit.clone()).start().expect("valid");
+    let beside =
+        supervisor.start("beside", Restart::Permanent, journal()).await.expect("it goes on");
     let start = replica_of(&cluster, ID);
     let child = supervisor.start("primary", Restart::Permanent, start).await.expect("it goes on");
     let replica = child.await_running().await.expect("it runs");
@@ -117,8 +120,16 @@ async fn a_child_that_does_not_shut_down_in_time_is_aborted_and_named() {
     let told = supervisor.join().await.expect_err("it took too long");
     assert_eq!(told.to_string(), "primary did not shut down within 1s and was aborted");
     assert_eq!(begun.elapsed(), Duration::from_secs(1));
-    assert!(matches!(replica.status().health, Health::Failed(ReplicaError::Aborted)), "{}", replica.status());
-    assert!(matches!(other.status().health, Health::Stopped), "the rest in order: {}", other.status());
+    assert!(
+        matches!(replica.status().health, Health::Failed(ReplicaError::Aborted)),
+        "{}",
+        replica.status()
+    );
+    assert!(
+        matches!(other.status().health, Health::Stopped),
+        "the rest in order: {}",
+        other.status()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,7 +170,13 @@ async fn the_callers_token_shuts_the_supervisor_down_gracefully() {
     until_tasks_are(before).await;
     // The other way round it is nobody's end but its own.
     let quit = CancellationToken::new();
-    Supervisor::builder().until(quit.clone()).start().expect("valid").shutdown().await.expect("it is empty");
+    Supervisor::builder()
+        .until(quit.clone())
+        .start()
+        .expect("valid")
+        .shutdown()
+        .await
+        .expect("it is empty");
     assert!(!quit.is_cancelled());
 }
 
@@ -172,7 +189,10 @@ async fn a_supervisor_in_a_join_set_returns_its_error_and_can_be_aborted() {
     given_up.start("child", Restart::Permanent, start).await.expect("it goes on");
     given_up.spawn_into(&mut set);
     let told = set.join_next().await.expect("one task").expect("no panic");
-    assert!(matches!(&told, Err(SupervisorError::GivenUp { child, .. }) if &**child == "child"), "{told:?}");
+    assert!(
+        matches!(&told, Err(SupervisorError::GivenUp { child, .. }) if &**child == "child"),
+        "{told:?}"
+    );
 
     let aborted = supervisor(strict());
     let child = aborted.start("child", Restart::Permanent, journal()).await.expect("it goes on");
@@ -211,7 +231,10 @@ async fn a_configuration_that_breaks_a_rule_starts_nothing() {
         change(&mut config);
         Supervisor::builder().config(config).start().map(drop).expect_err("it breaks a rule")
     };
-    assert_eq!(start(|config| config.period = Duration::ZERO), ConfigError::Zero { name: "period" });
+    assert_eq!(
+        start(|config| config.period = Duration::ZERO),
+        ConfigError::Zero { name: "period" }
+    );
     let told = start(|config| config.shutdown_timeout = Duration::ZERO);
     assert_eq!(told, ConfigError::Zero { name: "shutdown_timeout" });
     let told = start(|config| config.backoff_min = Duration::ZERO).to_string();

@@ -11,7 +11,8 @@ use std::{
 };
 use tokio::time::Instant;
 use vsr_actor::{
-    Handle, Health, MemoryStorage, ReplicaError, Restart, StorageError, SupervisorConfig, SupervisorError,
+    Handle, Health, MemoryStorage, ReplicaError, Restart, StorageError, SupervisorConfig,
+    SupervisorError,
 };
 
 use crate::common::Journal;
@@ -26,12 +27,18 @@ struct Workshop {
 
 impl Workshop {
     fn new(failures: u32) -> Self {
-        Self { failures: Arc::new(failures.into()), asked: Arc::default(), storage: MemoryStorage::default() }
+        Self {
+            failures: Arc::new(failures.into()),
+            asked: Arc::default(),
+            storage: MemoryStorage::default(),
+        }
     }
 
     async fn start(self) -> Result<Handle<Journal>, ReplicaError> {
         self.asked.lock().expect("no panic in here").push(Instant::now());
-        let left = self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+        let left = self
+            .failures
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         match left {
             Ok(left) if left % 2 == 1 => Err(StorageError::new("no such disk").into()),
             Ok(_) => panic!("out of tools"),
@@ -40,7 +47,12 @@ impl Workshop {
     }
 
     fn waits(&self) -> Vec<Duration> {
-        self.asked.lock().expect("no panic in here").windows(2).map(|pair| pair[1] - pair[0]).collect()
+        self.asked
+            .lock()
+            .expect("no panic in here")
+            .windows(2)
+            .map(|pair| pair[1] - pair[0])
+            .collect()
     }
 }
 
@@ -78,7 +90,8 @@ async fn a_factory_that_fails_is_a_failed_start_and_is_tried_again_after_growing
 #[tokio::test(start_paused = true)]
 async fn the_panic_message_of_a_factory_appears_in_the_supervisors_error() {
     let supervisor = supervisor(strict());
-    let start = || -> std::future::Ready<Result<Handle<Journal>, ReplicaError>> { panic!("out of tools") };
+    let start =
+        || -> std::future::Ready<Result<Handle<Journal>, ReplicaError>> { panic!("out of tools") };
     supervisor.start("child", Restart::Permanent, start).await.expect("it goes on");
     let told = supervisor.join().await.expect_err("it never starts").to_string();
     assert!(told.ends_with("its last run failed: factory failed: out of tools"), "{told}");
@@ -102,32 +115,45 @@ async fn a_child_that_ends_too_often_is_given_up_and_the_supervisor_ends_with_it
     assert_eq!((&**child, *period), ("bad", strict().period));
     assert!(matches!(error, ReplicaError::Storage(_)), "{error}");
     let text = told.to_string();
-    assert!(text.starts_with("bad exceeded the limit of 2 restarts within 10s; its last run"), "{text}");
+    assert!(
+        text.starts_with("bad exceeded the limit of 2 restarts within 10s; its last run"),
+        "{text}"
+    );
     assert!(text.contains("no such disk"), "{text}");
     assert_eq!(workshop.waits().len(), 2, "one start, two restarts");
     assert!(matches!(beside.status().health, Health::Stopped), "in order: {}", beside.status());
     let over = bad.await_running().await.expect_err("it is over").to_string();
-    assert!(over.starts_with("bad has stopped permanently") && over.contains("no such disk"), "{over}");
+    assert!(
+        over.starts_with("bad has stopped permanently") && over.contains("no such disk"),
+        "{over}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_poisoned_replica_comes_to_the_limit_quickly_and_the_error_names_the_operation() {
     let supervisor = supervisor(SupervisorConfig::default());
-    let child = supervisor.start("journal", Restart::Permanent, journal()).await.expect("it goes on");
+    let child =
+        supervisor.start("journal", Restart::Permanent, journal()).await.expect("it goes on");
     let replica = child.await_running().await.expect("it starts");
     assert!(replica.client().request(Ask::Panic).await.is_err());
     let Err(ReplicaError::Poisoned { op, .. }) = replica.join().await else { panic!("it goes on") };
     let begun = Instant::now();
     let told = supervisor.join().await.expect_err("it meets the same operation again");
     let SupervisorError::GivenUp {
-        restarts: 5, error: Some(ReplicaError::Poisoned { op: again, .. }), ..
+        restarts: 5,
+        error: Some(ReplicaError::Poisoned { op: again, .. }),
+        ..
     } = &told
     else {
         panic!("{told:?}")
     };
     assert_eq!(*again, op);
     assert!(told.to_string().contains(&format!("poisoned at {op}: asked to")), "{told}");
-    assert!(begun.elapsed() < Duration::from_millis(3200), "five waits, no more: {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < Duration::from_millis(3200),
+        "five waits, no more: {:?}",
+        begun.elapsed()
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -27,7 +27,10 @@ fn supervisor(config: SupervisorConfig) -> Supervisor {
 }
 
 /// A group of one, on storage that survives it.
-async fn alone<M: StateMachine>(machine: M, storage: MemoryStorage) -> Result<Handle<M>, ReplicaError> {
+async fn alone<M: StateMachine>(
+    machine: M,
+    storage: MemoryStorage,
+) -> Result<Handle<M>, ReplicaError> {
     ReplicaBuilder::new(ID, [ID], machine).storage(storage).start().await
 }
 

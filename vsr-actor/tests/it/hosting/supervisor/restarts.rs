@@ -27,7 +27,8 @@ impl StateMachine for Mined {
 
     fn handle_commit(&mut self, _commit: &Commit, add: u64) -> u64 {
         let mine = |mines: u32| mines.checked_sub(1);
-        let hit = add == UNLUCKY && self.mines.fetch_update(Ordering::SeqCst, Ordering::SeqCst, mine).is_ok();
+        let hit = add == UNLUCKY
+            && self.mines.fetch_update(Ordering::SeqCst, Ordering::SeqCst, mine).is_ok();
         assert!(!hit, "a mine");
         self.sum += add;
         self.sum
@@ -46,13 +47,16 @@ async fn a_replica_whose_machine_panics_once_comes_back_and_catches_up() {
     let mut children = Vec::new();
     for id in cluster.ids() {
         let start = replica_of(&cluster, *id);
-        children.push(supervisor.start(id.to_string(), Restart::Permanent, start).await.expect("it goes on"));
+        children.push(
+            supervisor.start(id.to_string(), Restart::Permanent, start).await.expect("it goes on"),
+        );
     }
     let client = cluster.client();
     assert_eq!(client.request(1).await, Ok(1));
     assert_eq!(client.request(UNLUCKY).await, Ok(14), "the others carry on");
     assert_eq!(client.request(2).await, Ok(16));
-    let fallen = children.iter().find(|child| child.last_error().is_some()).expect("one found the mine");
+    let fallen =
+        children.iter().find(|child| child.last_error().is_some()).expect("one found the mine");
     life(fallen, 1).await;
     assert!(matches!(fallen.last_error(), Some(ReplicaError::Poisoned { .. })), "{fallen:?}");
     cluster.await_convergence().await.expect("all run again");
@@ -114,7 +118,10 @@ async fn comes_back(restart: Restart, well: bool) -> bool {
     }
     assert_eq!(child.restarts(), 0);
     let told = child.await_running().await.expect_err("it is over");
-    assert!(matches!(&told, SupervisorError::ChildEnded { error, .. } if error.is_none() == well), "{told}");
+    assert!(
+        matches!(&told, SupervisorError::ChildEnded { error, .. } if error.is_none() == well),
+        "{told}"
+    );
     // The supervisor goes on without it.
     let other = supervisor.start("other", Restart::Temporary, journal()).await.expect("it goes on");
     other.await_running().await.expect("it starts");

@@ -6,17 +6,24 @@ use rcgen::{ExtendedKeyUsagePurpose, SerialNumber};
 use std::{fs, time::Duration};
 use tokio::time::{sleep, timeout};
 use vsr_actor::{
-    CertificateFiles, ClientListener, ClientPort, ClientSecurity, Cluster, ConnectError, PeerSecurity,
-    RemoteClient, ReplicaId,
+    CertificateFiles, ClientListener, ClientPort, ClientSecurity, Cluster, ConnectError,
+    PeerSecurity, RemoteClient, ReplicaId,
 };
 
 async fn listen(cluster: &Cluster<Journal>, security: ClientSecurity) -> ClientListener {
-    ClientPort::new(&cluster.handle(ReplicaId(0)).unwrap()).listen("127.0.0.1:0", security).await.unwrap()
+    ClientPort::new(&cluster.handle(ReplicaId(0)).unwrap())
+        .listen("127.0.0.1:0", security)
+        .await
+        .unwrap()
 }
 
 /// Connects and sends a request, or returns why the client was refused.
-async fn connect(port: &ClientListener, security: ClientSecurity) -> Result<RemoteClient<Journal>, String> {
-    match RemoteClient::connect([format!("localhost:{}", port.local_addr().port())], security).await {
+async fn connect(
+    port: &ClientListener,
+    security: ClientSecurity,
+) -> Result<RemoteClient<Journal>, String> {
+    match RemoteClient::connect([format!("localhost:{}", port.local_addr().port())], security).await
+    {
         Ok(client) => Ok(client.request(Ask::Add(1)).await.map(|_| client.clone()).unwrap()),
         Err(ConnectError::Refused { reason, .. }) => Err(reason),
         Err(error) => panic!("{error}"),
@@ -63,13 +70,18 @@ async fn both_sides_verify_certificates_and_a_client_cannot_pose_as_a_port() {
     for name in ["localhost", "cluster-0", "r0.cluster-0"] {
         let port = listen(&cluster, with(&ours.sign("port", name, |_| ()))).await;
         connect(&port, with(&web)).await.unwrap();
-        let stranger =
-            CertificateFiles { authorities: web.authorities.clone(), ..theirs.sign("x", "web", |_| ()) };
+        let stranger = CertificateFiles {
+            authorities: web.authorities.clone(),
+            ..theirs.sign("x", "web", |_| ())
+        };
         assert!(connect(&port, with(&stranger)).await.unwrap_err().contains("no authority"));
         assert!(connect(&port, secret(b'a')).await.is_err());
     }
     let refusal = connect(&listen(&cluster, with(&web)).await, with(&web)).await.unwrap_err();
-    assert_eq!(refusal, "the port's certificate needs one of the names localhost, cluster-0 or r0.cluster-0");
+    assert_eq!(
+        refusal,
+        "the port's certificate needs one of the names localhost, cluster-0 or r0.cluster-0"
+    );
 }
 
 #[tokio::test]
@@ -94,10 +106,12 @@ async fn a_revoked_client_is_disconnected_and_returns_with_a_renewed_certificate
     };
     let server = sign("port", "localhost", 1, ExtendedKeyUsagePurpose::ServerAuth);
     let port = listen(&cluster, with(&server)).await;
-    let client =
-        connect(&port, with(&sign("web", "web", 2, ExtendedKeyUsagePurpose::ClientAuth))).await.unwrap();
+    let client = connect(&port, with(&sign("web", "web", 2, ExtendedKeyUsagePurpose::ClientAuth)))
+        .await
+        .unwrap();
 
-    let both = [fs::read(&server.authorities).unwrap(), fs::read(authority.revoke(2)).unwrap()].concat();
+    let both =
+        [fs::read(&server.authorities).unwrap(), fs::read(authority.revoke(2)).unwrap()].concat();
     fs::write(&server.authorities, both).unwrap();
     let disconnected = async {
         while client.primary_hint().is_some() {

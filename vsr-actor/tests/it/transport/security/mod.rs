@@ -5,8 +5,9 @@ mod renewal;
 
 use crate::common::{Journal, add};
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer,
-    KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber, date_time_ymd,
+    BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams, DnType,
+    IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
+    date_time_ymd,
 };
 use std::{fs, path::PathBuf, time::Duration};
 use tokio::{
@@ -16,8 +17,8 @@ use tokio::{
     time::timeout,
 };
 use vsr_actor::{
-    CertificateFiles, Handle, PeerSecurity, ReplicaBuilder, ReplicaId, SecurityError, StaticAddresses, Tcp,
-    TcpConfig, observe::TransportEvent,
+    CertificateFiles, Handle, PeerSecurity, ReplicaBuilder, ReplicaId, SecurityError,
+    StaticAddresses, Tcp, TcpConfig, observe::TransportEvent,
 };
 use vsr_test_support::Directory;
 
@@ -44,7 +45,8 @@ impl Pair {
             let mut config = TcpConfig::new(IDS[index], IDS);
             config.security = security;
             config.renewal_interval = Duration::from_millis(10);
-            let tcp = Tcp::listen(listener, config, StaticAddresses::new(addresses.clone())).expect("valid");
+            let tcp = Tcp::listen(listener, config, StaticAddresses::new(addresses.clone()))
+                .expect("valid");
             let tell = heard[index].0.clone();
             tcp.observe(move |event| {
                 let told = match event {
@@ -120,9 +122,12 @@ async fn a_byte_order_mark_and_crlf_do_not_change_the_secret() {
 #[tokio::test]
 async fn a_group_gets_its_secret_while_it_serves() {
     let optional = || Some(secret(b'a').optional());
-    for pair in
-        [[optional(), None], [None, optional()], [optional(), optional()], [secret(b'a').into(), optional()]]
-    {
+    for pair in [
+        [optional(), None],
+        [None, optional()],
+        [optional(), optional()],
+        [secret(b'a').into(), optional()],
+    ] {
         Pair::new(pair).await.work_together().await;
     }
 }
@@ -133,7 +138,8 @@ async fn a_silent_caller_is_cut_off() {
     let mut config = TcpConfig::new(IDS[0], IDS);
     config.security = Some(secret(b'a'));
     config.handshake_timeout = Duration::from_millis(20);
-    let tcp = Tcp::bind("127.0.0.1:0", config, StaticAddresses::new([])).await.expect("a free port");
+    let tcp =
+        Tcp::bind("127.0.0.1:0", config, StaticAddresses::new([])).await.expect("a free port");
     for said in [&b""[..], &[0x16, 3, 1, 0, 200, 1]] {
         let mut caller = TcpStream::connect(tcp.local_addr()).await.expect("it listens");
         caller.write_all(said).await.expect("it is open");
@@ -154,8 +160,11 @@ impl Authority {
         let directory = Directory::default();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.key_usages =
-            vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
+        params.key_usages = vec![
+            KeyUsagePurpose::KeyCertSign,
+            KeyUsagePurpose::CrlSign,
+            KeyUsagePurpose::DigitalSignature,
+        ];
         params.distinguished_name.push(DnType::CommonName, subject);
         let key = KeyPair::generate().expect("there is entropy");
         let own = params.self_signed(&key).expect("valid");
@@ -164,7 +173,12 @@ impl Authority {
     }
 
     /// A certificate for a DNS name.
-    fn sign(&self, file: &str, name: &str, change: impl FnOnce(&mut CertificateParams)) -> CertificateFiles {
+    fn sign(
+        &self,
+        file: &str,
+        name: &str,
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> CertificateFiles {
         let mut params = CertificateParams::new([name.to_owned()]).expect("a name");
         change(&mut params);
         let key = KeyPair::generate().expect("there is entropy");
@@ -224,20 +238,27 @@ async fn certificates_are_for_a_cluster_or_for_one_of_its_replicas_and_others_ar
     Pair::new([with(&any), with(&stranger)]).await.are_strangers(["no authority"; 2]).await;
     let old = ours.sign("old", "cluster-0", |params| params.not_after = date_time_ymd(2020, 1, 1));
     Pair::new([with(&any), with(&old)]).await.are_strangers(["expired"; 2]).await;
-    let early = ours.sign("early", "cluster-0", |params| params.not_before = date_time_ymd(2090, 1, 1));
+    let early =
+        ours.sign("early", "cluster-0", |params| params.not_before = date_time_ymd(2090, 1, 1));
     Pair::new([with(&any), with(&early)]).await.are_strangers(["not valid yet"; 2]).await;
 
-    Pair::new([with(&any), Some(secret(b'a'))]).await.are_strangers(["authentication failed"; 2]).await;
+    Pair::new([with(&any), Some(secret(b'a'))])
+        .await
+        .are_strangers(["authentication failed"; 2])
+        .await;
     Pair::new([with(&any), None]).await.are_strangers(["connected without TLS"; 2]).await;
 }
 
 #[tokio::test]
 async fn certificates_are_renewed_and_revoked_without_a_restart() {
     let ours = Authority::new("renewed");
-    let serial =
-        |of: u64| move |params: &mut CertificateParams| params.serial_number = Some(SerialNumber::from(of));
-    let first =
-        CertificateFiles { revoked: Some(ours.revoke(7)), ..ours.sign("first", "cluster-0", serial(1)) };
+    let serial = |of: u64| {
+        move |params: &mut CertificateParams| params.serial_number = Some(SerialNumber::from(of))
+    };
+    let first = CertificateFiles {
+        revoked: Some(ours.revoke(7)),
+        ..ours.sign("first", "cluster-0", serial(1))
+    };
     let second = ours.sign("second", "cluster-0", serial(2));
     let mut pair = Pair::new([with(&first), with(&second)]).await;
     pair.work_together().await;

@@ -35,13 +35,25 @@ async fn connect(one: &PeerSecurity, other: &PeerSecurity) -> bool {
 async fn a_certificate_that_peers_would_reject_is_not_used() {
     let ours = Authority::new("checked");
     let (foreign, namesake) = (Authority::new("foreign"), Authority::new("checked"));
-    let files =
-        CertificateFiles { revoked: Some(ours.revoke(7)), ..ours.sign("own", "r0.cluster-0", |_| ()) };
+    let files = CertificateFiles {
+        revoked: Some(ours.revoke(7)),
+        ..ours.sign("own", "r0.cluster-0", |_| ())
+    };
     let (own, peer) = (load(&files), load(&ours.sign("peer", "cluster-0", |_| ())));
     type Change = fn(&mut CertificateParams);
     let cases: [(&Authority, &str, Change, &str); 10] = [
-        (&ours, "cluster-0", |it| it.extended_key_usages = vec![ServerAuth], "does not allow client auth"),
-        (&ours, "cluster-0", |it| it.extended_key_usages = vec![ClientAuth], "does not allow server auth"),
+        (
+            &ours,
+            "cluster-0",
+            |it| it.extended_key_usages = vec![ServerAuth],
+            "does not allow client auth",
+        ),
+        (
+            &ours,
+            "cluster-0",
+            |it| it.extended_key_usages = vec![ClientAuth],
+            "does not allow server auth",
+        ),
         (
             &ours,
             "cluster-0",
@@ -69,8 +81,10 @@ async fn a_certificate_that_peers_would_reject_is_not_used() {
         assert!(error.contains("own.pem") && error.contains(reason), "{reason}: {error}");
         assert!(connect(&own, &peer).await, "{reason}");
     }
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("there is entropy"));
-    (params.is_ca, params.not_after) = (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(2020, 1, 1));
+    let (mut params, key) =
+        (CertificateParams::default(), KeyPair::generate().expect("there is entropy"));
+    (params.is_ca, params.not_after) =
+        (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(2020, 1, 1));
     let expired = params.signed_by(&key, &ours.issuer).expect("valid").pem();
     let mut intermediate = Authority::new("intermediate");
     intermediate.issuer = Issuer::new(params, key);
@@ -99,10 +113,12 @@ async fn the_transport_refuses_the_certificate_of_another_replica() {
 async fn every_crl_is_enforced_in_the_crl_file_and_in_the_ca_file() {
     let ours = Authority::new("lists");
     let own = ours.sign("own", "cluster-0", serial(1));
-    let [revoked, good] = [2, 3].map(|number| load(&ours.sign("peer", "cluster-0", serial(number))));
+    let [revoked, good] =
+        [2, 3].map(|number| load(&ours.sign("peer", "cluster-0", serial(number))));
     let [old, new] = [7, 2].map(|number| text(&ours.revoke(number)));
     let (ca, lists) = (text(&own.authorities), ours.directory.join("lists.pem"));
-    for (in_ca_file, in_crl_file) in [("", [&old, &new]), ("", [&new, &old]), (&new, [&old, &old])] {
+    for (in_ca_file, in_crl_file) in [("", [&old, &new]), ("", [&new, &old]), (&new, [&old, &old])]
+    {
         write(&own.authorities, &[&ca, in_ca_file]);
         write(&lists, &in_crl_file.map(|it| it.trim_end()));
         let own = load(&CertificateFiles { revoked: Some(lists.clone()), ..own.clone() });
@@ -113,7 +129,10 @@ async fn every_crl_is_enforced_in_the_crl_file_and_in_the_ca_file() {
 #[tokio::test]
 async fn a_crl_applies_only_to_the_ca_that_signed_it() {
     let (old, new) = (Authority::new("rotated"), Authority::new("rotated"));
-    let own = CertificateFiles { revoked: Some(old.revoke(2)), ..old.sign("own", "cluster-0", serial(1)) };
+    let own = CertificateFiles {
+        revoked: Some(old.revoke(2)),
+        ..old.sign("own", "cluster-0", serial(1))
+    };
     let peers = [&old, &new].map(|it| it.sign("peer", "cluster-0", serial(2)));
     let both = peers.each_ref().map(|it| text(&it.authorities)).concat();
     peers.iter().for_each(|it| write(&it.authorities, &[&both]));
@@ -124,10 +143,13 @@ async fn a_crl_applies_only_to_the_ca_that_signed_it() {
 #[tokio::test]
 async fn a_bad_certificate_does_not_delay_a_revocation() {
     let ours = Authority::new("delayed");
-    let files =
-        CertificateFiles { revoked: Some(ours.revoke(7)), ..ours.sign("own", "cluster-0", serial(1)) };
+    let files = CertificateFiles {
+        revoked: Some(ours.revoke(7)),
+        ..ours.sign("own", "cluster-0", serial(1))
+    };
     let own = load(&files);
-    let [revoked, good] = [2, 3].map(|number| load(&ours.sign("peer", "cluster-0", serial(number))));
+    let [revoked, good] =
+        [2, 3].map(|number| load(&ours.sign("peer", "cluster-0", serial(number))));
     ours.sign("own", "cluster-0", |it| it.extended_key_usages = vec![ServerAuth]);
     ours.revoke(2);
     assert_eq!(own.renew(), Ok(true));
@@ -138,7 +160,8 @@ async fn a_bad_certificate_does_not_delay_a_revocation() {
 #[test]
 fn an_unusable_file_is_named_with_the_true_cause() {
     let (ours, foreign) = (Authority::new("causes"), Authority::new("causes-foreign"));
-    let files = CertificateFiles { revoked: Some(ours.revoke(7)), ..ours.sign("own", "cluster-0", |_| ()) };
+    let files =
+        CertificateFiles { revoked: Some(ours.revoke(7)), ..ours.sign("own", "cluster-0", |_| ()) };
     let CertificateFiles { certificate, key, authorities, .. } = &files;
     let lists = &ours.revoke(7);
     let key_with = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
@@ -162,7 +185,10 @@ fn an_unusable_file_is_named_with_the_true_cause() {
         let intact = text(path);
         write(path, &[&content]);
         let error = PeerSecurity::certificates(files.clone()).expect_err(reason).to_string();
-        assert!(error.starts_with(&*path.to_string_lossy()) && error.contains(reason), "{reason}: {error}");
+        assert!(
+            error.starts_with(&*path.to_string_lossy()) && error.contains(reason),
+            "{reason}: {error}"
+        );
         write(path, &[&intact]);
     }
 }

@@ -14,7 +14,8 @@ async fn passive(id: u32) -> End {
 
 /// R0, with these addresses for R1 in its address book.
 async fn dialler(book: &[SocketAddr]) -> End {
-    hidden(config(0), StaticAddresses::new(book.iter().map(|address| (ReplicaId(1), *address)))).await
+    hidden(config(0), StaticAddresses::new(book.iter().map(|address| (ReplicaId(1), *address))))
+        .await
 }
 
 /// A port that refuses connections for as long as the socket lives.
@@ -38,7 +39,8 @@ async fn dial_error(end: &mut End) -> ConnectionError {
 async fn another_replica_at_one_address_does_not_hide_the_others() {
     let (mut peer, other) = (passive(1).await, passive(2).await);
     let (right, wrong) = (peer.tcp.local_addr(), other.tcp.local_addr());
-    let cases = [(vec![wrong], Some(right)), (vec![right], Some(wrong)), (vec![wrong, right], None)];
+    let cases =
+        [(vec![wrong], Some(right)), (vec![right], Some(wrong)), (vec![wrong, right], None)];
     for (number, (book, in_group)) in (1..).zip(cases) {
         let dialler = dialler(&book).await;
         dialler.tcp.transport().members(&listing(&peer, in_group));

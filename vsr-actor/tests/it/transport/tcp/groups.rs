@@ -32,7 +32,9 @@ async fn three_replicas_serve_fail_over_and_end_in_order() {
     let mut transports = transports(|id| TcpConfig::new(id, IDS)).await;
     let mut replicas = Vec::new();
     for (id, tcp) in IDS.into_iter().zip(&transports) {
-        replicas.push(tcp.start(ReplicaBuilder::new(id, IDS, Journal::default())).await.expect("it starts"));
+        replicas.push(
+            tcp.start(ReplicaBuilder::new(id, IDS, Journal::default())).await.expect("it starts"),
+        );
     }
     for (count, replica) in (1..).zip(&replicas) {
         assert_eq!(add(replica, count).await, count);

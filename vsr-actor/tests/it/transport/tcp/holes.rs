@@ -4,7 +4,8 @@ use super::{Addresses, End, config, end, hidden};
 use std::{net::SocketAddr, time::Duration};
 use tokio::net::{TcpListener, TcpStream};
 use vsr_actor::{
-    AddressBook, AddressError, ConnectionError, HandshakeError, ReplicaId, TcpConfig, observe::TransportEvent,
+    AddressBook, AddressError, ConnectionError, HandshakeError, ReplicaId, TcpConfig,
+    observe::TransportEvent,
 };
 
 /// 2 is a hole. Whatever goes to 1 arrives, all of it, while more than is kept goes to 2.
@@ -39,14 +40,16 @@ async fn failed(low: &mut End) -> ConnectionError {
 fn impatient() -> TcpConfig {
     let mut config = config(0);
     let patience = Duration::from_millis(30);
-    (config.dial_timeout, config.handshake_timeout, config.write_timeout) = (patience, patience, patience);
+    (config.dial_timeout, config.handshake_timeout, config.write_timeout) =
+        (patience, patience, patience);
     config
 }
 
 #[tokio::test]
 async fn a_peer_that_never_answers_the_handshake_times_out_without_blocking_others() {
     let addresses = Addresses::default();
-    let (mut low, mut high) = (end(impatient(), &addresses).await, end(config(1), &addresses).await);
+    let (mut low, mut high) =
+        (end(impatient(), &addresses).await, end(config(1), &addresses).await);
     let hole = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a port");
     addresses.set(ReplicaId(2), hole.local_addr().expect("it is bound"));
     everything_arrives(&mut low, &mut high).await;
@@ -60,14 +63,16 @@ async fn a_peer_that_never_answers_the_handshake_times_out_without_blocking_othe
 #[cfg(target_os = "linux")]
 async fn a_peer_that_never_accepts_the_connection_times_out_without_blocking_others() {
     let addresses = Addresses::default();
-    let (mut low, mut high) = (end(impatient(), &addresses).await, end(config(1), &addresses).await);
+    let (mut low, mut high) =
+        (end(impatient(), &addresses).await, end(config(1), &addresses).await);
     // Where the queue of a listener is full the system drops what asks for a connection.
     let socket = tokio::net::TcpSocket::new_v4().expect("there is a descriptor");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("loopback has a port");
     let hole = socket.listen(1).expect("it is bound");
     let address = hole.local_addr().expect("it is bound");
     let mut waiting = Vec::new();
-    while let Ok(stream) = tokio::time::timeout(Duration::from_millis(200), TcpStream::connect(address)).await
+    while let Ok(stream) =
+        tokio::time::timeout(Duration::from_millis(200), TcpStream::connect(address)).await
     {
         waiting.push(stream.expect("it is let in, or not answered"));
     }

@@ -17,7 +17,8 @@ struct Process {
 /// Starts a founder or a joiner with the default `TcpConfig`. Only founders are in the address book.
 async fn start(id: u32, book: &Addresses, storage: MemoryStorage) -> Process {
     let id = ReplicaId(id);
-    let tcp = Tcp::bind("127.0.0.1:0", TcpConfig::new(id, FOUNDERS), book.clone()).await.expect("a port");
+    let tcp =
+        Tcp::bind("127.0.0.1:0", TcpConfig::new(id, FOUNDERS), book.clone()).await.expect("a port");
     let builder = if FOUNDERS.contains(&id) {
         book.set(id, tcp.local_addr());
         ReplicaBuilder::new(id, FOUNDERS, Counter::default())
@@ -43,7 +44,8 @@ async fn change(group: &[&Process], steps: impl Fn(Change) -> Change) {
 }
 
 async fn serves(process: &Process) {
-    let served = timeout(PATIENCE, async { while process.replica.client().request(1).await.is_err() {} });
+    let served =
+        timeout(PATIENCE, async { while process.replica.client().request(1).await.is_err() {} });
     served.await.unwrap_or_else(|_| panic!("no quorum: {:?}", process.tcp.peers()));
 }
 
@@ -51,7 +53,8 @@ async fn serves(process: &Process) {
 async fn a_member_that_missed_a_change_lets_the_new_member_in() {
     let (book, disk) = (Addresses::default(), MemoryStorage::default());
     let fresh = |id| start(id, &book, MemoryStorage::default());
-    let (first, second, third) = (fresh(0).await, fresh(1).await, start(2, &book, disk.clone()).await);
+    let (first, second, third) =
+        (fresh(0).await, fresh(1).await, start(2, &book, disk.clone()).await);
     serves(&third).await;
     third.replica.shutdown().await.expect("it runs");
     drop(third);

@@ -127,7 +127,9 @@ impl End {
                 }
             }
         };
-        timeout(PATIENCE, found).await.unwrap_or_else(|_| panic!("{} was never told of {what}", self.id))
+        timeout(PATIENCE, found)
+            .await
+            .unwrap_or_else(|_| panic!("{} was never told of {what}", self.id))
     }
 
     fn peer(&self, id: u32) -> TcpPeer {
@@ -143,7 +145,9 @@ impl End {
             loop {
                 self.send(to.id.0, number);
                 // Whatever else arrives is of before.
-                while let Ok(Some(message)) = timeout(Duration::from_millis(20), to.arrived.recv()).await {
+                while let Ok(Some(message)) =
+                    timeout(Duration::from_millis(20), to.arrived.recv()).await
+                {
                     if matches!(message.body, Body::Commit { beat, .. } if beat == number) {
                         return;
                     }

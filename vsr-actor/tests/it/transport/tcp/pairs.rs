@@ -4,7 +4,8 @@ use super::{Addresses, End, PATIENCE, agree, config, end, hidden};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use vsr_actor::{
-    ConnectionError, DnsAddresses, ReplicaId, TcpConnection, observe::TransportEvent, vsr_core::Incarnation,
+    ConnectionError, DnsAddresses, ReplicaId, TcpConnection, observe::TransportEvent,
+    vsr_core::Incarnation,
 };
 
 #[tokio::test]
@@ -22,7 +23,9 @@ async fn the_first_sender_dials_and_both_peers_share_the_connection() {
     }
     assert!(agree(&low, &high));
     assert_eq!((low.peer(1).connections, high.peer(0).connections), (1, 1));
-    let TcpConnection::Connected { incarnation, .. } = high.peer(0).connection else { panic!("it is there") };
+    let TcpConnection::Connected { incarnation, .. } = high.peer(0).connection else {
+        panic!("it is there")
+    };
     assert_eq!(incarnation, Some(Incarnation(77)), "it was said with the hello");
 }
 
@@ -30,7 +33,8 @@ async fn the_first_sender_dials_and_both_peers_share_the_connection() {
 async fn both_dial_at_once_and_one_connection_stays() {
     for round in 0..40 {
         let addresses = Addresses::default();
-        let (mut low, mut high) = (end(config(0), &addresses).await, end(config(1), &addresses).await);
+        let (mut low, mut high) =
+            (end(config(0), &addresses).await, end(config(1), &addresses).await);
         low.send(1, round);
         high.send(0, round);
         let settled = async {

@@ -12,7 +12,9 @@ use vsr_actor::{
 
 pub(super) async fn refused(at: &mut End, wanted: Side) -> (Option<ReplicaId>, PeerRefusal) {
     at.told("a refusal", |event| match event {
-        TransportEvent::Refused { peer, by, reason, .. } if *by == wanted => Some((*peer, reason.clone())),
+        TransportEvent::Refused { peer, by, reason, .. } if *by == wanted => {
+            Some((*peer, reason.clone()))
+        }
         _ => None,
     })
     .await
@@ -21,7 +23,8 @@ pub(super) async fn refused(at: &mut End, wanted: Side) -> (Option<ReplicaId>, P
 /// The first dials the second, who refuses: both are told, both show it, and nobody is connected.
 async fn refused_with(dialler: TcpConfig, dialled: TcpConfig, reason: PeerRefusal) {
     let addresses = Addresses::default();
-    let (mut dialler, mut dialled) = (end(dialler, &addresses).await, end(dialled, &addresses).await);
+    let (mut dialler, mut dialled) =
+        (end(dialler, &addresses).await, end(dialled, &addresses).await);
     refused_by(&mut dialler, &mut dialled, reason).await;
 }
 
@@ -77,7 +80,8 @@ async fn a_peer_that_is_not_a_member_is_refused() {
 #[tokio::test]
 async fn a_connection_to_the_address_of_another_replica_is_refused() {
     let addresses = Addresses::default();
-    let (mut dialler, mut other) = (end(config(0), &addresses).await, end(config(1), &addresses).await);
+    let (mut dialler, mut other) =
+        (end(config(0), &addresses).await, end(config(1), &addresses).await);
     // The book says that 2 is where 1 is.
     addresses.set(ReplicaId(2), other.tcp.local_addr());
     dialler.send(2, 1);
@@ -112,7 +116,8 @@ async fn a_second_process_under_one_id() {
     let told = loop {
         // The first may go with the connection that it has no more.
         copy.send(0, 4);
-        if let Ok(told) = timeout(Duration::from_millis(20), refused(&mut copy, Side::There)).await {
+        if let Ok(told) = timeout(Duration::from_millis(20), refused(&mut copy, Side::There)).await
+        {
             break told;
         }
     };
@@ -140,7 +145,8 @@ async fn an_address_that_is_taken_is_named() {
     let taken = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a port");
     let address = taken.local_addr().expect("it is bound");
     let (id, nobody) = (ReplicaId(0), StaticAddresses::new([]));
-    let refused = Tcp::bind(address, TcpConfig::new(id, [id]), nobody).await.expect_err("somebody has it");
+    let refused =
+        Tcp::bind(address, TcpConfig::new(id, [id]), nobody).await.expect_err("somebody has it");
     assert!(refused.to_string().contains(&address.to_string()), "{refused}");
 }
 
@@ -150,7 +156,8 @@ async fn identify_is_not_reported_as_a_wrong_setting() {
     let mut other = config(1);
     other.cluster = ClusterId(9);
     let (mut dialler, mut asked) = (end(config(0), &addresses).await, end(other, &addresses).await);
-    let found = vsr_actor::identify(&asked.tcp.local_addr().to_string(), GroupId(0), ReplicaId(2)).await;
+    let found =
+        vsr_actor::identify(&asked.tcp.local_addr().to_string(), GroupId(0), ReplicaId(2)).await;
     assert_eq!(found, Ok((ClusterId(9), ReplicaId(1))));
     // The first refusal that is reported is that of R0, which really is in another cluster.
     let reason = PeerRefusal::Cluster { wanted: ClusterId(9), offered: ClusterId(0) };

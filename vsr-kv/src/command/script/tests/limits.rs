@@ -16,7 +16,8 @@ fn nothing_outside_the_sandbox_is_reachable() {
     let names = "io os debug package require module dofile loadfile load loadstring print coroutine newproxy \
                  getfenv setfenv collectgarbage gcinfo";
     for name in names.split_whitespace() {
-        let expected = format!("-ERR Script attempted to access nonexistent global variable '{name}'");
+        let expected =
+            format!("-ERR Script attempted to access nonexistent global variable '{name}'");
         assert_eq!(reply(&format!("return {name}"), &[], &[]), expected);
     }
     for function in ["string.dump", "('').dump", "('').gfind", "table.foreach", "table.foreachi"] {
@@ -78,7 +79,11 @@ fn no_limit_can_be_caught() {
             "pcall(tostring, setmetatable({}, {__tostring = f}))",
         ] {
             let megabyte = "local s = 'x' for i = 1, 20 do s = s .. s end";
-            assert_exceeds(SMALL, &format!("{megabyte} local function f() {action} end {catcher}"), limit);
+            assert_exceeds(
+                SMALL,
+                &format!("{megabyte} local function f() {action} end {catcher}"),
+                limit,
+            );
         }
     }
 }
@@ -110,7 +115,11 @@ fn work_inside_library_functions_is_charged() {
     ] {
         assert_exceeds(SMALL, text, "instructions");
     }
-    assert_exceeds(SMALL, "return ('a'):rep(1e5):find(('a?'):rep(1e5))", "200 repetitions in a pattern");
+    assert_exceeds(
+        SMALL,
+        "return ('a'):rep(1e5):find(('a?'):rep(1e5))",
+        "200 repetitions in a pattern",
+    );
 }
 
 #[test]
@@ -150,7 +159,8 @@ fn recursion_does_not_overflow_the_thread_stack() {
 #[test]
 fn time_is_checked_while_few_instructions_run() {
     let budget = Budget { time: Duration::from_millis(1), ..UNTIMED };
-    for action in ["math.abs(s)", "s + 0", "s < s", "s .. 'x'", "s:upper()", "table.concat({s, s})"] {
+    for action in ["math.abs(s)", "s + 0", "s < s", "s .. 'x'", "s:upper()", "table.concat({s, s})"]
+    {
         let text = format!("local s = ('1'):rep(2^16) while true do local _ = {action} end");
         assert_exceeds(budget, &text, "ms of CPU time");
     }
@@ -166,7 +176,10 @@ fn the_scripts_of_a_transaction_share_one_budget() {
 #[test]
 fn replies_and_keys_are_bounded() {
     let cyclic = reply("local t = {} t[1] = t return t", &[], &[]);
-    assert_eq!(cyclic, "*1 ".repeat(16) + "-ERR reached lua stack limit of 16 nested tables in a reply");
+    assert_eq!(
+        cyclic,
+        "*1 ".repeat(16) + "-ERR reached lua stack limit of 16 nested tables in a reply"
+    );
     let large = "local s = 'x' for i = 1, 22 do s = s .. s end";
     for rest in ["return s", "return {ok = s}", "error(s)"] {
         assert_exceeds(UNTIMED, &format!("{large} {rest}"), "4194304 bytes for its reply");
@@ -181,7 +194,8 @@ fn the_scripts_of_a_transaction_share_one_reply_limit() {
     let large = "local s = 'x' for i = 1, 20 do s = s .. s end";
     for rest in ["return s", "return {s}", "return {ok = s}", "error(s)"] {
         let text = format!("{large} {rest}");
-        let count_bytes = |count| run_all(UNTIMED, &vec![&*text; count], &[], &[]).map(|(out, _)| out.len());
+        let count_bytes =
+            |count| run_all(UNTIMED, &vec![&*text; count], &[], &[]).map(|(out, _)| out.len());
         assert!(count_bytes(3).is_ok(), "{rest}");
         let error = count_bytes(4).expect_err(rest);
         assert!(error.contains("4194304 bytes for its reply"), "{rest}: {error}");
@@ -198,5 +212,7 @@ fn a_reply_counts_with_its_encoded_size() {
     // Each number takes 23 bytes.
     let count_bytes = |rows| run(&numbers(rows), &[], &[]).map(|(out, _)| out.len());
     assert!(count_bytes(182).is_ok());
-    assert!(count_bytes(183).expect_err("4.2 million bytes").contains("4194304 bytes for its reply"));
+    assert!(
+        count_bytes(183).expect_err("4.2 million bytes").contains("4194304 bytes for its reply")
+    );
 }

@@ -33,8 +33,9 @@ fn run_all(
     keys: &[&str],
     arguments: &[&str],
 ) -> Result<(String, usize), String> {
-    let words =
-        |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
+    let words = |words: &[&str]| {
+        words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>()
+    };
     let (keys, arguments, base) = (words(keys), words(arguments), Base::Store(store()));
     let mut now = None;
     loop {
@@ -72,8 +73,7 @@ fn reply(text: &str, keys: &[&str], arguments: &[&str]) -> String {
 
 #[test]
 fn locks_counters_and_limiters() {
-    let delete =
-        "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
+    let delete = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
     assert_eq!(run(delete, &["k"], &["5"]), Ok((":1".into(), 1)));
     assert_eq!(run(delete, &["k"], &["6"]), Ok((":0".into(), 0)));
     let extend = "
@@ -112,7 +112,10 @@ fn values_and_errors_become_replies() {
         ("local function add(a, b) return a + b end return add(add(1, 2), 3)", ":6"),
         ("local call = redis.call call('set', 'a', 1.5) return call('get', 'a')", "$3 1.5"),
         ("return redis.call('mget', unpack({'k', 'a'}))", "*2 $1 5 $-1"),
-        ("return redis.pcall('incrby', 'k', 'x').err", "$43 ERR value is not an integer or out of range"),
+        (
+            "return redis.pcall('incrby', 'k', 'x').err",
+            "$43 ERR value is not an integer or out of range",
+        ),
         ("return redis.call('incrby', 'k', 'x')", "-ERR value is not an integer or out of range"),
         ("return redis.call('type', 'k').ok", "$6 string"),
         ("return redis.call('time')", "*2 $10 1700000000 $1 0"),
@@ -124,7 +127,10 @@ fn values_and_errors_become_replies() {
             "local s = '' for k in pairs({9, c = 1, a = 1, d = 1, b = 1}) do s = s .. k end return s",
             "$5 1abcd",
         ),
-        ("return {tostring({}), tostring(0/0), tostring('table: 0x1')}", "*3 $5 table $3 nan $10 table: 0x1"),
+        (
+            "return {tostring({}), tostring(0/0), tostring('table: 0x1')}",
+            "*3 $5 table $3 nan $10 table: 0x1",
+        ),
         ("ARGV = {7} return ARGV", "*1 :7"),
         ("error('boom')", "-ERR boom"),
         ("error({err = 'MINE boom'})", "-MINE boom"),
@@ -163,7 +169,10 @@ fn a_script_that_needs_a_missing_feature_writes_nothing() {
     ] {
         assert!(reply(text, &[], &[]).contains(what), "{text}: {}", reply(text, &[], &[]));
         let error = run(&format!("redis.call('set', 'a', 1) {text}"), &[], &[]).expect_err(text);
-        assert!(error.contains(what) && error.ends_with("; nothing was executed"), "{text}: {error}");
+        assert!(
+            error.contains(what) && error.ends_with("; nothing was executed"),
+            "{text}: {error}"
+        );
     }
     assert!(run("return redis.call('flushall')", &[], &[]).is_err());
     // The script has handled the first error, and the second is an ordinary one.
