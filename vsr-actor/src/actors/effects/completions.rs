@@ -64,16 +64,16 @@ pub(super) async fn commit_batch(batch: Vec<(Worker, Message)>) -> Vec<(Worker, 
         Vec::with_capacity(batch.iter().map(|(_, message)| message.bytes.len() + 48).sum());
     for (worker, message) in &batch {
         let effect = &worker.job.effect;
-        append(
-            &Completion {
-                id: effect.id,
-                type_name: &effect.actor.type_name,
-                message: &message.bytes,
-            },
-            &mut bytes,
-        );
+        let completion = Completion {
+            id: effect.id,
+            type_name: &effect.actor.type_name,
+            message: &message.bytes,
+        };
+        append(&completion, &mut bytes);
     }
-    let connection = &*batch[0].0.shared.connection;
+
+    let (first_worker, _) = &batch[0];
+    let connection = &*first_worker.shared.connection;
     let committed =
         commit(connection, Command::FinishEffects, Message::of_library(bytes.into())).await;
 

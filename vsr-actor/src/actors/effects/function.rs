@@ -96,6 +96,7 @@ where
             }
             Err(failure) => return Err(Unfinished::Failed(failure.into())),
         };
+
         let output = running.await.map_err(|error| Unfinished::Failed(error.into()))?;
         Ok(outcome::<E>(&job.effect, version, Ok(output)))
     }
@@ -117,6 +118,7 @@ fn outcome<E: Effect>(
         encode_checked(&message, &mut bytes)?;
         Ok(Some(bytes.into()))
     };
+
     let encoded =
         guard::run(sites::of_effect(Code::Outcome, effect), encode).map_err(outcome_failed)?;
     encoded.map_err(|error| error.to_string())

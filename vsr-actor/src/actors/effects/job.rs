@@ -132,6 +132,7 @@ impl Worker {
     async fn end(&self, done: Result<(), Problem>) -> Ending {
         let Job { attempt, backoff, .. } = *self.job;
         let uncounted = |delay| Setback { attempts: attempt - 1, delay };
+
         // The log gets no delay for a job that this binary cannot do, so that the next binary starts it at once.
         let (setback, reported, error) = match done.err()? {
             Problem::Failed(error, advice) => {
@@ -153,6 +154,7 @@ impl Worker {
                 (uncounted(Duration::ZERO), Duration::ZERO, "the attempt was cut off".into())
             }
         };
+
         self.report(setback.attempts, &error, reported).await;
         Some((setback, error))
     }
@@ -193,33 +195,34 @@ impl Worker {
     /// Commits the result of an attempt, or gives the effect up if that was the last one.
     async fn conclude(&self, attempted: Attempted) -> Result<(), Problem> {
         match attempted {
-            Ok(outcome) => match self.finish(outcome).await {
-                Ok(()) => Ok(()),
-                Err(error) => {
-                    self.fail(&format!(
-                        "it has succeeded, but its result cannot be committed: {error}"
-                    ))
-                    .await
-                }
-            },
+            Ok(outcome) => {
+                let Err(error) = self.finish(outcome).await else { return Ok(()) };
+                let reason =
+                    format!("it has succeeded, but its result cannot be committed: {error}");
+                self.fail(&reason).await
+            }
             Err(Problem::Failed(error, advice))
                 if self.job.is_last() || advice == Some(Advice::Never) =>
             {
-                let reason = match self.give_up(&error).await {
-                    Ok(message) if message.bytes.is_empty() => error,
-                    outcome => match self.finish(outcome).await {
-                        Ok(()) => return Ok(()),
-                        Err(why) => format!(
-                            "its actor cannot be told ({why}) that it was given up: {error}"
-                        ),
-                    },
-                };
-                self.report(self.job.attempt, &reason, Duration::ZERO).await;
-                self.fail(&reason).await
+                self.conclude_last_failure(error).await
             }
             Err(Problem::Crashes) => self.fail(SET_ASIDE).await,
             Err(problem) => Err(problem),
         }
+    }
+
+    /// Tells the actor that its effect is given up. Without a message for that, an operator decides.
+    async fn conclude_last_failure(&self, error: String) -> Result<(), Problem> {
+        let reason = match self.give_up(&error).await {
+            Ok(message) if message.bytes.is_empty() => error,
+            outcome => {
+                let Err(why) = self.finish(outcome).await else { return Ok(()) };
+                format!("its actor cannot be told ({why}) that it was given up: {error}")
+            }
+        };
+
+        self.report(self.job.attempt, &reason, Duration::ZERO).await;
+        self.fail(&reason).await
     }
 
     /// Returns whether the attempt may begin.
@@ -252,12 +255,21 @@ impl Worker {
         };
         let limit = self.job.config.timeout;
         let ended = self.run_guarded(site, limit, self.timed_attempt(function)).await;
-        let ended = ended.or_else(|stopped| {
-            self.known_success().map(|message| Some(Ok(Ok(message)))).ok_or(stopped)
-        });
 
+        // A step has succeeded even if the workflow's code behind it was stopped.
+        let ended = ended.or_else(|stopped| match self.known_success() {
+            Some(message) => Ok(Some(Ok(Ok(message)))),
+            None => Err(stopped),
+        });
+        self.classify(ended)
+    }
+
+    /// Returns what the end of the guarded code means for the attempt, and counts it in the metrics.
+    fn classify(&self, ended: Result<Option<Attempted>, Stopped>) -> Attempted {
+        let limit = self.job.config.timeout;
         let counters = &self.shared.counters;
         let failed = |error| Err(Problem::Failed(error, None));
+
         let (counter, attempted) = match ended {
             Ok(Some(Ok(message))) => (&counters.succeeded, Ok(message)),
             Ok(Some(Err(problem))) => (&counters.failed, Err(problem)),
@@ -273,18 +285,17 @@ impl Worker {
                 failed(format!("no result within {limit:?}, and it blocks its thread")),
             ),
             Err(Stopped::At(_, fault)) => {
-                let stuck = self.function()?.stuck(&self.shared, &self.job, &fault.to_string());
-                (
-                    &counters.timed_out,
-                    stuck
-                        .map(Message::of_library)
-                        .map(Ok)
-                        .ok_or(Problem::Unable(fault.to_string())),
-                )
+                let reason = fault.to_string();
+                let attempted = match self.function()?.stuck(&self.shared, &self.job, &reason) {
+                    Some(message) => Ok(Ok(Message::of_library(message))),
+                    None => Err(Problem::Unable(reason)),
+                };
+                (&counters.timed_out, attempted)
             }
             Err(panic @ Stopped::Panicked(_)) => (&counters.panicked, failed(panic.to_string())),
             Err(Stopped::NoThread(reason)) => (&counters.failed, Err(Problem::Unable(reason))),
         };
+
         counter.take(1);
         attempted
     }
@@ -307,22 +318,20 @@ impl Worker {
         let version = self.binary_version();
         let shared = self.shared.clone();
         let run = async move {
-            Some(
-                match timeout(job.config.timeout, function.run(&shared, &job, version, attempt))
-                    .await
-                    .ok()?
-                {
-                    Ok(Ok(Some(bytes))) if function.is_of_library() => {
-                        Ok(Ok(Message::of_library(bytes)))
-                    }
-                    Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
-                    Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
-                    Err(Unfinished::Failed(error)) => {
-                        Err(Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error)))
-                    }
-                },
-            )
+            let running = function.run(&shared, &job, version, attempt);
+            let attempted = match timeout(job.config.timeout, running).await.ok()? {
+                Ok(Ok(Some(bytes))) if function.is_of_library() => {
+                    Ok(Ok(Message::of_library(bytes)))
+                }
+                Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
+                Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
+                Err(Unfinished::Failed(error)) => {
+                    Err(Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error)))
+                }
+            };
+            Some(attempted)
         };
+
         match span {
             Some(span) => Box::pin(run.instrument(span).with_current_subscriber()),
             None => Box::pin(run.with_current_subscriber()),
@@ -387,32 +396,40 @@ impl Worker {
 
     /// Leaves the effect to an operator.
     async fn fail(&self, reason: &str) -> Result<(), Problem> {
-        let (effect, reason) = (&self.job.effect, shortened(reason));
-        if let Some(message) =
-            self.function.as_ref().and_then(|function| function.parked(effect, reason))
+        let effect = &self.job.effect;
+        let reason = shortened(reason);
+
+        // A workflow waits for the operator in the place of its effect.
+        if let Some(function) = &self.function
+            && let Some(message) = function.parked(effect, reason)
             && self.finish(Ok(Message::of_library(message))).await.is_ok()
         {
             return Ok(());
         }
 
-        tracing::warn!(target: "vsr::actors", name = effect.name(), key = %effect.id, actor = %effect.actor, reason, "an effect waits for an operator");
-        self.commit(
-            Command::FailEffect { id: effect.id, reason: reason.into() },
-            Message::default(),
-        )
-        .await
-        .map_err(Problem::Unable)
+        tracing::warn!(
+            target: "vsr::actors",
+            name = effect.name(), key = %effect.id, actor = %effect.actor, reason,
+            "an effect waits for an operator"
+        );
+        let fail = Command::FailEffect { id: effect.id, reason: reason.into() };
+        self.commit(fail, Message::default()).await.map_err(Problem::Unable)
     }
 
     async fn report(&self, attempts: u32, error: &str, delay: Duration) {
-        if self.version.is_some() {
-            let (id, error, delay) =
-                (self.job.effect.id, shortened(error).into(), nanoseconds(delay));
-            // The runner has its own count, so a lost report only delays what operators see.
-            let _ = self
-                .commit(Command::ReportAttempt { id, attempts, error, delay }, Message::default())
-                .await;
+        // Format 1 does not record attempts.
+        if self.version.is_none() {
+            return;
         }
+
+        let report = Command::ReportAttempt {
+            id: self.job.effect.id,
+            attempts,
+            error: shortened(error).into(),
+            delay: nanoseconds(delay),
+        };
+        // The runner has its own count, so a lost report only delays what operators see.
+        let _ = self.commit(report, Message::default()).await;
     }
 
     async fn commit(&self, command: Command, message: Message) -> Result<(), String> {

@@ -17,9 +17,15 @@ const RESERVED_SHARE: usize = 8;
 /// A rate limit makes up for a start that is this late, because timers have a resolution of a millisecond.
 const LATENESS: Duration = Duration::from_millis(2);
 
-/// An effect, and the number of its entry. A later entry of the same effect outdates it.
-pub(super) type Ticket = (Position, u64);
+/// An effect's place in a lane.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket {
+    pub(super) effect: Position,
+    /// A later ticket of the same effect outdates this one, so no queue has to be searched.
+    pub(super) number: u64,
+}
 
+/// One actor's part of a lane.
 #[derive(Default)]
 struct Share {
     ready: VecDeque<Ticket>,
@@ -47,12 +53,15 @@ impl Lane {
         Self { config, ..Self::default() }
     }
 
+    /// Changes an actor's share, and keeps its place in `order` up to date.
     fn change<R>(&mut self, actor: &ActorId, change: impl FnOnce(&mut Share) -> R) -> R {
         let share = self.shares.entry(actor.clone()).or_default();
         let waiting = share.ready.len();
         let had_turn = waiting > 0 && self.order.remove(&(share.running, share.turn)).is_some();
 
         let result = change(share);
+
+        // An actor that is new, or has just been served, goes behind the others.
         if !had_turn || share.ready.len() < waiting {
             self.turns += 1;
             share.turn = self.turns;
@@ -95,6 +104,7 @@ impl Lane {
             let ((_, ticket), actor) = entry.remove_entry();
             self.push(ticket, &actor, now, now);
         }
+
         let actor = self.next_actor().filter(|_| !self.is_held && self.next_start <= now)?.clone();
         self.change(&actor, |share| share.ready.pop_front())
     }
@@ -102,9 +112,10 @@ impl Lane {
     pub(super) fn start(&mut self, actor: &ActorId, now: Duration) {
         self.change(actor, |share| share.running += 1);
         self.running += 1;
+
         let is_on_time = now <= self.next_start.saturating_add(LATENESS);
-        self.next_start = if is_on_time { self.next_start } else { now }
-            .saturating_add(self.config.start_interval);
+        let started = if is_on_time { self.next_start } else { now };
+        self.next_start = started.saturating_add(self.config.start_interval);
     }
 
     /// Keeps the rate limit across a failover, just before which the former primary may have started an attempt.
@@ -115,21 +126,24 @@ impl Lane {
     pub(super) fn end(&mut self, actor: &ActorId, has_failed: bool, now: Duration) {
         self.change(actor, |share| share.running -= 1);
         self.running -= 1;
-        self.resting.extend(has_failed.then(|| now + REST.min(self.config.backoff_min)));
+        if has_failed {
+            self.resting.push_back(now + REST.min(self.config.backoff_min));
+        }
     }
 
     /// Returns when [`pop`](Self::pop) should be called again, unless an attempt ends earlier.
     pub(super) fn next_due(&self) -> Option<Duration> {
+        if self.is_held {
+            return None;
+        }
+
         let ready = self.next_actor().map(|_| self.next_start);
         let delayed = self
             .delayed
             .first_key_value()
             .filter(|_| self.free_places() > 0)
             .map(|((due, _), _)| *due);
-        [ready, delayed, self.resting.front().copied()]
-            .into_iter()
-            .flatten()
-            .min()
-            .filter(|_| !self.is_held)
+        let rested = self.resting.front().copied();
+        [ready, delayed, rested].into_iter().flatten().min()
     }
 }

@@ -167,11 +167,11 @@ impl Effects {
         F: Future<Output = Result<E::Output, X>> + Send + 'static,
         X: Into<EffectError>,
     {
-        let (actor, name, function) =
-            (<E::Actor>::NAME, E::NAME, Arc::new(Typed(run, PhantomData)));
-        let replaced = self
-            .functions
-            .insert((actor.into(), name.into()), Registered { name, config, function });
+        let actor = <E::Actor>::NAME;
+        let name = E::NAME;
+        let registered = Registered { name, config, function: Arc::new(Typed(run, PhantomData)) };
+
+        let replaced = self.functions.insert((actor.into(), name.into()), registered);
         assert!(
             replaced.is_none(),
             "the actor type {actor:?} has two effects named {name:?}: change one `NAME`"
@@ -213,11 +213,8 @@ impl Effects {
     /// Steps without settings need no registration, and share the function of their workflow's turns.
     fn function_for(&self, kind: Kind) -> Option<Arc<dyn Function>> {
         let (actor, name) = &kind;
-        match self
-            .functions
-            .get(&kind)
-            .or_else(|| self.functions.get(&(actor.clone(), TURN.into())))
-        {
+        let of_turns = || self.functions.get(&(actor.clone(), TURN.into()));
+        match self.functions.get(&kind).or_else(of_turns) {
             Some(registered) => Some(registered.function.clone()),
             None => (name == TURN).then(|| Arc::new(MissingCode) as _),
         }
@@ -230,7 +227,7 @@ impl Effects {
 
     /// Returns the [names](Effect::NAME) of the effects that have a function.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
-        self.functions.values().map(|it| it.name)
+        self.functions.values().map(|registered| registered.name)
     }
 
     /// Runs effects whenever `replica` is the primary, until the replica stops. Spawn this beside every
@@ -262,6 +259,7 @@ impl Effects {
         let names = self.names().collect();
         let shutdown_timeout = self.shutdown_timeout;
         let mut runner = Runner::new(self, replica.client());
+
         let is_stopping = runner.jobs.is_stopping.clone();
         let stopped = async {
             stop.await;
@@ -302,6 +300,7 @@ async fn lead_while_primary<T: ActorTypes, const VERSION: u32>(
         (health.is_running() && protocol.is_primary && protocol.commit.0 > 0)
             .then_some(protocol.view)
     };
+
     let mut statuses = replica.watch_status();
     let mut current = view(statuses.latest());
     loop {
@@ -320,7 +319,12 @@ async fn lead_while_primary<T: ActorTypes, const VERSION: u32>(
             runner.jobs.finish().await;
             pending().await
         };
-        let next = tokio::select! { biased; next = changed => next, never = running => never };
+
+        let next = tokio::select! {
+            biased;
+            next = changed => next,
+            never = running => never,
+        };
         let Some(next) = next else { return };
         current = next;
     }

@@ -5,7 +5,7 @@ use super::{
     clock::ReplicatedClock,
     completions::{Completions, commit_batch},
     job::{Ending, Message, Reached, Worker, commit},
-    scheduler::{Pending, Scheduler},
+    scheduler::{Job, Pending, Scheduler},
     shared::Shared,
 };
 use crate::{
@@ -113,6 +113,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             counters: AttemptCounters::new(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
+
         let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, registered)| {
             (kind.clone(), registered.config.consistent(registered.name))
         }));
@@ -120,7 +121,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             name != TURN && effects.workflows.contains_key(actor_type.as_str())
         };
         let unused_settings = effects.functions.keys().filter(is_step).cloned().collect();
-        let (tasks, aborts, logged) = Default::default();
+
         Self {
             client,
             jobs: Jobs {
@@ -128,12 +129,12 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
                 shared,
                 scheduler,
                 origin: Instant::now(),
-                tasks,
+                tasks: JoinSet::new(),
                 completions: Completions::default(),
                 ended: Vec::new(),
                 batch_version: None,
-                aborts,
-                logged,
+                aborts: foldhash::HashMap::default(),
+                logged: BTreeMap::new(),
                 unused_settings,
                 is_stopping: watch::Sender::new(false),
             },
@@ -149,6 +150,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             return;
         }
         jobs.scheduler.begin_term();
+
         let mut commits = Commits::new(jobs.shared.connection.clone());
         let read = |actors: &Actors<T, VERSION>| {
             let guard = actors.guard.clone().expect("a client reads the actors of a replica");
@@ -210,7 +212,9 @@ impl Jobs {
         self.shared.are_turns_held.store(pending.table.is_held(TURN), Relaxed);
 
         let plan = self.scheduler.plan(pending, self.origin.elapsed());
-        plan.aborts.iter().for_each(|id| _ = self.aborts.remove(id));
+        for id in &plan.aborts {
+            self.aborts.remove(id);
+        }
         for job in plan.jobs {
             let (sender, abort) = oneshot::channel();
             self.aborts.insert(job.effect.id, sender);
@@ -241,6 +245,7 @@ impl Jobs {
             sleep(FALLBACK_INTERVAL).await;
             commits.next().await;
         };
+
         let first = select! {
             biased;
             Some(ended) = self.tasks.join_next() => Some(ended),
@@ -322,19 +327,33 @@ impl Jobs {
         }
         self.scheduler.end_job(job, setback.as_ref().map(|(setback, _)| *setback), now);
 
-        let Some((_, reason)) = setback.filter(|_| !was_aborted) else { return };
-        let (effect, now) = (&job.effect, Instant::now());
-        self.warn_of_unused_settings(&effect.kind());
-        match self.logged.get_mut(&effect.kind()).filter(|(at, _)| now < *at + LOG_INTERVAL) {
-            Some((_, unlogged)) => *unlogged += 1,
-            None => {
-                let unlogged =
-                    self.logged.insert(effect.kind(), (now, 0)).map_or(0, |(_, count)| count);
-                let (name, key, actor, attempt) =
-                    (effect.name(), effect.id, &effect.actor, job.attempt);
-                tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, unlogged, "an effect failed");
-            }
+        if let Some((_, reason)) = setback
+            && !was_aborted
+        {
+            self.log_failure(job, &reason);
         }
+    }
+
+    /// Logs a failed job, or only counts it if another of its kind was logged recently.
+    fn log_failure(&mut self, job: &Job, reason: &str) {
+        let effect = &job.effect;
+        let kind = effect.kind();
+        let now = Instant::now();
+        self.warn_of_unused_settings(&kind);
+
+        if let Some((logged_at, unlogged)) = self.logged.get_mut(&kind)
+            && now < *logged_at + LOG_INTERVAL
+        {
+            *unlogged += 1;
+            return;
+        }
+
+        let unlogged = self.logged.insert(kind, (now, 0)).map_or(0, |(_, count)| count);
+        tracing::warn!(
+            target: "vsr::actors",
+            name = effect.name(), key = %effect.id, actor = %effect.actor, attempt = job.attempt,
+            reason, unlogged, "an effect failed"
+        );
     }
 
     /// A step that fails with the default settings may be the one that a misspelt name was meant for.

@@ -135,18 +135,40 @@ pub(in crate::actors) struct Plan {
 }
 
 /// What only this runner knows about an effect.
-struct Known {
-    /// The number of its entry in a lane.
-    entry: Option<u64>,
+struct Tracked {
+    /// The number of its valid ticket, while it waits in a lane.
+    ticket: Option<u64>,
     is_running: bool,
+    /// Whether an earlier attempt may have ended a process, so that the next one is announced.
     is_inherited: bool,
     is_untried: bool,
     due: Duration,
     attempts: u32,
     /// The jobs that have ended without an outcome, including those that did not run the function.
     setbacks: u32,
-    /// Its retries, and whether it is discarded. A change in either ends the backoff.
-    commands: (u32, bool),
+    commands: Commands,
+}
+
+impl Tracked {
+    /// Chooses the effect's next job.
+    fn next_work(&self, unreported: u32, config: &EffectConfig, pending: &Pending) -> Work {
+        if self.commands.is_called_off {
+            Work::Notify
+        } else if unreported >= UNREPORTED_MAX {
+            Work::SetAside
+        } else if (self.is_inherited || config.at_most_once) && pending.has_results {
+            Work::AnnouncedAttempt
+        } else {
+            Work::Attempt
+        }
+    }
+}
+
+/// What operators and the actor have decided about an effect. Any change ends its backoff.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Commands {
+    retries: u32,
+    is_called_off: bool,
 }
 
 /// Returns whether an effect ends without another attempt.
@@ -159,29 +181,47 @@ fn is_called_off(effect: &PendingEffect, is_untried: bool) -> bool {
 pub(in crate::actors) struct Scheduler {
     /// Each kind has its own limits, so one that hangs holds up no other. `None` has the discarded effects.
     lanes: BTreeMap<Option<Kind>, Lane>,
-    known: HashMap<Position, Known>,
-    entries: u64,
+    tracked: HashMap<Position, Tracked>,
+    last_ticket: u64,
     /// `None` before the first plan of a term. A term lasts as long as the replica is the primary of one view.
     term: Option<Term>,
-    /// The last effect that was taken from the table, and whether more follow.
-    cursor: (Option<Position>, bool),
+    /// The last effect that was taken from the table.
+    cursor: Option<Position>,
+    /// Whether the table has effects behind the cursor.
+    has_unseen: bool,
     /// The effects whose jobs have ended since the last plan.
     ended: Vec<Position>,
-    /// The suspect that is running, and when the next one may start anyway, because it blocks past its timeout.
-    suspect: Option<(Position, Duration)>,
+    /// Suspects run one at a time, so that a crash counts against only one of them.
+    suspect: Option<RunningSuspect>,
     waiting_suspects: Vec<Position>,
     /// During a graceful stop, the types of workflows, which alone continue.
     pub(super) stopping: Option<Vec<&'static str>>,
 }
 
 #[derive(Clone, Copy)]
+struct RunningSuspect {
+    id: Position,
+    /// When the next suspect may start anyway, because this one blocks past its timeout.
+    deadline: Duration,
+}
+
+#[derive(Clone, Copy)]
 struct Term {
     /// Effects through this position are inherited.
     start: Position,
-    /// A replicated time, and the runner's time at that moment.
-    times: (u64, Duration),
+    /// The runner's time at the first plan.
+    started_at: Duration,
+    /// The replicated time at that moment.
+    replicated_time: u64,
     /// The revision of the last plan.
     revision: u64,
+}
+
+impl Term {
+    /// Converts a replicated time to the runner's time, no earlier than the start of the term.
+    fn local_time(&self, replicated: u64) -> Duration {
+        self.started_at + Duration::from_nanos(replicated.saturating_sub(self.replicated_time))
+    }
 }
 
 impl Scheduler {
@@ -195,46 +235,41 @@ impl Scheduler {
 
     /// Forgets all but the jobs in flight, because another runner may have taken over meanwhile.
     pub(in crate::actors) fn begin_term(&mut self) {
-        self.known.retain(|_, known| known.is_running);
-        (self.term, self.cursor) = (None, (None, false));
+        self.tracked.retain(|_, tracked| tracked.is_running);
+        self.term = None;
+        self.cursor = None;
+        self.has_unseen = false;
     }
 
     /// Takes a new reading, which must contain all that the ended jobs have committed.
     pub(in crate::actors) fn plan(&mut self, pending: &Pending, now: Duration) -> Plan {
-        let (table, mut plan) = (&pending.table, Plan::default());
-        let first =
-            Term { start: pending.head, times: (pending.time, now), revision: table.revision };
-        let term = self.term.unwrap_or(first);
+        let table = &pending.table;
+        let term = self.term.unwrap_or(Term {
+            start: pending.head,
+            started_at: now,
+            replicated_time: pending.time,
+            revision: table.revision,
+        });
         self.term = Some(Term { revision: table.revision, ..term });
-        let mut ids = mem::take(&mut self.ended);
-        if table.revision != term.revision && Bug::ForgetBackoff.is_planted() {
-            self.known.values_mut().for_each(|known| known.commands.0 = u32::MAX);
-            self.cursor.0 = None;
+
+        let mut plan = Plan::default();
+        for id in self.take_candidates(table, term.revision, now) {
+            let effect = table.pending.get(&id).filter(|effect| !effect.is_failed());
+            let is_running = self.tracked.get(&id).is_some_and(|tracked| tracked.is_running);
+            if is_running {
+                if effect.is_some_and(|effect| must_abort(effect)) {
+                    plan.aborts.push(id);
+                }
+            } else if let Some(effect) = effect {
+                self.enqueue(effect, term, now);
+            } else {
+                self.tracked.remove(&id);
+            }
         }
-        match table.changed_after(term.revision) {
-            Some(changed) => ids.extend(changed),
-            None => self.cursor.0 = None,
-        }
-        self.suspect.take_if(|(_, until)| *until <= now);
-        if self.suspect.is_none() {
-            ids.append(&mut self.waiting_suspects);
-        }
-        let mut new = table.pending.iter_after(self.cursor.0).map(|(id, _)| *id);
-        ids.extend(new.by_ref().take(NEW_MAX).inspect(|id| self.cursor.0 = Some(*id)));
-        self.cursor.1 = new.next().is_some();
-        for id in ids {
-            plan.aborts.extend(self.review(id, table, term, now));
-        }
+
         let mut lanes = mem::take(&mut self.lanes);
         for (kind, lane) in &mut lanes {
-            // A notice runs code of the application too, so an operator can hold it.
-            lane.is_held = kind.as_ref().map_or(table.holds.all, |(_, name)| table.is_held(name));
-            if let Some(((actor_type, _), workflows)) = kind.as_ref().zip(self.stopping.as_ref()) {
-                // The stop may cut a late attempt off, which matters if the attempts are limited.
-                lane.is_held |= lane.config.at_most_once
-                    || lane.config.attempts_max.is_some()
-                    || !workflows.contains(&actor_type.as_str());
-            }
+            lane.is_held = self.is_held(kind.as_ref(), &lane.config, table);
             while let Some(ticket) = lane.pop(now) {
                 plan.jobs.extend(self.start(ticket, lane, pending, now));
             }
@@ -243,116 +278,135 @@ impl Scheduler {
         plan
     }
 
-    /// Puts an effect into its lane, unless it is there or runs. Returns its id if its attempt must be aborted.
-    fn review(
+    /// Returns the effects that are new, or whose situation has changed since the last plan.
+    fn take_candidates(
         &mut self,
-        id: Position,
         table: &EffectTable,
-        term: Term,
+        last_revision: u64,
         now: Duration,
-    ) -> Option<Position> {
-        let effect = table.pending.get(&id).filter(|it| !it.is_failed());
-        let is_discarded = effect.is_some_and(|it| it.status == EffectStatus::Discarded);
-        if self.known.get(&id).is_some_and(|known| known.is_running) {
-            return effect.filter(|it| is_discarded && !it.progress.is_cancelled).map(|_| id);
-        }
-        let Some(effect) = effect else {
-            self.known.remove(&id);
-            return None;
-        };
-        let (progress, (time, then)) = (&effect.progress, term.times);
-        // An earlier primary may have begun an attempt without a word.
-        let is_untried = id > term.start
-            && progress.is_blank()
-            && self.known.get(&id).is_none_or(|known| known.is_untried);
-        let is_discarded = is_called_off(effect, is_untried);
-        let commands = (progress.retries, is_discarded);
-        let fresh = Known {
-            entry: None,
-            is_running: false,
-            is_inherited: id <= term.start || progress.retries > 0,
-            is_untried,
-            due: progress
-                .retry_at
-                .filter(|_| !is_discarded)
-                .map_or(now, |at| then + Duration::from_nanos(at.saturating_sub(time))),
-            attempts: progress.attempts,
-            setbacks: progress.attempts,
-            commands,
-        };
-        let known = self.known.remove(&id);
-        let mut known = match known {
-            Some(known) if known.commands == commands => Known { is_untried, ..known },
-            Some(_) => Known { due: now, ..fresh },
-            None => fresh,
-        };
-        if known.entry.is_none() {
-            self.entries += 1;
-            known.entry = Some(self.entries);
-            let lane = self.lanes.entry(Some(effect.kind()).filter(|_| !is_discarded)).or_default();
-            if id <= term.start {
-                lane.assume_start(then);
+    ) -> Vec<Position> {
+        if table.revision != last_revision && Bug::ForgetBackoff.is_planted() {
+            for tracked in self.tracked.values_mut() {
+                tracked.commands.retries = u32::MAX;
             }
-            lane.push((id, self.entries), &effect.actor, known.due, now);
+            self.cursor = None;
         }
-        self.known.insert(id, known);
-        None
+
+        let mut ids = mem::take(&mut self.ended);
+        match table.changed_after(last_revision) {
+            Some(changed) => ids.extend(changed),
+            // The table cannot list its changes, so all of it is read again.
+            None => self.cursor = None,
+        }
+
+        self.suspect.take_if(|suspect| suspect.deadline <= now);
+        if self.suspect.is_none() {
+            ids.append(&mut self.waiting_suspects);
+        }
+
+        let mut unseen = table.pending.iter_after(self.cursor);
+        for (id, _) in unseen.by_ref().take(NEW_MAX) {
+            ids.push(*id);
+            self.cursor = Some(*id);
+        }
+        self.has_unseen = unseen.next().is_some();
+        ids
+    }
+
+    /// Returns whether an operator or a graceful stop keeps a lane from starting jobs.
+    fn is_held(&self, kind: Option<&Kind>, config: &EffectConfig, table: &EffectTable) -> bool {
+        // A notice runs code of the application too, so an operator can hold it.
+        let Some((actor_type, name)) = kind else { return table.holds.all };
+        if table.is_held(name) {
+            return true;
+        }
+
+        let Some(workflows) = &self.stopping else { return false };
+        // The stop may cut a late attempt off, which matters if the attempts are limited.
+        let has_limited_attempts = config.at_most_once || config.attempts_max.is_some();
+        has_limited_attempts || !workflows.contains(&actor_type.as_str())
+    }
+
+    /// Puts an effect that is not running into its lane, unless it has a valid ticket.
+    fn enqueue(&mut self, effect: &PendingEffect, term: Term, now: Duration) {
+        let id = effect.id;
+        let mut tracked = reconcile(self.tracked.remove(&id), effect, term, now);
+
+        if tracked.ticket.is_none() {
+            self.last_ticket += 1;
+            let ticket = Ticket { effect: id, number: self.last_ticket };
+            tracked.ticket = Some(ticket.number);
+
+            let lane = self.lane_of(effect, tracked.commands.is_called_off);
+            if id <= term.start {
+                lane.assume_start(term.started_at);
+            }
+            lane.push(ticket, &effect.actor, tracked.due, now);
+        }
+        self.tracked.insert(id, tracked);
+    }
+
+    fn lane_of(&mut self, effect: &PendingEffect, is_notice: bool) -> &mut Lane {
+        let kind = if is_notice { None } else { Some(effect.kind()) };
+        self.lanes.entry(kind).or_default()
     }
 
     /// Returns the job for a ticket that `lane` has given out, unless that is outdated.
     fn start(
         &mut self,
-        (id, entry): Ticket,
+        ticket: Ticket,
         lane: &mut Lane,
         pending: &Pending,
         now: Duration,
     ) -> Option<Job> {
-        let known = self.known.get_mut(&id).filter(|known| known.entry == Some(entry))?;
-        let is_current = |it: &&Arc<PendingEffect>| {
-            !it.is_failed() && is_called_off(it, known.is_untried) == known.commands.1
-        };
-        let Some(effect) = pending.table.pending.get(&id).filter(is_current) else {
+        let id = ticket.effect;
+        let tracked = self.tracked.get_mut(&id)?;
+        if tracked.ticket != Some(ticket.number) {
+            return None;
+        }
+
+        let unchanged = pending.table.pending.get(&id).filter(|effect| {
+            !effect.is_failed()
+                && is_called_off(effect, tracked.is_untried) == tracked.commands.is_called_off
+        });
+        let Some(effect) = unchanged else {
             // If it still exists, the cursor is about to reach it.
-            self.known.remove(&id);
+            self.tracked.remove(&id);
             return None;
         };
-        known.entry = None;
+        tracked.ticket = None;
+
+        let config = lane.config;
         let unreported = effect.progress.unreported;
-        let work = match () {
-            () if known.commands.1 => Work::Notify,
-            () if unreported >= UNREPORTED_MAX => Work::SetAside,
-            () if (known.is_inherited || lane.config.at_most_once) && pending.has_results => {
-                Work::AnnouncedAttempt
-            }
-            () => Work::Attempt,
-        };
+        let work = tracked.next_work(unreported, &config, pending);
         if work == Work::AnnouncedAttempt && unreported >= UNREPORTED_SUSPECT {
             if self.suspect.is_some() {
                 self.waiting_suspects.push(id);
                 return None;
             }
-            self.suspect = Some((id, now.saturating_add(lane.config.timeout.saturating_mul(2))));
+            let deadline = now.saturating_add(config.timeout.saturating_mul(2));
+            self.suspect = Some(RunningSuspect { id, deadline });
         }
-        (known.is_running, known.is_inherited) = (true, false);
+
+        tracked.is_running = true;
+        tracked.is_inherited = false;
+        let is_untried = mem::take(&mut tracked.is_untried);
         lane.start(&effect.actor, now);
-        let (attempt, config) = (known.attempts.saturating_add(1), lane.config);
+
         Some(Job {
             effect: effect.clone(),
             work,
-            attempt,
+            attempt: tracked.attempts.saturating_add(1),
             config,
-            backoff: backoff(id, known.setbacks, &config),
-            is_untried: mem::take(&mut known.is_untried),
+            backoff: backoff(id, tracked.setbacks, &config),
+            is_untried,
             step_result: OnceLock::new(),
         })
     }
 
     /// Lets the next attempt of a job's kind begin.
     pub(in crate::actors) fn free_place(&mut self, job: &Job, has_failed: bool, now: Duration) {
-        let lane = self
-            .lanes
-            .entry(Some(job.effect.kind()).filter(|_| job.work != Work::Notify))
-            .or_default();
+        let lane = self.lane_of(&job.effect, job.work == Work::Notify);
         lane.end(&job.effect.actor, has_failed, now);
     }
 
@@ -364,12 +418,18 @@ impl Scheduler {
         now: Duration,
     ) {
         let id = job.effect.id;
-        self.suspect.take_if(|(suspect, _)| *suspect == id);
+        self.suspect.take_if(|suspect| suspect.id == id);
         self.ended.push(id);
-        if let (Some(known), Some(Setback { attempts, delay })) = (self.known.remove(&id), setback)
-        {
-            let (due, setbacks) = (now.saturating_add(delay), known.setbacks.saturating_add(1));
-            self.known.insert(id, Known { is_running: false, due, attempts, setbacks, ..known });
+
+        let Some(setback) = setback else {
+            self.tracked.remove(&id);
+            return;
+        };
+        if let Some(tracked) = self.tracked.get_mut(&id) {
+            tracked.is_running = false;
+            tracked.due = now.saturating_add(setback.delay);
+            tracked.attempts = setback.attempts;
+            tracked.setbacks = tracked.setbacks.saturating_add(1);
         }
     }
 
@@ -380,10 +440,55 @@ impl Scheduler {
 
     /// Returns when the next plan is due, unless a job ends or the table changes earlier.
     pub(in crate::actors) fn next_due(&self) -> Option<Duration> {
-        let backlog = self.cursor.1.then_some(Duration::ZERO);
-        let suspects =
-            self.suspect.filter(|_| !self.waiting_suspects.is_empty()).map(|(_, until)| until);
-        self.lanes.values().filter_map(Lane::next_due).chain(backlog).chain(suspects).min()
+        if self.has_unseen {
+            return Some(Duration::ZERO);
+        }
+
+        let blocking_suspect = self.suspect.filter(|_| !self.waiting_suspects.is_empty());
+        let next_suspect = blocking_suspect.map(|suspect| suspect.deadline);
+        self.lanes.values().filter_map(Lane::next_due).chain(next_suspect).min()
+    }
+}
+
+/// An operator's discard aborts the attempt in flight. An actor's cancellation lets it finish.
+fn must_abort(effect: &PendingEffect) -> bool {
+    effect.status == EffectStatus::Discarded && !effect.progress.is_cancelled
+}
+
+/// Combines what the runner knows about an effect that is not running with its replicated progress.
+fn reconcile(
+    earlier: Option<Tracked>,
+    effect: &PendingEffect,
+    term: Term,
+    now: Duration,
+) -> Tracked {
+    let progress = &effect.progress;
+    // An earlier primary may have begun an attempt without announcing it.
+    let is_untried = effect.id > term.start
+        && progress.is_blank()
+        && earlier.as_ref().is_none_or(|tracked| tracked.is_untried);
+    let commands =
+        Commands { retries: progress.retries, is_called_off: is_called_off(effect, is_untried) };
+
+    let due = match earlier {
+        // The runner's own counts are the better ones, because a report may be lost.
+        Some(tracked) if tracked.commands == commands => {
+            return Tracked { is_untried, ..tracked };
+        }
+        Some(_) => now,
+        None if commands.is_called_off => now,
+        None => progress.retry_at.map_or(now, |time| term.local_time(time)),
+    };
+
+    Tracked {
+        ticket: None,
+        is_running: false,
+        is_inherited: effect.id <= term.start || progress.retries > 0,
+        is_untried,
+        due,
+        attempts: progress.attempts,
+        setbacks: progress.attempts,
+        commands,
     }
 }
 

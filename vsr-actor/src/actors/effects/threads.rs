@@ -19,23 +19,23 @@ pub(super) fn runtime_for(kind: Kind) -> io::Result<Handle> {
     if is_paused() {
         return Ok(Handle::current());
     }
+
     let mut runtimes = RUNTIMES.lock().unwrap_or_else(PoisonError::into_inner);
     let runtime = match runtimes.entry(kind) {
         Entry::Occupied(entry) => entry.into_mut(),
-        Entry::Vacant(entry) => {
-            let mut builder = Builder::new_multi_thread();
-            builder
-                .worker_threads(available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8)));
-            // The guard of each replica bounds the threads that it takes.
-            builder.max_blocking_threads(1 << 14);
-            entry.insert(
-                builder
-                    .thread_name("vsr-effects")
-                    .thread_stack_size(STACK_BYTES)
-                    .enable_all()
-                    .build()?,
-            )
-        }
+        Entry::Vacant(entry) => entry.insert(build_runtime()?),
     };
     Ok(runtime.handle().clone())
+}
+
+fn build_runtime() -> io::Result<Runtime> {
+    let workers = available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8));
+    Builder::new_multi_thread()
+        .worker_threads(workers)
+        // The guard of each replica bounds the threads that it takes.
+        .max_blocking_threads(1 << 14)
+        .thread_name("vsr-effects")
+        .thread_stack_size(STACK_BYTES)
+        .enable_all()
+        .build()
 }
