@@ -64,12 +64,14 @@ async fn run_guarded(
         Ok(answer) => return answer,
         Err(stopped) => stopped,
     };
+
     // A listing names its actor when it is repeated.
-    let actor = key.map_or_else(
-        || type_name.to_string(),
-        |key| ActorId { key, type_name: type_name.clone() }.to_string(),
-    );
+    let actor = match key {
+        Some(key) => ActorId { key, type_name }.to_string(),
+        None => type_name.to_string(),
+    };
     tracing::error!(target: "vsr::actors", %actor, %query, reason = %stopped, "a read has failed");
+
     Ok(ReadResult(Err(match stopped {
         Stopped::At(_, fault) => Failed::from(fault).failure,
         Stopped::NoThread(_) => Failure::overloaded("the limit of threads that hang in this read"),

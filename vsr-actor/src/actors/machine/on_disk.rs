@@ -20,20 +20,34 @@ pub(in crate::actors) struct Disk {
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     pub(in crate::actors) fn replace_state(&mut self, from: &mut dyn Read) -> Result<(), Failed> {
         // The replica never returns to the old state, so that need not stay in memory meanwhile.
-        self.records().inspect(|records| records.close());
+        if let Some(records) = self.records() {
+            records.close();
+        }
         let is_on_disk = self.state.is_on_disk;
         self.state = State { is_on_disk, ..State::default() };
         self.listed.take();
+
+        let mut state = self.read_state(from)?;
+        if state.below.is_none() {
+            state.finish_restore()?;
+        }
+        self.state = State { is_on_disk, ..state };
+        self.check_restored()
+    }
+
+    /// Reads a checkpoint, a stream of records or a plain snapshot, as its first bytes indicate.
+    fn read_state(&mut self, from: &mut dyn Read) -> Result<State, Failed> {
         let mut start = Vec::new();
         from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
         let from = &mut start.chain(from);
-        let mut state = match &mut self.disk {
+
+        let state = match &mut self.disk {
             Some(disk) if start == Checkpoint::MAGIC => {
-                let opened = disk.opened.take().map(Ok);
-                State::of_checkpoint(
-                    &*opened
-                        .unwrap_or_else(|| Checkpoint::open(&disk.records_config, from, false))?,
-                )?
+                let checkpoint = match disk.opened.take() {
+                    Some(opened) => opened,
+                    None => Checkpoint::open(&disk.records_config, from, false)?,
+                };
+                State::of_checkpoint(&checkpoint)?
             }
             None if start == Checkpoint::MAGIC => return Err(NO_RECORDS.into()),
             Some(disk) if start == Stream::MAGIC => {
@@ -42,11 +56,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             None if start == Stream::MAGIC => State::read_stream(Stream::read(from)?)?,
             _ => State::read(from)?,
         };
-        if state.below.is_none() {
-            state.finish_restore()?;
-        }
-        self.state = State { is_on_disk, ..state };
-        self.check_restored()
+        Ok(state)
     }
 }
 

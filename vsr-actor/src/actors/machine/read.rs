@@ -11,10 +11,12 @@ use crate::{
             types::{ActorType, Binary},
         },
         model::{
-            ActorId, Encoded, Failure,
+            ActorId, Encoded, Failure, Position,
             limits::{PAGE_BYTES, PAGE_MAX},
         },
-        state::{State, events::Filter, record::ActorRecord, versions::Versions},
+        state::{
+            State, effects::PendingEffect, events::Filter, record::ActorRecord, versions::Versions,
+        },
         wire::{
             overview::{ActorOverview, StoredActor, StoredTimer},
             read::{Read, ReadAnswer},
@@ -52,6 +54,7 @@ impl Read {
         }
     }
 
+    /// Starts the read. Any part that needs the disk or the application's code is left for later.
     pub(in crate::actors) fn start(
         self,
         state: &State,
@@ -59,83 +62,93 @@ impl Read {
         binary: Binary,
         stats: &dyn Fn() -> Stats,
     ) -> Reading<Result<ReadAnswer, Failure>> {
-        let find = binary.find;
-        let type_name = match &self {
-            Self::Actor(actor)
-            | Self::Overview(actor)
-            | Self::Workflow(actor)
-            | Self::Events { filter: Filter::Actor(actor), .. } => Some(&actor.type_name),
-            Self::Keys { type_name, .. }
-            | Self::Workflows { type_name, .. }
-            | Self::Events { filter: Filter::Type(type_name), .. } => Some(type_name),
-            _ => None,
-        };
-        match type_name.map(|name| find(name)) {
-            Some(Err(unknown)) => return Reading::Now(Err(unknown)),
-            Some(Ok(found))
-                if !found.is_workflow
-                    && matches!(self, Self::Workflow(_) | Self::Workflows { .. }) =>
-            {
-                return Reading::Now(Err(Failure::UnknownType {
-                    name: format!("Run<{}>", found.name),
-                }));
-            }
-            _ => {}
+        if let Err(failure) = self.check_type(binary) {
+            return Reading::Now(Err(failure));
         }
+
         let head = state.head.history.head();
-        Reading::Now(Ok(match self {
-            Self::Nothing => ReadAnswer::Nothing,
+        let ready = |answer| Reading::Now(Ok(answer));
+        match self {
+            Self::Nothing => ready(ReadAnswer::Nothing),
             Self::Actor(actor) => {
-                return stored(state, binary, &actor)
-                    .map(move |it| Ok(ReadAnswer::Actor(it?, head)));
+                stored(state, binary, &actor).map(move |actor| Ok(ReadAnswer::Actor(actor?, head)))
             }
-            Self::Overview(actor) => {
-                let overview = ActorOverview::of(state, &actor).zip(stored(state, binary, &actor));
-                return overview.map(|(it, actor)| {
-                    Ok(ReadAnswer::Overview(Box::new(ActorOverview { actor: actor?, ..it })))
-                });
-            }
-            Self::Workflow(actor) => {
-                return read_status(state, actor)
-                    .map(move |it| Ok(ReadAnswer::Workflow(it?.map(Box::new), head)));
-            }
+            Self::Overview(actor) => overview(state, binary, &actor),
+            Self::Workflow(actor) => read_status(state, actor)
+                .map(move |status| Ok(ReadAnswer::Workflow(status?.map(Box::new), head))),
             Self::Workflows { type_name, after } => {
-                return read_page(state, type_name, after)
-                    .map(|page| page.map(ReadAnswer::Workflows));
+                read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows))
             }
             Self::Search(search) => {
-                let started = find(&search.type_name)
-                    .and_then(|it| search.start(state, catalog, it, binary.version));
-                return started
-                    .unwrap_or_else(|it| Reading::Now(Err(it)))
-                    .map(|rows| rows.map(ReadAnswer::Rows));
+                let started = (binary.find)(&search.type_name).and_then(|actor_type| {
+                    search.start(state, catalog, actor_type, binary.version)
+                });
+                match started {
+                    Ok(reading) => reading.map(|rows| rows.map(ReadAnswer::Rows)),
+                    Err(failure) => Reading::Now(Err(failure)),
+                }
             }
             Self::Keys { type_name, after } => {
                 let keys = state.actor_keys(type_name, after, PAGE_MAX);
-                return keys.map(|keys| {
-                    Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect()))
-                });
+                keys.map(|keys| Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect())))
             }
             Self::Events { after, filter } => {
-                return state
-                    .read_events(after.unwrap_or(head), filter)
-                    .map(|batch| Ok(ReadAnswer::Events(batch)));
+                let batch = state.read_events(after.unwrap_or(head), filter);
+                batch.map(|batch| Ok(ReadAnswer::Events(batch)))
             }
-            Self::Stats => ReadAnswer::Stats(Box::new(stats())),
+            Self::Stats => ready(ReadAnswer::Stats(Box::new(stats()))),
             Self::DeadLetters { after } => {
                 let letters = state.head.dead_letters.iter_after(after).map(|(_, letter)| letter);
-                ReadAnswer::DeadLetters(page(letters, |it| it.message.len()))
+                ready(ReadAnswer::DeadLetters(page(letters, |letter| letter.message.len())))
             }
-            Self::Effects { after } | Self::FailingEffects { after } => {
-                let takes_all = matches!(self, Self::Effects { .. });
-                let effects =
-                    state.head.effects.pending.iter_after(after).map(|(_, effect)| &**effect);
-                let effects = effects
-                    .filter(|it| takes_all || it.is_failed() || it.progress.last_error.is_some());
-                ReadAnswer::Effects(page(effects, |it| it.effect.len()))
-            }
-        }))
+            Self::Effects { after } => ready(effects(state, after, |_| true)),
+            Self::FailingEffects { after } => ready(effects(state, after, is_failing)),
+        }
     }
+
+    /// Refuses an unknown type, which would otherwise look like one without actors.
+    fn check_type(&self, binary: Binary) -> Result<(), Failure> {
+        let type_name = match self {
+            Self::Actor(actor)
+            | Self::Overview(actor)
+            | Self::Workflow(actor)
+            | Self::Events { filter: Filter::Actor(actor), .. } => &actor.type_name,
+            Self::Keys { type_name, .. }
+            | Self::Workflows { type_name, .. }
+            | Self::Events { filter: Filter::Type(type_name), .. } => type_name,
+            _ => return Ok(()),
+        };
+
+        let actor_type = (binary.find)(type_name)?;
+        let needs_workflow = matches!(self, Self::Workflow(_) | Self::Workflows { .. });
+        if needs_workflow && !actor_type.is_workflow {
+            return Err(Failure::UnknownType { name: format!("Run<{}>", actor_type.name) });
+        }
+        Ok(())
+    }
+}
+
+fn overview(state: &State, binary: Binary, id: &ActorId) -> Reading<Result<ReadAnswer, Failure>> {
+    let pending_work = ActorOverview::of(state, id);
+    let actor = stored(state, binary, id);
+    pending_work.zip(actor).map(|(pending_work, actor)| {
+        let overview = ActorOverview { actor: actor?, ..pending_work };
+        Ok(ReadAnswer::Overview(Box::new(overview)))
+    })
+}
+
+fn effects(
+    state: &State,
+    after: Option<Position>,
+    is_wanted: fn(&PendingEffect) -> bool,
+) -> ReadAnswer {
+    let effects = state.head.effects.pending.iter_after(after).map(|(_, effect)| &**effect);
+    let wanted = effects.filter(|effect| is_wanted(effect));
+    ReadAnswer::Effects(page(wanted, |pending| pending.effect.len()))
+}
+
+fn is_failing(effect: &PendingEffect) -> bool {
+    effect.is_failed() || effect.progress.last_error.is_some()
 }
 
 fn stored(
@@ -157,9 +170,8 @@ fn stored(
 
     let actor = actor.clone();
     reading.map(move |record| {
-        record
-            .map(|record| decoded(actor_type?, &actor, &ActorRecord::of(&record), versions))
-            .transpose()
+        let Some(record) = record else { return Ok(None) };
+        decoded(actor_type?, &actor, &ActorRecord::of(&record), versions).map(Some)
     })
 }
 
@@ -180,6 +192,7 @@ fn decoded(
     Ok(StoredActor { state, timers: timers.collect() })
 }
 
+/// Copies one page. Its last entry may exceed the size limit, so that a listing always advances.
 fn page<'a, V: Clone + 'a>(entries: impl Iterator<Item = &'a V>, size: fn(&V) -> usize) -> Vec<V> {
     let mut bytes = 0;
     let fits = |value: &&V| {

@@ -107,7 +107,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         }
 
         let findings = self.survey_from(Findings::default()).advance(usize::MAX)?;
-        self.judge(findings)
+        self.check_findings(findings)
     }
 
     /// Like [`check_restored`](Self::check_restored), for a state that has only its head, and these actors.
@@ -124,10 +124,11 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         }
 
         survey.check_messages();
-        self.judge(survey.findings)
+        self.check_findings(survey.findings)
     }
 
-    fn judge(&self, findings: Findings) -> Result<(), on_disk::Failed> {
+    /// Decides whether unreadable values fail a restore, or are only logged.
+    fn check_findings(&self, findings: Findings) -> Result<(), on_disk::Failed> {
         let Some(reason) = findings.reasons.into_iter().next() else { return Ok(()) };
         // A backup must stay usable for the binary that has written it. One that reads nothing is another program.
         let reads_some = findings.unreadable < self.state.store.totals.actors.values().sum();
@@ -171,8 +172,8 @@ impl Survey {
     fn advance(mut self, mut count: usize) -> Result<Findings, ReadError> {
         let (first, after) = self.findings.place.take().unwrap_or_default();
         for name in self.type_names().into_iter().filter(|name| *name >= first) {
-            let last =
-                self.check_actors(&name, after.clone().filter(|_| name == first), &mut count)?;
+            let after = if name == first { after.clone() } else { None };
+            let last = self.check_actors(&name, after, &mut count)?;
             if count == 0 {
                 return Ok(Findings { place: Some((name, last)), ..self.findings });
             }
@@ -191,6 +192,7 @@ impl Survey {
         if after.is_none() {
             self.findings.culprits = 0;
         }
+
         while *left > 0 && !self.is_retired_workflow(type_name) {
             let from = (type_name, after.as_deref());
             let page =
@@ -228,6 +230,7 @@ impl Survey {
             self.findings.has_stale_keys =
                 self.findings.has_stale_keys || self.has_stale_keys(actor, record);
         }
+
         for timer in &record.timers {
             let checked = self.check_message(actor, &timer.message, record.writer_of(timer));
             self.note(format_args!("timer {:?} of {actor}", timer.name), checked);
@@ -248,8 +251,8 @@ impl Survey {
         }
 
         let differs = guarded(sites::of_load(actor, record), || {
-            let state =
-                ((self.find)(&actor.type_name)?.load)(record, self.versions, self.versions.binary)?;
+            let actor_type = (self.find)(&actor.type_name)?;
+            let state = (actor_type.load)(record, self.versions, self.versions.binary)?;
             let mut entries = Vec::new();
             let listed = indexes
                 .iter()
@@ -293,14 +296,14 @@ impl Survey {
         message: &[u8],
         writer: u32,
     ) -> Result<(), Failed> {
-        let (extra, value) = AskHeader::split(message);
-        self.check_message(to, value, AskHeader::writer_behind(extra.as_ref(), writer))?;
+        let (header, value) = AskHeader::split(message);
+        self.check_message(to, value, AskHeader::writer_behind(header.as_ref(), writer))?;
 
-        let Some((extra, from)) = extra.zip(from) else { return Ok(()) };
-        if let Some(then) = extra.then(true) {
+        let Some((header, from)) = header.zip(from) else { return Ok(()) };
+        if let Some(then) = header.then(true) {
             return self.check_message(from, then, writer);
         }
-        match (extra.outcome(), (self.find)(&from.type_name)) {
+        match (header.outcome(), (self.find)(&from.type_name)) {
             (Some(Ok(reply)), Ok(asked)) if writer <= self.versions.binary => {
                 let check = || (asked.check_reply)(reply).map_err(Failure::undecodable);
                 guarded(sites::of_message(Code::Message, to, reply), check)
