@@ -24,10 +24,14 @@ impl ActorGauges {
                 meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
             }
         }
+
         let unvisited = stats
             .migrations
             .iter()
             .map(|migration| migration.total.saturating_sub(migration.visited));
+        let filling_indexes = stats.indexes.iter().filter(|index| !index.is_ready).count();
+        let failed_indexes = stats.indexes.iter().filter(|index| index.failed_actors > 0).count();
+
         for (gauge, value) in [
             (&meters.actor_migration_remaining, unvisited.sum()),
             (&meters.actor_unreadable_values, stats.unreadable_values),
@@ -37,21 +41,12 @@ impl ActorGauges {
             (&meters.actor_volume_bytes, stats.disk.volume_bytes),
             (&meters.actor_volume_free_bytes, stats.disk.free_bytes),
             (&meters.actor_volume_reserve_bytes, stats.disk.reserve_bytes),
-            (
-                &meters.actor_erasure_pending,
-                (stats.is_on_disk && stats.disk.erased_through < stats.last_erasure).into(),
-            ),
+            (&meters.actor_erasure_pending, stats.is_erasing().into()),
             (&meters.actor_queued_messages, stats.queued_messages),
             (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),
-            (
-                &meters.actor_indexes_filling,
-                stats.indexes.iter().filter(|it| !it.is_ready).count() as u64,
-            ),
-            (
-                &meters.actor_indexes_failed,
-                stats.indexes.iter().filter(|it| it.failed_actors > 0).count() as u64,
-            ),
+            (&meters.actor_indexes_filling, filling_indexes as u64),
+            (&meters.actor_indexes_failed, failed_indexes as u64),
             (&meters.actor_dead_letters, stats.dead_letters),
             (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
             (&meters.actor_pending_effects, stats.pending_effects),
@@ -78,20 +73,25 @@ impl ActorGauges {
     }
 
     pub(super) fn set_usage(&mut self, usages: [(&'static str, f64); 4]) {
-        usages.into_iter().for_each(|(limit, usage)| self.0.actor_limit_usage.take(limit, usage));
-    }
-
-    /// Takes the number of effects of each name, and the age of the oldest.
-    pub(super) fn set_effects(
-        &mut self,
-        figures: BTreeMap<&'static str, (u64, Duration)>,
-        stats: &Stats,
-    ) {
-        for (name, (count, age)) in figures {
-            let is_held = stats.held_effect_types.iter().any(|held| held == name);
-            self.0.actor_effect_type_held.take(name, f64::from(u8::from(is_held)));
-            self.0.actor_effects.take(name, count as f64);
-            self.0.actor_oldest_effect_age.take(name, age.as_secs_f64());
+        for (limit, usage) in usages {
+            self.0.actor_limit_usage.take(limit, usage);
         }
     }
+
+    pub(super) fn set_effects(&mut self, backlogs: BTreeMap<&'static str, Backlog>, stats: &Stats) {
+        for (name, backlog) in backlogs {
+            let is_held = stats.held_effect_types.iter().any(|held| held == name);
+            self.0.actor_effect_type_held.take(name, f64::from(u8::from(is_held)));
+            self.0.actor_effects.take(name, backlog.count as f64);
+            self.0.actor_oldest_effect_age.take(name, backlog.oldest_age.as_secs_f64());
+        }
+    }
+}
+
+/// The pending effects with one label.
+#[derive(Default)]
+pub(super) struct Backlog {
+    pub(super) count: u64,
+    /// The age of the oldest that is not failed.
+    pub(super) oldest_age: Duration,
 }

@@ -4,16 +4,22 @@ mod gauges;
 
 use super::{
     client::ActorSystem,
-    handler::type_list::{ActorTypes, for_each},
+    handler::{
+        catalog::Catalog,
+        type_list::{ActorTypes, for_each},
+    },
     machine::Actors,
     model::{Position, command::Command, limits::usage},
     state::effects::{EffectTable, Kind},
     wire::stats::Stats,
 };
 use crate::Handle;
-use gauges::ActorGauges;
+use gauges::{ActorGauges, Backlog};
 use std::{
-    collections::BTreeMap, convert::Infallible, sync::atomic::Ordering::Relaxed, time::Duration,
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
 };
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,6 +30,31 @@ const UNREGISTERED: &str = "(no function)";
 /// The label of the steps of workflows that have no settings of their own.
 const STEP: &str = "(step)";
 
+/// What one read copies from the replica, so that the gauges are computed off its task.
+struct Sample {
+    stats: Stats,
+    table: EffectTable,
+    queue_bytes: u64,
+    is_damaged: bool,
+    dead_letters: u64,
+    catalog: Arc<Catalog>,
+}
+
+impl Sample {
+    fn of<T: ActorTypes, const VERSION: u32>(actors: &Actors<T, VERSION>) -> Self {
+        let state = &actors.state;
+        let is_damaged = state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
+        Self {
+            stats: actors.stats(),
+            table: state.head.effects.clone(),
+            queue_bytes: state.head.queue_bytes + state.head.waiting.bytes,
+            is_damaged,
+            dead_letters: state.limited_dead_letters(),
+            catalog: actors.catalog.clone(),
+        }
+    }
+}
+
 /// Updates the gauges until the future is dropped. `names` are those of the effects that have a function.
 pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     replica: &Handle<Actors<T, VERSION>>,
@@ -31,39 +62,29 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
 ) -> Infallible {
     let mut types = Vec::new();
     for_each::<T>(|actor_type| types.push(actor_type.name));
-    let (mut gauges, client) = (ActorGauges::new(replica.group(), replica.id()), replica.client());
-    let read = |actors: &Actors<T, VERSION>| {
-        let head = &actors.state.head;
-        let is_damaged =
-            actors.state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
-        (
-            actors.stats(),
-            head.effects.clone(),
-            head.queue_bytes + head.waiting.bytes,
-            is_damaged,
-            actors.state.limited_dead_letters(),
-            actors.catalog.clone(),
-        )
-    };
+
+    let mut gauges = ActorGauges::new(replica.group(), replica.id());
+    let client = replica.client();
     let system = ActorSystem::new(client.clone()).with_deadline(SAMPLE_INTERVAL);
     let mut position = Position::default();
     let mut stalls = Stalls::default();
+
     loop {
-        if let Ok(sample) = client.read_stale(read).await {
-            let (mut stats, table, queue_bytes, is_damaged, dead_letters, catalog) = sample.value;
+        if let Ok(sample) = client.read_stale(Sample::of).await {
+            let Sample { mut stats, table, queue_bytes, is_damaged, dead_letters, catalog } =
+                sample.value;
             for (type_name, declared) in &catalog.types {
                 gauges.add_handler_time(type_name, declared.handler_time.swap(0, Relaxed));
             }
 
             stats.deliveries_paused |= replica.holds_deliveries();
             gauges.set(&types, &stats);
-            let event_bytes = if stats.is_on_disk { stats.event_bytes } else { 0 };
-            gauges.set_disk(
-                event_bytes as f64 / stats.disk_limits.event_disk_bytes_max.max(1) as f64,
-                is_damaged,
-            );
+            gauges.set_disk(event_disk_usage(&stats), is_damaged);
             gauges.set_usage(usages(&stats, &table, queue_bytes, dead_letters));
-            nudge_erasure(&system, &stats, std::mem::replace(&mut position, stats.position)).await;
+
+            nudge_erasure(&system, &stats, position).await;
+            position = stats.position;
+
             gauges.set_stalled(stalls.sample(&table, stats.limits.effects_max));
             gauges.set_effects(by_name(&table, &names, &stats, replica.replicated_time()), &stats);
         }
@@ -74,8 +95,7 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
 /// Each checkpoint of an erasure needs another operation. A quiet group ticks rarely once the erasure is old, as for a
 /// replica that was away, and not at all while deliveries are held.
 async fn nudge_erasure(system: &ActorSystem, stats: &Stats, earlier: Position) {
-    let is_erasing = stats.is_on_disk && stats.disk.erased_through < stats.last_erasure;
-    if is_erasing && stats.position == earlier {
+    if stats.is_erasing() && stats.position == earlier {
         // The next sample tries again.
         _ = system.execute(Command::Claim).await;
     }
@@ -110,10 +130,17 @@ impl Stalls {
                 );
             }
         }
+
         self.0.values().filter(|(_, samples)| *samples >= STALLED_SAMPLES).count()
     }
 }
 
+fn event_disk_usage(stats: &Stats) -> f64 {
+    let event_bytes = if stats.is_on_disk { stats.event_bytes } else { 0 };
+    event_bytes as f64 / stats.disk_limits.event_disk_bytes_max.max(1) as f64
+}
+
+/// Returns the used share of each limit, with the limit's name.
 fn usages(
     stats: &Stats,
     table: &EffectTable,
@@ -141,32 +168,41 @@ fn by_name(
     names: &[&'static str],
     stats: &Stats,
     now: u64,
-) -> BTreeMap<&'static str, (u64, Duration)> {
+) -> BTreeMap<&'static str, Backlog> {
     let label = |actor_type: &str, name: &str| {
         let other = if stats.workflows.contains_key(actor_type) { STEP } else { UNREGISTERED };
-        names.iter().copied().find(|it| *it == name).unwrap_or(other)
+        names.iter().copied().find(|registered| *registered == name).unwrap_or(other)
     };
-    let others = [UNREGISTERED].iter().chain(stats.workflows.first_key_value().map(|_| &STEP));
-    let mut figures: BTreeMap<_, (u64, Duration)> =
-        names.iter().chain(others).map(|name| (*name, Default::default())).collect();
-    let mut unseen: Vec<_> = table.loads.keys().collect();
-    for ((actor_type, name), load) in &table.loads {
-        figures.entry(label(actor_type, name)).or_default().0 += load.count;
+
+    // A label without effects needs an entry too, or its gauges would keep their last values.
+    let mut backlogs: BTreeMap<_, _> =
+        names.iter().map(|name| (*name, Backlog::default())).collect();
+    backlogs.insert(UNREGISTERED, Backlog::default());
+    if !stats.workflows.is_empty() {
+        backlogs.insert(STEP, Backlog::default());
     }
-    for effect in table.iter().filter(|it| !it.is_failed()) {
-        let is_its_kind =
-            |kind: &&(_, _)| (&kind.0, &kind.1) == (&effect.actor.type_name, &effect.name);
-        if let (Some(index), Some(at)) =
-            (unseen.iter().position(is_its_kind), effect.progress.requested_at)
+
+    for ((actor_type, name), load) in &table.loads {
+        backlogs.entry(label(actor_type, name)).or_default().count += load.count;
+    }
+
+    // The table has the oldest effects first, so only the first of each kind matters.
+    let mut unseen: Vec<_> = table.loads.keys().collect();
+    for effect in table.iter().filter(|effect| !effect.is_failed()) {
+        let index = unseen.iter().position(|(actor_type, name)| {
+            *actor_type == effect.actor.type_name && *name == effect.name
+        });
+        if let Some(index) = index
+            && let Some(requested_at) = effect.progress.requested_at
         {
-            let age =
-                &mut figures.entry(label(&effect.actor.type_name, &effect.name)).or_default().1;
-            *age = Duration::from_nanos(now.saturating_sub(at)).max(*age);
+            let age = Duration::from_nanos(now.saturating_sub(requested_at));
+            let backlog = backlogs.entry(label(&effect.actor.type_name, &effect.name)).or_default();
+            backlog.oldest_age = backlog.oldest_age.max(age);
             unseen.swap_remove(index);
         }
         if unseen.is_empty() {
             break;
         }
     }
-    figures
+    backlogs
 }

@@ -3,9 +3,7 @@
 use crate::{
     actors::{
         model::{ActorId, Encoded, Position},
-        state::{
-            DeadLetter, Envelope, State, effects::PendingEffect, events::Event, waiting::Cause,
-        },
+        state::{DeadLetter, State, effects::PendingEffect, events::Event, waiting::Cause},
     },
     encoding::on_disk::Reading,
 };
@@ -95,42 +93,58 @@ impl ActorOverview {
     /// Leaves out the actor itself.
     pub(in crate::actors) fn of(state: &State, id: &ActorId) -> Reading<Self> {
         let head = &state.head;
-        let parked = head.waiting.messages_of(id).map(|(_, it)| &it.envelope);
-        let messages = parked.chain(head.queue.iter().map(|(_, it)| it).filter(|it| it.to == *id));
-        let queued = |it: &Envelope| {
-            (it.message.len(), QueuedMessage { from: it.from.clone(), message: it.message.clone() })
-        };
-        let letters = head.dead_letters.iter().map(|(_, it)| it).filter(|it| it.to == *id);
-        let event = |(position, event): (Position, Event)| {
-            (event.bytes.len(), RecentEvent { position, event: event.bytes })
-        };
+        let all_letters = head.dead_letters.iter().map(|(_, letter)| letter);
+        let letters = all_letters.filter(|letter| letter.to == *id);
+        let effects = head.effects.iter().filter(|effect| effect.actor == *id);
         let overview = Self {
             actor: None,
-            waits_for: head.waiting.get(id).map(|waiter| match &waiter.cause {
-                Cause::Turn => "its turn".into(),
-                Cause::Effects((_, name)) => {
-                    format!("room for the effect {name:?}, of which effects_max are pending")
-                }
-                Cause::DeadLetters => "an operator, because it has too many dead letters".into(),
-            }),
-            messages: excerpt(messages, queued),
-            dead_letters: excerpt(letters, |it| (it.message.len(), it.clone())),
-            effects: excerpt(head.effects.iter().filter(|it| it.actor == *id), |it| {
-                (it.effect.len(), it.clone())
-            }),
+            waits_for: head.waiting.get(id).map(|waiter| describe(&waiter.cause)),
+            messages: messages_for(state, id),
+            dead_letters: excerpt(letters, |letter| (letter.message.len(), letter.clone())),
+            effects: excerpt(effects, |pending| (pending.effect.len(), pending.clone())),
             events: Vec::new(),
         };
-        state.latest_events(id, ENTRIES_MAX).map(move |events| Self {
-            events: excerpt(events.into_iter().filter(|(_, event)| !event.is_deletion()), event)
-                .first,
-            ..overview
-        })
+
+        let events = state.latest_events(id, ENTRIES_MAX);
+        events.map(move |events| Self { events: published(events), ..overview })
     }
+}
+
+fn describe(cause: &Cause) -> String {
+    match cause {
+        Cause::Turn => "its turn".into(),
+        Cause::Effects((_, name)) => {
+            format!("room for the effect {name:?}, of which effects_max are pending")
+        }
+        Cause::DeadLetters => "an operator, because it has too many dead letters".into(),
+    }
+}
+
+fn messages_for(state: &State, id: &ActorId) -> Excerpt<QueuedMessage> {
+    let parked = state.head.waiting.messages_of(id).map(|(_, parked)| &parked.envelope);
+    let queue = state.head.queue.iter().map(|(_, envelope)| envelope);
+    let queued = queue.filter(|envelope| envelope.to == *id);
+
+    excerpt(parked.chain(queued), |envelope| {
+        let copy = QueuedMessage { from: envelope.from.clone(), message: envelope.message.clone() };
+        (envelope.message.len(), copy)
+    })
+}
+
+/// Leaves out the records of deletions, which only feeds receive.
+fn published(events: Vec<(Position, Event)>) -> Vec<RecentEvent> {
+    let published = events.into_iter().filter(|(_, event)| !event.is_deletion());
+    let recent = excerpt(published, |(position, event)| {
+        (event.bytes.len(), RecentEvent { position, event: event.bytes })
+    });
+    recent.first
 }
 
 /// `copy` returns the size of an entry, and its copy.
 fn excerpt<S, T>(entries: impl Iterator<Item = S>, copy: impl Fn(S) -> (usize, T)) -> Excerpt<T> {
-    let (mut first, mut total, mut bytes) = (Vec::new(), 0, 0);
+    let mut first = Vec::new();
+    let mut total = 0;
+    let mut bytes = 0;
     for entry in entries {
         total += 1;
         if first.len() < ENTRIES_MAX && bytes < LIST_BYTES {

@@ -51,6 +51,7 @@ impl Range {
             value.encode(&mut bytes);
             bytes
         };
+
         let start = match range.start_bound().map(encoded) {
             Bound::Included(first) => first,
             Bound::Excluded(before) => behind(before),
@@ -92,7 +93,10 @@ impl TextRange {
         for (at, text) in self.equals.iter().enumerate() {
             part(at)?.parse(text, &mut shared)?;
         }
-        let (next, mut start) = (part(self.equals.len()), shared.clone());
+
+        // The lack of a next part is an error only if a prefix or a bound needs it.
+        let next = part(self.equals.len());
+        let mut start = shared.clone();
         if let Some(prefix) = &self.prefix {
             if next?.kind != Kind::Text || prefix.len() > TEXT_BYTES_MAX {
                 return Err(format!(
@@ -100,15 +104,20 @@ impl TextRange {
                 ));
             }
             put_text(prefix, &mut start);
+            // Without its terminator, the text also matches longer ones.
             start.pop();
             if next?.is_reversed {
                 invert(&mut start[shared.len()..]);
             }
         }
+
         let mut end = behind(start.clone());
         for (text, is_lowest) in [(&self.from, true), (&self.below, false)] {
-            let (Some(text), mut bound) = (text, shared.clone()) else { continue };
+            let Some(text) = text else { continue };
+            let mut bound = shared.clone();
             next?.parse(text, &mut bound)?;
+
+            // A reversed part has its lowest values last.
             match (next?.is_reversed, is_lowest) {
                 (false, true) => start = start.max(bound),
                 (false, false) => end = end.min(bound),
@@ -148,9 +157,10 @@ impl FromStr for Cursor {
     type Err = InvalidCursor;
 
     fn from_str(text: &str) -> Result<Self, InvalidCursor> {
-        if text.len() > CURSOR_CHARS_MAX || !text.bytes().all(|it| it.is_ascii_hexdigit()) {
+        if text.len() > CURSOR_CHARS_MAX || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(InvalidCursor);
         }
+
         let bytes =
             (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok());
         bytes.collect::<Option<_>>().map(Encoded).map(Self).ok_or(InvalidCursor)

@@ -40,10 +40,12 @@ mod tests {
             Keys(Vec<String>),
         }
 
-        let (mut released, mut now) = (Vec::new(), Vec::new());
+        let mut released = Vec::new();
+        let mut now = Vec::new();
         Ok::<_, ()>(Released::Keys(vec!["ada".into()])).encode_named(&mut released).unwrap();
         ReadResult(Ok(ReadAnswer::Keys(vec!["ada".into()]))).encode_named(&mut now).unwrap();
         assert_eq!(now, released);
+
         let decode =
             |start| ReadResult::decode_named(&released.clone().into(), start..released.len());
         assert!(matches!(decode(0), Ok(ReadResult(Ok(ReadAnswer::Keys(keys)))) if keys == ["ada"]));

@@ -96,53 +96,40 @@ pub struct Stats {
 
 impl Stats {
     pub(in crate::actors) fn of(state: &State) -> Self {
+        let head = &state.head;
+        let totals = &state.store.totals;
+
         let effect_types =
-            state.head.effects.loads.iter().map(|((actor_type, name), load)| EffectStats {
+            head.effects.loads.iter().map(|((actor_type, name), load)| EffectStats {
                 actor_type: actor_type.to_string(),
                 name: name.to_string(),
                 pending: load.count,
                 bytes: load.bytes,
             });
-        let migrations = state.head.indexes.migrating().map(|(name, visited)| MigrationStats {
+        let migrations = head.indexes.migrating().map(|(name, visited)| MigrationStats {
             actor_type: name.to_string(),
             visited,
-            total: state.store.totals.actors.get(name).copied().unwrap_or(0),
+            total: totals.actors.get(name).copied().unwrap_or(0),
         });
-        let ((idempotency_keys, idempotency_bytes), (events, event_bytes)) =
-            (state.key_usage(), state.event_usage());
+        let workflows = head.workflows.iter().map(|(name, counts)| (name.to_string(), *counts));
+        let (idempotency_keys, idempotency_bytes) = state.key_usage();
+        let (events, event_bytes) = state.event_usage();
+
         Self {
-            actors: state
-                .store
-                .totals
-                .actors
-                .iter()
-                .map(|(name, count)| (name.to_string(), *count))
-                .collect(),
-            workflows: state
-                .head
-                .workflows
-                .iter()
-                .map(|(name, counts)| (name.to_string(), *counts))
-                .collect(),
-            indexes: state.head.indexes.stats(),
+            actors: totals.actors.iter().map(|(name, count)| (name.to_string(), *count)).collect(),
+            workflows: workflows.collect(),
+            indexes: head.indexes.stats(),
             migrations: migrations.collect(),
-            queued_messages: state.head.queue.len() + state.head.waiting.messages.len(),
-            waiting_actors: state.head.waiting.actors.len(),
-            timers: state.store.totals.timers,
-            dead_letters: state.head.dead_letters.len(),
-            deliveries_paused: state.limited_dead_letters() > state.head.limits.dead_letters_max,
-            pending_effects: state.head.effects.pending.len(),
-            failed_effects: state.head.effects.failed,
-            effects_held: state.head.effects.holds_all(),
-            effects_held_after_restore: state.head.effects.is_restored,
-            held_effect_types: state
-                .head
-                .effects
-                .holds
-                .names
-                .iter()
-                .map(SmolStr::to_string)
-                .collect(),
+            queued_messages: head.queue.len() + head.waiting.messages.len(),
+            waiting_actors: head.waiting.actors.len(),
+            timers: totals.timers,
+            dead_letters: head.dead_letters.len(),
+            deliveries_paused: state.limited_dead_letters() > head.limits.dead_letters_max,
+            pending_effects: head.effects.pending.len(),
+            failed_effects: head.effects.failed,
+            effects_held: head.effects.holds_all(),
+            effects_held_after_restore: head.effects.is_restored,
+            held_effect_types: head.effects.holds.names.iter().map(SmolStr::to_string).collect(),
             effect_types: effect_types.collect(),
             has_results: state.has_results,
             idempotency_keys,
@@ -151,13 +138,18 @@ impl Stats {
             event_bytes,
             is_on_disk: state.is_on_disk && state.has_results,
             stored_bytes: state.stored_bytes(),
-            disk_limits: state.head.disk_limits,
-            messages_total: state.head.handled,
-            failures_total: state.head.failed,
-            limits: state.head.limits,
-            position: state.head.history.head(),
+            disk_limits: head.disk_limits,
+            messages_total: head.handled,
+            failures_total: head.failed,
+            limits: head.limits,
+            position: head.history.head(),
             ..Self::default()
         }
+    }
+
+    /// Returns whether the replica that has answered has yet to finish the last erasure.
+    pub(in crate::actors) fn is_erasing(&self) -> bool {
+        self.is_on_disk && self.disk.erased_through < self.last_erasure
     }
 }
 
