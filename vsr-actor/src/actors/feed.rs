@@ -130,7 +130,8 @@ impl ActorSystem {
     /// Returns the [feed](crate::actors::feed) of one actor type, from a stored cursor on.
     #[must_use]
     pub fn feed<A: Publish>(&self, cursor: FeedCursor) -> EventFeed<A> {
-        let (commits, scanned) = (Commits::new(self.connection.clone()), cursor.position);
+        let commits = Commits::new(self.connection.clone());
+        let scanned = cursor.position;
         EventFeed {
             system: self.clone(),
             commits,
@@ -162,12 +163,10 @@ impl<A: Publish> EventFeed<A> {
         loop {
             match self.step().await {
                 Ok(Some((items, to))) => {
-                    (self.returned_at, self.scanned) = (Instant::now(), to.position);
-                    return Ok(FeedBatch {
-                        from: std::mem::replace(&mut self.cursor, to.clone()),
-                        to,
-                        items,
-                    });
+                    self.returned_at = Instant::now();
+                    self.scanned = to.position;
+                    let from = std::mem::replace(&mut self.cursor, to.clone());
+                    return Ok(FeedBatch { from, to, items });
                 }
                 Ok(None) => {}
                 Err(error) if is_temporary(&error) => {
@@ -179,6 +178,7 @@ impl<A: Publish> EventFeed<A> {
         }
     }
 
+    /// Reads once. Returns the items of the next batch and its end, if there is a batch yet.
     async fn step(&mut self) -> Result<Option<(Items<A>, FeedCursor)>, ActorError> {
         if self.has_earlier_actors.is_none() {
             self.has_earlier_actors = Some(!A::IS_WORKFLOW && follow(&self.system, A::NAME).await?);
@@ -187,53 +187,36 @@ impl<A: Publish> EventFeed<A> {
             && self.wants_earlier_actors
             && self.has_earlier_actors == Some(true);
 
-        let system = &self.system;
-        let page_after =
-            |cursor: Option<Cursor>| system.find_all::<A>().limit(PAGE_MAX).after(cursor).states();
         let copied = self.cursor.copied.clone();
         if copied.is_some() && self.page.is_none() {
-            self.page = Some(page_after(copied.clone()).await?);
+            self.page = Some(page_after(&self.system, copied.clone()).await?);
         }
+
         let read = Read::Events { after: Some(self.scanned), filter: Filter::Type(A::NAME.into()) };
-        let batch = if needs_copy { None } else { read_events(&*system.connection, read).await? };
+        let connection = &*self.system.connection;
+        let batch = if needs_copy { None } else { read_events(connection, read).await? };
         let Some(Batch { events, through, head, .. }) = batch.map(Batch::with_deletions) else {
-            // A restore may have gone back to before the type was followed.
-            if !A::IS_WORKFLOW {
-                follow(system, A::NAME).await?;
-            }
-            self.page = None;
-            let first = page_after(None).await?;
-            crate::observe::count_watch_reset();
-            return Ok(Some(with_page(vec![FeedItem::Reset], first)));
+            return self.start_copy().await.map(Some);
         };
+
         // After a restore, the page may be from a history that this one does not continue.
         if self.page.take_if(|page| page.position.era != head.era).is_some() {
             return Ok(None);
         }
+
+        // Events stop at a waiting page, so that all copied actors are as of one position.
         let position = self.page.as_ref().map_or(through, |page| page.position.min(through));
-        let order = |key: &str| keys::of_actor(A::NAME, key);
-        let last = copied.as_ref().map(|cursor| order(&String::from_utf8_lossy(&cursor.0)));
-        let is_copied =
-            |event: &Event| last.as_ref().is_none_or(|last| order(event.actor.key()) <= *last);
-        let mut items = Vec::new();
-        for (position, event) in
-            events.iter().filter(|(at, event)| *at <= position && is_copied(event))
-        {
-            let (key, time) = (event.actor.key().into(), event.system_time());
-            items.push(if event.is_deletion() {
-                FeedItem::Deleted { key, position: *position, time }
-            } else {
-                FeedItem::Event { key, event: event.bytes.decode()?, position: *position, time }
-            });
-        }
+        let items = event_items::<A>(&events, position, copied.as_ref())?;
         if let Some(page) = self.page.take_if(|page| page.position == position) {
             return Ok(Some(with_page(items, page)));
         }
-        if !items.is_empty()
-            || position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL
-        {
+
+        let is_progress_due =
+            position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL;
+        if !items.is_empty() || is_progress_due {
             return Ok(Some((items, FeedCursor { position, copied })));
         }
+
         self.scanned = position;
         if through == head {
             sleep(READ_INTERVAL).await;
@@ -241,6 +224,55 @@ impl<A: Publish> EventFeed<A> {
         }
         Ok(None)
     }
+
+    /// Returns a reset with the first page of actors.
+    async fn start_copy(&mut self) -> Result<(Items<A>, FeedCursor), ActorError> {
+        // A restore may have gone back to before the type was followed.
+        if !A::IS_WORKFLOW {
+            follow(&self.system, A::NAME).await?;
+        }
+
+        self.page = None;
+        let first = page_after(&self.system, None).await?;
+        crate::observe::count_watch_reset();
+        Ok(with_page(vec![FeedItem::Reset], first))
+    }
+}
+
+async fn page_after<A: Publish>(
+    system: &ActorSystem,
+    cursor: Option<Cursor>,
+) -> Result<Page<(String, A)>, ActorError> {
+    system.find_all::<A>().limit(PAGE_MAX).after(cursor).states().await
+}
+
+/// Decodes the events through a position. During a copy, it skips those of the actors behind
+/// `copied`, because their states will contain them.
+fn event_items<A: Publish>(
+    events: &[(Position, Event)],
+    through: Position,
+    copied: Option<&Cursor>,
+) -> Result<Items<A>, ActorError> {
+    let order = |key: &str| keys::of_actor(A::NAME, key);
+    let last_copied = copied.map(|cursor| order(&String::from_utf8_lossy(&cursor.0)));
+    let is_copied = |key: &str| last_copied.as_ref().is_none_or(|last| order(key) <= *last);
+
+    let mut items = Vec::new();
+    for (position, event) in events {
+        let position = *position;
+        if position > through || !is_copied(event.actor.key()) {
+            continue;
+        }
+
+        let key = event.actor.key().into();
+        let time = event.system_time();
+        items.push(if event.is_deletion() {
+            FeedItem::Deleted { key, position, time }
+        } else {
+            FeedItem::Event { key, event: event.bytes.decode()?, position, time }
+        });
+    }
+    Ok(items)
 }
 
 /// Makes a type record its deletions. Returns whether it may have had actors before its events began.
@@ -252,6 +284,7 @@ async fn follow(system: &ActorSystem, type_name: &str) -> Result<bool, ActorErro
         _ = system.execute(Command::Claim).await;
         stats = system.stats().await?;
     }
+
     if stats.has_format_6 && !stats.followed_types.contains_key(type_name) {
         match system.execute(Command::Follow(type_name.into())).await {
             Err(error) if is_temporary(&error) => return Err(error),
@@ -270,7 +303,9 @@ async fn follow(system: &ActorSystem, type_name: &str) -> Result<bool, ActorErro
 
 fn with_page<A: Publish>(mut items: Items<A>, page: Page<(String, A)>) -> (Items<A>, FeedCursor) {
     items.extend(page.rows.into_iter().map(|(key, state)| FeedItem::Actor { key, state }));
-    items.extend(page.next.is_none().then_some(FeedItem::Copied));
+    if page.next.is_none() {
+        items.push(FeedItem::Copied);
+    }
     (items, FeedCursor { position: page.position, copied: page.next })
 }
 

@@ -148,11 +148,13 @@ impl Commits {
     /// Returns once there may be a commit that the last call did not cover. Cancel safe.
     pub(in crate::actors) async fn next(&mut self) {
         let waiting = self.waiting.get_or_insert_with(|| {
-            let (connection, seen) = (self.connection.clone(), self.seen);
+            let connection = self.connection.clone();
+            let seen = self.seen;
             Box::pin(async move { connection.applied_after(seen).await })
         });
         let applied = waiting.await;
         self.waiting = None;
+
         match applied {
             Ok(op) => self.seen = op,
             // The caller's next read reports the error, if it lasts.

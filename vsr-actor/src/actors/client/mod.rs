@@ -165,7 +165,9 @@ impl ActorSystem {
         type_name: &str,
         key: &str,
     ) -> Result<Option<StoredActor>, ActorError> {
-        Ok(self.read_actor(ActorId { key: key.into(), type_name: type_name.into() }).await?.0)
+        let id = ActorId { key: key.into(), type_name: type_name.into() };
+        let (actor, _position) = self.read_actor(id).await?;
+        Ok(actor)
     }
 
     /// Returns an actor of any type with its timers, messages, dead letters, effects and latest events. It scans
@@ -238,17 +240,18 @@ impl ActorSystem {
     /// Removes an effect without a message to its actor. Returns whether it was still pending. A workflow that waits
     /// for the effect becomes stuck.
     pub async fn delete_effect(&self, id: Position) -> Result<bool, ActorError> {
-        let Some(effect) =
-            self.effects(Some(id.previous())).await?.into_iter().find(|it| it.id == id)
-        else {
+        let page = self.effects(Some(id.previous())).await?;
+        let Some(effect) = page.into_iter().find(|effect| effect.id == id) else {
             return Ok(false);
         };
 
         let reason = "an operator has deleted its effect. Retry the workflow to run it, or cancel the workflow to give it up";
         let message = parking_message(&effect, reason).map(|message| Bytes::from_owner(message.0));
         let finish = Command::FinishEffect { id, type_name: effect.actor.type_name };
-        let count = match self.connection.execute(finish.clone(), message.unwrap_or_default()).await
-        {
+
+        let reply = self.connection.execute(finish.clone(), message.unwrap_or_default()).await;
+        let count = match reply {
+            // No message can be checked for an unknown type, so the effect ends without one.
             Err(ActorError::Failed(Failure::UnknownType { .. })) => self.execute(finish).await?,
             reply => decode(&reply?)?,
         };

@@ -54,9 +54,10 @@ struct Kept {
 
 impl Kept {
     fn keep(&mut self, events: Events) -> Weak<Events> {
-        let (bytes, events) =
-            (events.iter().map(|(_, event)| event.size()).sum(), Arc::new(events));
+        let bytes = events.iter().map(|(_, event)| event.size()).sum();
+        let events = Arc::new(events);
         let shared = Arc::downgrade(&events);
+
         // A list without a weak reference was taken by all its watchers.
         while let Some((first, size)) = self.lists.front()
             && (self.bytes + bytes > KEPT_BYTES || Arc::weak_count(first) == 0)
@@ -64,6 +65,7 @@ impl Kept {
             self.bytes -= size;
             self.lists.pop_front();
         }
+
         self.bytes += bytes;
         self.lists.push_back((events, bytes));
         shared
@@ -71,14 +73,18 @@ impl Kept {
 }
 
 impl Topic {
+    /// Sends the collected events, or else the progress. Drops subscribers that are slow or gone.
     fn notify(&mut self, through: Position, kept: &mut Kept) {
         let events = (!self.events.is_empty()).then(|| kept.keep(mem::take(&mut self.events)));
         self.subscribers.retain_mut(|subscriber| {
             if mem::replace(&mut subscriber.told, through) == through {
                 return !subscriber.notices.is_closed();
             }
-            let notice =
-                events.clone().map_or(Notice::Progress(through), |it| Notice::Events(it, through));
+
+            let notice = match &events {
+                Some(events) => Notice::Events(events.clone(), through),
+                None => Notice::Progress(through),
+            };
             subscriber.notices.try_send(notice).is_ok()
         });
     }
@@ -97,8 +103,14 @@ pub(in crate::actors) struct Fanout {
 
 impl Default for Fanout {
     fn default() -> Self {
-        let (actors, types, new, kept) = Default::default();
-        Self { cursor: None, actors, types, new, kept, buckets: vec![0; BUCKETS / 8] }
+        Self {
+            cursor: None,
+            actors: HashMap::new(),
+            types: HashMap::new(),
+            new: Vec::new(),
+            buckets: vec![0; BUCKETS / 8],
+            kept: Kept::default(),
+        }
     }
 }
 
@@ -131,27 +143,34 @@ impl Fanout {
             *self = Self { new: mem::take(&mut self.new), ..Self::default() };
             return true;
         };
-        let skipped = usize::from(events.len() > 1 && Bug::SkipEvent.is_planted());
-        for (position, event) in &events[skipped..] {
-            let topics =
-                [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
-            topics
-                .into_iter()
-                .flatten()
-                .for_each(|topic| topic.events.push((*position, event.clone())));
-        }
-        for (_, event) in &events {
-            let topics =
-                [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
-            topics
-                .into_iter()
-                .flatten()
-                .filter(|it| !it.events.is_empty())
-                .for_each(|it| it.notify(through, &mut self.kept));
-        }
+
+        self.distribute(&events, through);
         self.cursor = Some((through, head.era));
         self.attach(through);
         through != head
+    }
+
+    /// Sends one notice to each topic that has events in a batch.
+    fn distribute(&mut self, events: &[(Position, Event)], through: Position) {
+        let skipped = usize::from(events.len() > 1 && Bug::SkipEvent.is_planted());
+        for (position, event) in &events[skipped..] {
+            let of_actor = self.actors.get_mut(&event.actor);
+            let of_type = self.types.get_mut(&event.actor.type_name);
+            for topic in [of_actor, of_type].into_iter().flatten() {
+                topic.events.push((*position, event.clone()));
+            }
+        }
+
+        // The topics are found through the events again, so that quiet ones cost nothing.
+        for (_, event) in events {
+            let of_actor = self.actors.get_mut(&event.actor);
+            let of_type = self.types.get_mut(&event.actor.type_name);
+            for topic in [of_actor, of_type].into_iter().flatten() {
+                if !topic.events.is_empty() {
+                    topic.notify(through, &mut self.kept);
+                }
+            }
+        }
     }
 
     fn attach(&mut self, start: Position) {
@@ -174,14 +193,19 @@ impl Fanout {
     pub(in crate::actors) fn report_progress(&mut self) {
         self.new.retain(|(_, notices)| !notices.is_closed());
         let Some((through, _)) = self.cursor else { return };
+
         let mut keep = |topic: &mut Topic| {
             topic.notify(through, &mut self.kept);
             !topic.subscribers.is_empty()
         };
         self.actors.retain(|_, topic| keep(topic));
         self.types.retain(|_, topic| keep(topic));
+
+        // Actors share buckets, so the bit of a forgotten actor cannot simply be cleared.
         self.buckets.fill(0);
-        self.actors.keys().for_each(|actor| select(&mut self.buckets, actor));
+        for actor in self.actors.keys() {
+            select(&mut self.buckets, actor);
+        }
     }
 }
 
@@ -195,14 +219,17 @@ mod tests {
 
     #[test]
     fn a_watcher_that_is_not_polled_keeps_no_events_in_memory() {
-        let (mut fanout, mut ring, mut watchers) = (Fanout::default(), Ring::default(), Vec::new());
+        let mut fanout = Fanout::default();
+        let mut ring = Ring::default();
+        let mut watchers = Vec::new();
         let batch = |events, op| {
             let at = Position { op, index: 1, era: 0 };
             Some(Batch::new(events, at, at))
         };
+
         for op in 1..=100 {
-            let (actor, (sender, notices)) =
-                (ActorId::of::<Account>(&op.to_string()), mpsc::channel(NOTICES_MAX));
+            let actor = ActorId::of::<Account>(&op.to_string());
+            let (sender, notices) = mpsc::channel(NOTICES_MAX);
             fanout.subscribe(Filter::Actor(actor.clone()), sender);
             fanout.on_batch(batch(Vec::new(), 2 * op));
             ring.push(
@@ -213,6 +240,7 @@ mod tests {
             fanout.on_batch(batch(ring.ring.last().cloned().into_iter().collect(), 2 * op + 1));
             watchers.push(notices);
         }
+
         let is_kept = |notices: &mut mpsc::Receiver<Notice>| {
             let last = std::iter::from_fn(|| notices.try_recv().ok()).last();
             matches!(last, Some(Notice::Events(events, _)) if events.strong_count() > 0)

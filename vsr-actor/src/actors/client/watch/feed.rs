@@ -44,6 +44,7 @@ impl Feed {
             self.connection.runtime().spawn(run(self.connection.clone(), subscriptions));
             task
         });
+
         // If that runtime has shut down, the watcher sees a closed queue, and its own read has the error.
         let _ = task.send((filter, sender));
         notices
@@ -65,13 +66,19 @@ async fn run(
     connection: Arc<dyn GroupClient>,
     mut subscriptions: mpsc::UnboundedReceiver<Subscription>,
 ) {
-    let (mut fanout, mut commits) = (Fanout::default(), Commits::new(connection.clone()));
-    let (mut has_more, mut progress_at) = (false, Instant::now());
+    let mut fanout = Fanout::default();
+    let mut commits = Commits::new(connection.clone());
+    let mut has_more = false;
+    let mut progress_at = Instant::now();
     let mut last_op = 0;
+
     loop {
         if fanout.is_empty() {
-            (fanout, has_more) = (Fanout::default(), false);
+            // The next watcher starts at the head, and not where the last one has left.
+            fanout = Fanout::default();
+            has_more = false;
         }
+
         select! {
             biased;
             subscription = subscriptions.recv() => {
@@ -85,6 +92,7 @@ async fn run(
         while let Ok((filter, notices)) = subscriptions.try_recv() {
             fanout.subscribe(filter, notices);
         }
+
         // The read is linearizable, so a replica that is cut off cannot make the group look quiet.
         let started = Instant::now();
         let mut is_quiet = false;
@@ -103,6 +111,7 @@ async fn run(
                 false
             }
         };
+
         if started >= progress_at {
             fanout.report_progress();
             progress_at = started + PROGRESS_INTERVAL;

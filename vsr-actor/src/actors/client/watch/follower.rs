@@ -48,8 +48,10 @@ impl Follower {
     pub(in crate::actors) fn on_batch(&mut self, batch: Option<Batch>) {
         let Some(Batch { events, through, head, .. }) = batch else {
             self.phase = Phase::Ended;
-            return self.items.push_back(Item::Reset);
+            self.items.push_back(Item::Reset);
+            return;
         };
+
         self.advance(events, through);
         self.phase = match self.phase {
             Phase::Join(start) if through.era == start.era && through >= start => Phase::Live,

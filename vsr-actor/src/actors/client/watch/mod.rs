@@ -142,6 +142,21 @@ impl<E: DeserializeOwned> Watch<E> {
         self.time
     }
 
+    fn decode(&mut self, item: Item) -> Result<Watched<E>, ActorError> {
+        match item {
+            Item::Event(position, event) => {
+                self.time = event.system_time();
+                let key = event.actor.key.into();
+                Ok(Watched::Event { key, event: event.bytes.decode()?, position })
+            }
+            Item::Progress(position) => Ok(Watched::Progress(position)),
+            Item::Reset => {
+                crate::observe::count_watch_reset();
+                Ok(Watched::Reset)
+            }
+        }
+    }
+
     /// Waits for the next item. Returns `None` once the stream has ended. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Result<Watched<E>, ActorError>> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
@@ -154,23 +169,7 @@ impl<E: DeserializeOwned> Stream for Watch<E> {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let (watcher, item) = ready!(self.next.poll(context));
         self.next.set(watcher.next());
-        Poll::Ready(item.map(|item| {
-            Ok(match item? {
-                Item::Event(position, event) => {
-                    self.time = event.system_time();
-                    Watched::Event {
-                        key: event.actor.key.into(),
-                        event: event.bytes.decode()?,
-                        position,
-                    }
-                }
-                Item::Progress(position) => Watched::Progress(position),
-                Item::Reset => {
-                    crate::observe::count_watch_reset();
-                    Watched::Reset
-                }
-            })
-        }))
+        Poll::Ready(item.map(|item| self.decode(item?)))
     }
 }
 
