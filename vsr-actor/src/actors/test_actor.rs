@@ -118,8 +118,10 @@ impl<A: Actor> TestActor<A> {
     /// If the state cannot be encoded.
     #[track_caller]
     pub fn set_state(&mut self, state: &impl Serialize) {
-        let (old, mut bytes) = (self.record.clone(), Vec::new());
+        let old = self.record.clone();
+        let mut bytes = Vec::new();
         expect(encode(state, &mut bytes));
+
         let mut record =
             ActorRecord { version: self.version, state: &bytes, ..ActorRecord::of(&old) };
         record.set_writer(self.version);
@@ -192,6 +194,7 @@ impl<A: Actor> TestActor<A> {
     pub fn advance(&mut self, time: Duration) -> Result<(), Failure> {
         let until = u64::try_from(u128::from(self.now) + time.as_nanos());
         let until = until.expect("the clock of a group ends in 2554: advance less");
+
         for _ in 0..=FIRINGS_MAX {
             let old = self.record.clone();
             let mut record = ActorRecord::of(&old);
@@ -199,9 +202,11 @@ impl<A: Actor> TestActor<A> {
                 self.now = until;
                 return Ok(());
             };
+
             self.now = self.now.max(due);
             let (timer, missed) = record.take_timer(self.now);
             self.store(&record);
+
             let fired = Fired { due, missed, repeats: timer.period > 0 };
             self.run(&timer.message, Source::Stored(record.writer_of(&timer)), None, Some(fired))?;
         }
@@ -222,13 +227,9 @@ impl<A: Actor> TestActor<A> {
         &mut self,
         message: A::Message,
     ) -> Result<R, Failure> {
+        let bytes = self.encode_message(&message)?;
         let mut reply = Vec::new();
-        self.run(
-            &self.encode_message(&message)?,
-            Source::Caller(Caller::Current, &mut reply),
-            None,
-            None,
-        )?;
+        self.run(&bytes, Source::Caller(Caller::Current, &mut reply), None, None)?;
         decode(&reply).map_err(|error| Failure::unencodable::<R>(error.why))
     }
 
@@ -265,10 +266,9 @@ impl<A: Actor> TestActor<A> {
         let Some((_, then)) = self.asked.extract_if(.., |(to, _)| *to == from).next() else {
             panic!("no request to {from} waits for an answer");
         };
-        self.deliver(
-            Some(&from),
-            &AskHeader::Answer(reply.and_then(|reply| encoded_checked(&reply))).with(&then),
-        )
+
+        let answer = AskHeader::Answer(reply.and_then(|reply| encoded_checked(&reply)));
+        self.deliver(Some(&from), &answer.with(&then))
     }
 
     pub(super) fn deliver(
@@ -321,15 +321,15 @@ impl<A: Actor> TestActor<A> {
     /// Returns the effects of type `E` that wait for a result, with their ids, the oldest first.
     #[must_use]
     pub fn effects<E: Effect<Actor = A>>(&self) -> Vec<(Position, E)> {
-        let pending = self.effects.iter().filter(|(_, it)| it.name == E::NAME);
-        pending.map(|(id, it)| (*id, decoded(&it.effect))).collect()
+        let pending = self.effects.iter().filter(|(_, requested)| requested.name == E::NAME);
+        pending.map(|(id, requested)| (*id, decoded(&requested.effect))).collect()
     }
 
     /// Returns whether the actor has [cancelled](super::ActorContext::cancel_effect) an effect that waits. As in a
     /// group, it still gets one outcome: [fail](Self::fail_effect) it, or finish it as an attempt in flight would.
     #[must_use]
     pub fn is_cancelled(&self, id: Position) -> bool {
-        self.effects.get(&id).is_some_and(|it| it.is_cancelled)
+        self.effects.get(&id).is_some_and(|requested| requested.is_cancelled)
     }
 
     /// Returns the first attempt at an effect, to call its function with.
@@ -385,24 +385,24 @@ impl<A: Actor> TestActor<A> {
     ) -> Result<(), Failure> {
         let Requested { name, effect, is_cancelled } = self.waiting(id);
         assert!(*name == E::NAME, "the effect {id} is a {name:?}, not a {:?}", E::NAME);
-        let (effect, ends_silently) = (decoded::<E>(effect), result.is_ok() || *is_cancelled);
-        let Some(message) =
-            caught(|| effect.into_message(result)).map_err(|_| Failure::Panicked)?
-        else {
+        let effect = decoded::<E>(effect);
+        let ends_silently = result.is_ok() || *is_cancelled;
+
+        let message = caught(|| effect.into_message(result)).map_err(|_| Failure::Panicked)?;
+        let Some(message) = message else {
             if ends_silently {
                 self.effects.remove(&id);
             }
             return Ok(());
         };
+
         check_active(A::introduced_in(&message), self.version)?;
         let mut bytes = Vec::new();
         encode_checked(&message, &mut bytes)?;
         // A group allows as much, because the message often contains the effect.
-        at_most(
-            "message_bytes_max",
-            bytes.len() as u64,
-            self.limits.message_bytes_max.saturating_mul(2),
-        )?;
+        let bytes_max = self.limits.message_bytes_max.saturating_mul(2);
+        at_most("message_bytes_max", bytes.len() as u64, bytes_max)?;
+
         self.effects.remove(&id);
         self.deliver(None, &bytes)
     }
@@ -418,8 +418,8 @@ impl<A: Actor> TestActor<A> {
     fn encode_message(&self, message: &A::Message) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::new();
         encode_checked(message, &mut bytes)?;
-        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)
-            .map(|()| bytes)
+        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
+        Ok(bytes)
     }
 
     fn run(
@@ -430,7 +430,8 @@ impl<A: Actor> TestActor<A> {
         timer: Option<Fired>,
     ) -> Result<(), Failure> {
         self.op += 1;
-        let (version, seed) = (self.version, mix(self.id.stable_hash() ^ mix(self.op)));
+        let version = self.version;
+        let seed = mix(self.id.stable_hash() ^ mix(self.op));
         let commit = Commit {
             op: OpNumber(self.op),
             view: ViewNumber(0),
@@ -439,8 +440,10 @@ impl<A: Actor> TestActor<A> {
             seed,
             version,
         };
-        let mut position = Position { op: self.op, index: 0, era: self.id.stable_hash() };
-        let (old, mut outputs) = (self.record.clone(), Outputs::default());
+        let position = Position { op: self.op, index: 0, era: self.id.stable_hash() };
+
+        let old = self.record.clone();
+        let mut outputs = Outputs::default();
         let mut record = ActorRecord::of(&old);
         let call = Call {
             commit: &commit,
@@ -459,11 +462,19 @@ impl<A: Actor> TestActor<A> {
         let versions = Versions { binary: self.deployed, active: version, ..Versions::default() };
         handle::<A>(call, &mut record, Delivery { message, versions, source, indexes: &[] })
             .map_err(|failed| failed.failure)?;
-        self.store(&if outputs.deletes {
+
+        let record = if outputs.deletes {
             ActorRecord::default()
         } else {
             ActorRecord { version, state: &outputs.bytes, ..record }
-        });
+        };
+        self.store(&record);
+        self.keep_outputs(outputs, position);
+        Ok(())
+    }
+
+    /// Keeps a handler's messages, events and effects for the test. Its timers are in the record.
+    fn keep_outputs(&mut self, outputs: Outputs, mut position: Position) {
         for output in outputs.list {
             position.index += u32::from(matches!(output, Output::Effect(..) | Output::Event(_)));
             match output {
@@ -475,17 +486,16 @@ impl<A: Actor> TestActor<A> {
                 }
                 Output::Event(event) => self.events.push(event),
                 Output::Effect(name, effect) => {
-                    _ = self
-                        .effects
-                        .insert(position, Requested { name, effect, is_cancelled: false })
+                    self.effects.insert(position, Requested { name, effect, is_cancelled: false });
                 }
                 Output::CancelEffect(id) => {
-                    _ = self.effects.entry(id).and_modify(|it| it.is_cancelled = true)
+                    if let Some(requested) = self.effects.get_mut(&id) {
+                        requested.is_cancelled = true;
+                    }
                 }
                 Output::SetTimer { .. } | Output::CancelTimer(_) | Output::WithdrawEffect(_) => {}
             }
         }
-        Ok(())
     }
 
     fn store(&mut self, record: &ActorRecord<'_>) {

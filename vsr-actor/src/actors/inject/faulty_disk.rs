@@ -52,15 +52,20 @@ impl Faults {
 #[derive(Debug)]
 pub(super) struct FaultyEngineSet(pub(super) MemoryEngineSet, pub(super) Arc<Faults>);
 
-struct FaultyEngine(Arc<dyn Engine>, Arc<Faults>);
+struct FaultyEngine {
+    inner: Arc<dyn Engine>,
+    faults: Arc<Faults>,
+}
 
 impl EngineSet for FaultyEngineSet {
     fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
-        Ok(Arc::new(FaultyEngine(self.0.create(name, cache_bytes)?, self.1.clone())))
+        let inner = self.0.create(name, cache_bytes)?;
+        Ok(Arc::new(FaultyEngine { inner, faults: self.1.clone() }))
     }
 
     fn open(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
-        Ok(Arc::new(FaultyEngine(self.0.open(name, cache_bytes)?, self.1.clone())))
+        let inner = self.0.open(name, cache_bytes)?;
+        Ok(Arc::new(FaultyEngine { inner, faults: self.1.clone() }))
     }
 
     fn remove_others(&self, kept: &[u64]) {
@@ -82,15 +87,16 @@ impl EngineSet for FaultyEngineSet {
 
 impl Engine for FaultyEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.1.read().and_then(|()| self.0.get(key))
+        self.faults.read()?;
+        self.inner.get(key)
     }
 
     fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
-        let faults = self.1.clone();
+        let faults = self.faults.clone();
         // A scan that is resumed after a fault has no other, because it may have to skip many expired records.
         let is_resumed = faults.run.swap(0, Relaxed) > 0;
         Box::new(
-            self.0
+            self.inner
                 .scan(from, end)
                 .map(move |record| if is_resumed { record } else { faults.read().and(record) }),
         )
@@ -98,10 +104,12 @@ impl Engine for FaultyEngine {
 
     /// A commit may fail before or after it has stored its changes.
     fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
-        self.1.write().and_then(|()| self.0.commit(changes)).and_then(|()| self.1.write())
+        self.faults.write()?;
+        self.inner.commit(changes)?;
+        self.faults.write()
     }
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
-        self.0.compact(expired)
+        self.inner.compact(expired)
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     actors::{
         handler::{
-            declared::list_entries,
+            declared::{DeclaredIndex, list_entries},
             failed::guarded,
             sites,
             type_list::{ActorTypes, find},
@@ -27,50 +27,38 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
     Actors { state, catalog, .. }: &Actors<T, VERSION>,
     allows_failures: bool,
 ) -> Result<Option<&'static str>, String> {
-    let (indexes, mut table) = (&state.head.indexes, Vec::new());
     if catalog.definitions.types.is_empty() && state.store.entries.len() == 0 {
         return Ok(None);
     }
+
+    let indexes = &state.head.indexes;
     let is_own = indexes.definitions.fingerprint == catalog.fingerprint(state.head.version);
     let versions = state.head.versions(VERSION, state.head.version);
+    let mut table = Vec::new();
     for (type_name, actors) in &state.store.types {
-        let (declared, load) = (
-            catalog.indexes_of(type_name),
-            find::<T>(type_name).map_err(|it| it.to_string())?.load,
-        );
-        let ready =
-            declared.iter().map(|it| &it.definition).filter(|it| indexes.is_ready(type_name, it));
+        let declared = catalog.indexes_of(type_name);
+        let load = find::<T>(type_name).map_err(|failure| failure.to_string())?.load;
+
         for (key, slot) in actors {
             let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
-            let (record, mut expected) = (ActorRecord::of(&slot.record), Vec::new());
+            let record = ActorRecord::of(&slot.record);
             table.extend(entries_in(record.entries).map(|entry| keys::of_entry(entry, key)));
             if !is_own {
                 continue;
             }
+
+            let mut expected = Vec::new();
             if !declared.is_empty() {
                 let loaded = guarded(sites::of_actor(Code::Load, &actor), || {
                     load(&record, versions, VERSION)
                 });
-                list_entries(
-                    declared,
-                    &actor,
-                    loaded.as_deref().map(|state| (state, record.state)),
-                    &mut expected,
-                );
+                let loaded = loaded.as_deref().map(|state| (state, record.state));
+                list_entries(declared, &actor, loaded, &mut expected);
             }
-            for index in ready.clone() {
-                let (name, id) = (&index.name, index.id.to_be_bytes());
-                let own = |list| entries_in(list).filter_map(|entry| entry.strip_prefix(&id));
-                if own(record.entries).ne(own(&expected)) {
-                    return Err(format!(
-                        "the index {name:?} differs from a scan at {actor}: raise its REVISION if its keys have \
-                         changed, and let them depend only on the actor"
-                    ));
-                }
-                if !allows_failures && own(&expected).eq([[FAILED]]) {
-                    return Err(format!(
-                        "the index {name:?} panics for {actor}, or has too many keys"
-                    ));
+
+            for index in declared {
+                if indexes.is_ready(type_name, &index.definition) {
+                    check_entries(index, &actor, record.entries, &expected, allows_failures)?;
                 }
             }
             if !indexes.passes.contains_key(type_name) && record.entries != expected {
@@ -78,19 +66,40 @@ pub fn check_indexes<T: ActorTypes, const VERSION: u32>(
             }
         }
     }
+
     table.sort_unstable();
-    if state
-        .store
-        .entries
-        .iter()
-        .map(|(key, is_added)| is_added.then_some(key))
-        .ne(table.iter().map(Some))
-    {
+    let stored = state.store.entries.iter().map(|(key, is_added)| is_added.then_some(key));
+    if stored.ne(table.iter().map(Some)) {
         return Err("the table of the indexes differs from the entries of the actors".into());
     }
+
     Ok(Some(match (is_own, indexes.passes.is_empty()) {
         (false, _) => "indexes of another binary",
         (true, false) => "index being filled",
         (true, true) => "index equal to a scan",
     }))
+}
+
+/// Compares an actor's stored entries in one index with those that its state should have.
+fn check_entries(
+    index: &DeclaredIndex,
+    actor: &ActorId,
+    stored: &[u8],
+    expected: &[u8],
+    allows_failures: bool,
+) -> Result<(), String> {
+    let name = &index.definition.name;
+    let id = index.definition.id.to_be_bytes();
+    let of_index = |list| entries_in(list).filter_map(|entry| entry.strip_prefix(&id));
+
+    if of_index(stored).ne(of_index(expected)) {
+        return Err(format!(
+            "the index {name:?} differs from a scan at {actor}: raise its REVISION if its keys \
+             have changed, and let them depend only on the actor"
+        ));
+    }
+    if !allows_failures && of_index(expected).eq([[FAILED]]) {
+        return Err(format!("the index {name:?} panics for {actor}, or has too many keys"));
+    }
+    Ok(())
 }

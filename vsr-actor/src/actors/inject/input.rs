@@ -26,7 +26,6 @@ use crate::{
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
 
 /// An operation whose type does not depend on the actor types.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,10 +71,12 @@ impl Input {
 
     /// Returns the bytes that a client would send, whether or not the receiver can decode its message.
     fn encode(&self) -> Vec<u8> {
-        let ((command, message), mut encoded) = (self.clone().into_command(), Vec::new());
+        let (command, message) = self.clone().into_command();
         let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
-        ActorOperation::<Account>::from(CheckedCommand::trusted(command, bytes, 0))
-            .encode(&mut encoded);
+        let operation = ActorOperation::<Account>::from(CheckedCommand::trusted(command, bytes, 0));
+
+        let mut encoded = Vec::new();
+        operation.encode(&mut encoded);
         encoded
     }
 
@@ -138,13 +139,16 @@ impl Fork {
     ) -> Result<Vec<Vec<u8>>, ReadError> {
         let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
         self.0.rebase(committed);
-        let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
+
+        let operation = input.map(Input::encode).unwrap_or_default();
         let result = self.0.execute_one(
             committed,
             commit,
             (&operation, None),
             &ExecutionBudget::default(),
         )?;
+
+        let mut parts = Vec::new();
         crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
             parts.push(part.to_vec())
         });
@@ -164,7 +168,7 @@ pub fn encoded<T: Serialize>(value: &T) -> Result<Encoded, Failure> {
 /// Shows an encoded value in a form like JSON.
 pub fn describe(mut value: &[u8]) -> String {
     let text = rmpv::decode::read_value(&mut value)
-        .map_or_else(|error| error.to_string(), |it| it.to_string());
+        .map_or_else(|error| error.to_string(), |value| value.to_string());
     text.chars().take(200).collect()
 }
 
@@ -209,26 +213,22 @@ impl<'a> View<'a> {
 
     /// Returns the checksum of an actor's state, if it exists.
     pub fn checksum_of(self, actor: &ActorId) -> Option<u64> {
-        self.0
-            .record(actor)
-            .expect()
-            .map(|record| vsr_core::checksum(ActorRecord::of(&record).state))
+        let record = self.0.record(actor).expect()?;
+        Some(vsr_core::checksum(ActorRecord::of(&record).state))
     }
 
     /// Returns the encoded length of the largest actor.
     pub fn largest_actor(self) -> u64 {
-        let of_type = |name: &SmolStr| {
-            let keys = self.0.actor_keys(name.clone(), None, usize::MAX).expect();
-            keys.into_iter().map(|key| ActorId { key, type_name: name.clone() }).collect::<Vec<_>>()
-        };
-        let records = self
-            .0
-            .store
-            .totals
-            .actors
-            .keys()
-            .flat_map(of_type)
-            .filter_map(|it| self.0.record(&it).expect());
-        records.map(|record| ActorRecord::of(&record).state.len() as u64).max().unwrap_or(0)
+        let Self(state) = self;
+        let mut largest = 0;
+        for type_name in state.store.totals.actors.keys() {
+            for key in state.actor_keys(type_name.clone(), None, usize::MAX).expect() {
+                let actor = ActorId { key, type_name: type_name.clone() };
+                if let Some(record) = state.record(&actor).expect() {
+                    largest = largest.max(ActorRecord::of(&record).state.len() as u64);
+                }
+            }
+        }
+        largest
     }
 }

@@ -78,7 +78,9 @@ pub fn observed<R>(
     code: impl FnOnce() -> R,
 ) -> (R, Vec<Handling>) {
     JOURNAL.set(Some(Journal { seed, panics_per_mille, ..Journal::default() }));
-    (code(), JOURNAL.take().unwrap_or_default().handlings)
+    let output = code();
+    let journal = JOURNAL.take().unwrap_or_default();
+    (output, journal.handlings)
 }
 
 fn with_journal<R>(change: impl FnOnce(&mut Journal) -> R) -> Option<R> {
@@ -88,14 +90,17 @@ fn with_journal<R>(change: impl FnOnce(&mut Journal) -> R) -> Option<R> {
 /// Notes the message of the next handling.
 pub(in crate::actors) fn delivers(message: &Encoded, is_timer: bool) {
     with_journal(|journal| {
-        journal.source = if is_timer { Source::Timer } else { Source::Queue }(message.clone())
+        let message = message.clone();
+        journal.source = if is_timer { Source::Timer(message) } else { Source::Queue(message) };
     });
 }
 
 /// Notes the answer to the last handling, which has failed.
 pub(in crate::actors) fn answers(answer: &Encoded) {
     with_journal(|journal| {
-        journal.handlings.last_mut().map(|last| last.refusal = Some(answer.clone()))
+        if let Some(last) = journal.handlings.last_mut() {
+            last.refusal = Some(answer.clone());
+        }
     });
 }
 
@@ -128,8 +133,9 @@ fn panic_of(failed: &Failed) -> Option<String> {
 
 /// Unwinds without calling the panic hook, which would flood the output of a test.
 pub(in crate::actors) fn may_panic() {
-    let draw =
-        |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
+    let draw = |journal: &mut Journal| {
+        mix(journal.seed ^ journal.handlings.len() as u64) % 1000 < journal.panics_per_mille
+    };
     if with_journal(draw) == Some(true) {
         resume_unwind(Box::new(SIMULATED));
     }
@@ -166,6 +172,7 @@ pub(in crate::actors) fn handled(
             Output::Event(event) => Emitted::Event(next_position(), event.clone()),
         })
     };
+
     with_journal(|journal| {
         let deleted = outputs.deletes.then_some(Emitted::Delete);
         let sum = |state: &[u8], exists: bool| exists.then(|| vsr_core::checksum(state));

@@ -92,11 +92,8 @@ pub struct Answer(Option<Batch>);
 
 impl Query {
     pub fn run(&self, View(state): View<'_>) -> Answer {
-        Answer(
-            state
-                .read_events(self.after.unwrap_or(state.head.history.head()), self.filter.clone())
-                .expect(),
-        )
+        let after = self.after.unwrap_or(state.head.history.head());
+        Answer(state.read_events(after, self.filter.clone()).expect())
     }
 }
 
@@ -119,9 +116,10 @@ impl Feed {
         if self.fanout.is_empty() {
             self.fanout = Fanout::default();
         }
-        self.subscriptions
-            .drain(..)
-            .for_each(|(filter, notices)| self.fanout.subscribe(filter, notices));
+        for (filter, notices) in self.subscriptions.drain(..) {
+            self.fanout.subscribe(filter, notices);
+        }
+
         match self.fanout.next_read() {
             Read::Events { after, filter } if !self.fanout.is_empty() => {
                 Some(Query { after, filter })
@@ -183,7 +181,8 @@ impl Watcher {
             _ => {
                 let (sender, notices) = mpsc::channel(NOTICES_MAX);
                 feed.subscriptions.push((self.filter.clone(), sender));
-                (self.notices, self.follower.phase) = (Some(notices), Phase::Attach);
+                self.notices = Some(notices);
+                self.follower.phase = Phase::Attach;
             }
         }
         None
