@@ -31,7 +31,7 @@ pub(in crate::actors) enum Command {
     RetryDeadLetters(Option<u64>),
     DiscardDeadLetters(Option<u64>),
     SetLimits(Box<ActorLimits>),
-    // Release 34a88bf cannot decode the rest, so clients send them only to a group that logs results.
+    // Release 0.1.2 cannot decode the rest, so clients send them only to a group that logs results.
     /// Precedes an attempt that may have ended a process before. Its count is 1 if the effect has ended, or if another
     /// runner was faster.
     AnnounceAttempt {

@@ -36,7 +36,7 @@ pub(in crate::actors) const NEEDS_OPERATOR: &str = "(needs an operator)";
 
 /// Stores every actor in the shape of a version that has become active.
 ///
-/// Each type lists it as two indexes without entries, so that `7e24123` can still read the definitions.
+/// Each type lists it as two indexes without entries, so that 0.1.3 can still read the definitions.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::actors) struct Migration {
     /// The version that was active before.

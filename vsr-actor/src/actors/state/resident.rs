@@ -97,7 +97,7 @@ impl ResidentState {
             Some(begun) if begun.to == active => begun,
             begun if binary > active => begun.unwrap_or_default(),
             begun => {
-                // `7e24123` has not recorded which version came before.
+                // Release 0.1.3 has not recorded which version came before.
                 let before = self
                     .result_version
                     .filter(|last| *last < active)

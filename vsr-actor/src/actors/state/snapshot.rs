@@ -3,7 +3,7 @@
 //! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
 //! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. Format 6
 //! appends the erasures and the followed types, and its workflows may have format 2. A state is written in format 1 until it has applied a result, so that
-//! release `34a88bf` can still read it.
+//! release 0.1.2 can still read it.
 
 use super::{
     DeadLetter, Envelope, Parts, ResidentState, State,
