@@ -1,21 +1,28 @@
 //! The snapshot of the state.
 //!
-//! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
-//! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. Format 6
-//! appends the erasures and the followed types, and its workflows may have format 2. A state is written in format 1 until it has applied a result, so that
-//! release 0.1.2 can still read it.
+//! Format 1 is a header and the tables in bincode. Each later format appends to the one before:
+//!
+//! | format | appends |
+//! |---|---|
+//! | 2 | what only results add |
+//! | 3 | the limits and totals of actors on disk |
+//! | 4 | the counts of workflows |
+//! | 5 | the indexes and some times |
+//! | 6 | the erasures and the followed types; its workflows may have format 2 |
+//!
+//! A state is written in format 1 until it has applied a result, so that release 0.1.2 can still
+//! read it. Bincode stores no names, so the order of all values and fields here is the format.
 
 use super::{
-    DeadLetter, Envelope, Parts, ResidentState, State,
+    DeadLetter, Envelope, ResidentState, State,
     effects::{EffectProgress, EffectStatus, EffectTable, Holds, PendingEffect},
-    waiting::Waiting,
 };
 use crate::{
     TraceContext,
     actors::model::{ActorId, Encoded, Position},
 };
 use bincode::{config::standard, serde::decode_from_std_read};
-use serde::{Serialize, Serializer, ser::SerializeSeq};
+use serde::{Deserialize, Serialize, Serializer, de::DeserializeOwned, ser::SerializeSeq};
 use smol_str::SmolStr;
 use std::{
     io::{self, BufReader, BufWriter, Read, Write},
@@ -26,147 +33,233 @@ use std::{
 /// Starts a snapshot, followed by the format number.
 const MAGIC: [u8; 10] = *b"vsr-actors";
 
-/// The queue in format 1: the number, the receiver, the sender and the message.
-type Queue = Vec<(u64, ActorId, Option<ActorId>, Encoded)>;
+const BUFFER_BYTES: usize = 64 << 10;
 
-/// The effects in format 1, each behind its id. They are followed by whether they are held after a restore, the
-/// number of failed ones, and the revision.
-type Effects = (Vec<(Position, Position, ActorId, Encoded, EffectStatus, SmolStr)>, bool, u64, u64);
+/// The queue, the dead letters and the effects in format 1.
+#[derive(Deserialize)]
+struct Backlog {
+    queue: Vec<StoredMessage>,
+    dead_letters: Vec<(u64, DeadLetter)>,
+    effects: Vec<StoredEffect>,
+    /// Whether the effects are held after a restore.
+    is_restored: bool,
+    _failed_effects: u64,
+    revision: u64,
+}
 
-/// What format 2 adds to each queued message, dead letter and effect, starting with the version that wrote it.
-type Additions = (Vec<(u32, Option<TraceContext>)>, Vec<u32>, Vec<(u32, EffectProgress)>);
+#[derive(Deserialize)]
+struct StoredMessage {
+    _number: u64,
+    to: ActorId,
+    from: Option<ActorId>,
+    message: Encoded,
+}
+
+#[derive(Deserialize)]
+struct StoredEffect {
+    _key: Position,
+    id: Position,
+    actor: ActorId,
+    effect: Encoded,
+    status: EffectStatus,
+    name: SmolStr,
+}
+
+/// What format 2 adds to the [`Backlog`]. Each item starts with the version that wrote it.
+#[derive(Default, Deserialize)]
+struct Additions {
+    queue: Vec<(u32, Option<TraceContext>)>,
+    dead_letters: Vec<u32>,
+    effects: Vec<(u32, EffectProgress)>,
+    holds: Holds,
+}
 
 impl State {
     pub(in crate::actors) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let mut to = BufWriter::with_capacity(64 << 10, to);
+        let to = &mut BufWriter::with_capacity(BUFFER_BYTES, to);
         to.write_all(&MAGIC)?;
-        to.write_all(&[if self.has_results { 5 + u8::from(self.head.has_format_6) } else { 1 }])?;
-        let ResidentState {
-            limits,
-            version,
-            history,
-            last_tick,
-            handled,
-            failed,
-            queue,
-            dead_letters,
-            effects,
-            ..
-        } = &self.head;
-        let counters = (limits, version, history, last_tick, self.digest, handled, failed);
-        let (messages, count) = (queue.len(), effects.pending.len());
-        let queued = List(messages, || {
-            queue.iter().map(|(number, it)| (number, &it.to, &it.from, &it.message))
-        });
-        let pending = List(count, || {
-            effects.iter().map(|it| (it.id, it.id, &it.actor, &it.effect, &it.status, &it.name))
-        });
-        let pending = (pending, effects.is_restored, effects.failed, effects.revision);
-        let tables =
-            (&self.store, queued, dead_letters, pending, &self.idempotency_keys, &self.events);
-        put(&(counters, tables), &mut to)?;
+        to.write_all(&[self.snapshot_format()])?;
+
+        let head = &self.head;
+        self.write_counters(to)?;
+        put(&self.store, to)?;
+        head.write_backlog(to)?;
+        put(&self.idempotency_keys, to)?;
+        put(&self.events, to)?;
+
         if self.has_results {
-            let additions = (
-                List(messages, || queue.iter().map(|(_, it)| (it.writer, it.trace))),
-                List(dead_letters.len(), || dead_letters.iter().map(|(_, it)| it.writer)),
-                List(count, || effects.iter().map(|it| (it.writer, &it.progress))),
-            );
-            put(&(additions, &effects.holds, &self.head.waiting, &self.parts), &mut to)?;
-            put(&(&self.head.disk_limits, &self.store.totals, &self.head.workflows), &mut to)?;
+            // Format 2.
+            head.write_additions(to)?;
+            put(&head.waiting, to)?;
+            put(&self.parts, to)?;
+
+            // Formats 3 and 4.
+            put(&head.disk_limits, to)?;
+            put(&self.store.totals, to)?;
+            put(&head.workflows, to)?;
+
+            // Format 5.
+            put(&head.time, to)?;
+            put(&head.indexes, to)?;
             let ring = &self.events.ring;
-            put(
-                &(
-                    self.head.time,
-                    &self.head.indexes,
-                    List(ring.len(), || ring.iter().map(|(_, event)| event.time)),
-                ),
-                &mut to,
-            )?;
+            put(&List(ring.len(), || ring.iter().map(|(_, event)| event.time)), to)?;
         }
-        if self.head.has_format_6 {
-            put(&(&self.head.erasures, &self.head.followed), &mut to)?;
+
+        if head.has_format_6 {
+            put(&head.erasures, to)?;
+            put(&head.followed, to)?;
         }
         to.flush()
     }
 
     /// Reads a snapshot. The index of the timers is still missing.
     pub(in crate::actors) fn read(from: &mut dyn Read) -> Result<Self, String> {
-        let (mut from, mut header) =
-            (BufReader::with_capacity(64 << 10, from), [0; MAGIC.len() + 1]);
-        let [magic @ .., format] = from.read_exact(&mut header).map_or([0; _], |()| header);
-        if magic != MAGIC {
-            return Err("the state was not written by `Actors`: check the data directory".into());
-        }
-        if !(1..=6).contains(&format) {
-            return Err(format!(
-                "the actors have format {format}, but this binary reads 1 to 6: upgrade it"
-            ));
-        }
-        let damaged = |error| format!("the state of the actors is damaged: {error}");
+        let from = &mut BufReader::with_capacity(BUFFER_BYTES, from);
+        let format = read_header(from)?;
+
         let mut state = Self { has_results: format >= 2, ..Self::default() };
+        state.read_counters(from)?;
+        state.store = take(from)?;
+        let backlog: Backlog = take(from)?;
+        state.idempotency_keys = take(from)?;
+        state.events = take(from)?;
+
         let head = &mut state.head;
-        let (queue, letters, effects): (Queue, Vec<(u64, DeadLetter)>, Effects);
-        (
-            (
-                head.limits,
-                head.version,
-                head.history,
-                head.last_tick,
-                state.digest,
-                head.handled,
-                head.failed,
-            ),
-            (state.store, queue, letters, effects, state.idempotency_keys, state.events),
-        ) = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
-        head.result_version = state.has_results.then_some(head.version);
-        head.has_format_6 = format >= 6;
-        let mut appendix: (Additions, Holds, Waiting, Option<Parts>) = Default::default();
-        if state.has_results {
-            appendix = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+        let mut additions = Additions::default();
+        let mut event_times = Vec::new();
+        if format >= 2 {
+            head.result_version = Some(head.version);
+            additions = take(from)?;
+            head.waiting = take(from)?;
+            state.parts = take(from)?;
         }
         if format >= 3 {
-            (head.disk_limits, Arc::make_mut(&mut state.store).totals) =
-                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            head.disk_limits = take(from)?;
+            Arc::make_mut(&mut state.store).totals = take(from)?;
         }
         if format >= 4 {
-            head.workflows = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            head.workflows = take(from)?;
         }
-        let mut times = Vec::new();
         if format >= 5 {
-            (head.time, head.indexes, times) =
-                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            head.time = take(from)?;
+            head.indexes = take(from)?;
+            event_times = take(from)?;
         }
         if format >= 6 {
-            (head.erasures, head.followed) =
-                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+            head.has_format_6 = true;
+            head.erasures = take(from)?;
+            head.followed = take(from)?;
         }
-        let ((of_queue, of_letters, of_effects), holds, waiting, parts) = appendix;
-        for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue))
-        {
-            head.enqueue(Envelope { to, from, message, writer, trace });
-        }
-        for ((_, letter), writer) in letters.into_iter().zip(or_default(of_letters)) {
-            head.insert_dead_letter(DeadLetter { writer, ..letter });
-        }
-        let (pending, is_restored, _, revision) = effects;
-        let pending = pending.into_iter().zip(or_default(of_effects)).map(
-            |((_, id, actor, effect, status, name), (writer, progress))| PendingEffect {
-                id,
-                actor,
-                effect,
-                status,
-                name,
-                progress,
-                writer,
-            },
-        );
-        head.effects = EffectTable::of(pending, is_restored, revision);
-        (head.effects.holds, head.waiting, state.parts) = (holds, waiting, parts);
+
+        head.restore_backlog(backlog, additions);
         head.waiting.finish_restore();
-        state.events.finish_restore(times);
+        state.events.finish_restore(event_times);
         Arc::make_mut(&mut state.idempotency_keys).finish_restore();
         Ok(state)
     }
+
+    fn snapshot_format(&self) -> u8 {
+        if !self.has_results {
+            1
+        } else if self.head.has_format_6 {
+            6
+        } else {
+            5
+        }
+    }
+
+    fn write_counters(&self, to: &mut impl Write) -> io::Result<()> {
+        put(&self.head.limits, to)?;
+        put(&self.head.version, to)?;
+        put(&self.head.history, to)?;
+        put(&self.head.last_tick, to)?;
+        put(&self.digest, to)?;
+        put(&self.head.handled, to)?;
+        put(&self.head.failed, to)
+    }
+
+    fn read_counters(&mut self, from: &mut impl Read) -> Result<(), String> {
+        self.head.limits = take(from)?;
+        self.head.version = take(from)?;
+        self.head.history = take(from)?;
+        self.head.last_tick = take(from)?;
+        self.digest = take(from)?;
+        self.head.handled = take(from)?;
+        self.head.failed = take(from)?;
+        Ok(())
+    }
+}
+
+impl ResidentState {
+    /// Writes the fields of a [`Backlog`], without copying the tables into one.
+    fn write_backlog(&self, to: &mut impl Write) -> io::Result<()> {
+        let Self { queue, dead_letters, effects, .. } = self;
+        let queued = || {
+            queue
+                .iter()
+                .map(|(number, Envelope { to, from, message, .. })| (number, to, from, message))
+        };
+        let pending = || {
+            effects.iter().map(|PendingEffect { id, actor, effect, status, name, .. }| {
+                (id, id, actor, effect, status, name)
+            })
+        };
+
+        put(&List(queue.len(), queued), to)?;
+        put(dead_letters, to)?;
+        put(&List(effects.pending.len(), pending), to)?;
+        put(&effects.is_restored, to)?;
+        put(&effects.failed, to)?;
+        put(&effects.revision, to)
+    }
+
+    /// Writes the fields of [`Additions`].
+    fn write_additions(&self, to: &mut impl Write) -> io::Result<()> {
+        let Self { queue, dead_letters, effects, .. } = self;
+        let queued = || queue.iter().map(|(_, envelope)| (envelope.writer, envelope.trace));
+        let letters = || dead_letters.iter().map(|(_, letter)| letter.writer);
+        let pending = || effects.iter().map(|effect| (effect.writer, &effect.progress));
+
+        put(&List(queue.len(), queued), to)?;
+        put(&List(dead_letters.len(), letters), to)?;
+        put(&List(effects.pending.len(), pending), to)?;
+        put(&effects.holds, to)
+    }
+
+    fn restore_backlog(&mut self, backlog: Backlog, additions: Additions) {
+        for (stored, (writer, trace)) in zip_or_default(backlog.queue, additions.queue) {
+            let StoredMessage { to, from, message, .. } = stored;
+            self.enqueue(Envelope { to, from, message, writer, trace });
+        }
+
+        for ((_, letter), writer) in zip_or_default(backlog.dead_letters, additions.dead_letters) {
+            self.insert_dead_letter(DeadLetter { writer, ..letter });
+        }
+
+        let effects = zip_or_default(backlog.effects, additions.effects);
+        let pending = effects.map(|(stored, (writer, progress))| {
+            let StoredEffect { id, actor, effect, status, name, .. } = stored;
+            PendingEffect { id, actor, effect, status, name, progress, writer }
+        });
+        self.effects = EffectTable::of(pending, backlog.is_restored, backlog.revision);
+        self.effects.holds = additions.holds;
+    }
+}
+
+/// Checks the header of a snapshot, and returns its format.
+fn read_header(from: &mut impl Read) -> Result<u8, String> {
+    let mut header = [0; MAGIC.len() + 1];
+    if from.read_exact(&mut header).is_err() || !header.starts_with(&MAGIC) {
+        return Err("the state was not written by `Actors`: check the data directory".into());
+    }
+
+    let [.., format] = header;
+    if !(1..=6).contains(&format) {
+        return Err(format!(
+            "the actors have format {format}, but this binary reads 1 to 6: upgrade it"
+        ));
+    }
+    Ok(format)
 }
 
 /// A list with this length, which is written without a copy of it in memory.
@@ -174,15 +267,23 @@ struct List<F>(u64, F);
 
 impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for List<F> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(Some(self.0 as usize))?;
-        self.1().try_for_each(|item| list.serialize_element(&item))?;
+        let Self(length, items) = self;
+        let mut list = serializer.serialize_seq(Some(*length as usize))?;
+        for item in items() {
+            list.serialize_element(&item)?;
+        }
         list.end()
     }
 }
 
-/// Format 1 has no additions.
-fn or_default<T: Default>(additions: Vec<T>) -> impl Iterator<Item = T> {
-    additions.into_iter().chain(iter::repeat_with(T::default))
+/// Pairs each item with its addition, or with the default in format 1, which has none.
+fn zip_or_default<T, A: Default>(items: Vec<T>, additions: Vec<A>) -> impl Iterator<Item = (T, A)> {
+    iter::zip(items, additions.into_iter().chain(iter::repeat_with(A::default)))
+}
+
+fn take<T: DeserializeOwned>(from: &mut impl Read) -> Result<T, String> {
+    decode_from_std_read(from, standard())
+        .map_err(|error| format!("the state of the actors is damaged: {error}"))
 }
 
 fn put(value: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
