@@ -6,7 +6,7 @@ use super::{
     events::Event,
     idempotency::Stored,
     keys::{self, EVENT_CLASS, KEY_CLASS},
-    layers::{Layer, LowerLayers},
+    layers::{Layer, LowerLayers, undecodable_record},
     record::ActorRecord,
     store::Store,
 };
@@ -15,22 +15,20 @@ use crate::{
     actors::model::{ActorId, Encoded, limits::nanoseconds},
     encoding::on_disk::{Failed, Plan},
 };
-use std::{io, iter, sync::Arc};
+use std::{io, sync::Arc};
 use vsr_disk::{
-    Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum, merge,
+    Bytes, Change, Changes, Checkpoint, ReadError, Records, RecordsConfig, Retention, Stream, Sum,
+    merge,
 };
 
 impl State {
     /// Returns a copy without the tables.
     fn head_only(&self) -> Self {
-        let (store, events) =
-            (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
-        let (head, parts) = (self.head.clone(), self.parts.clone());
         Self {
-            head,
-            parts,
-            store,
-            events,
+            store: Arc::new(Store::above(self.store.totals_from_above())),
+            events: self.events.above(),
+            head: self.head.clone(),
+            parts: self.parts.clone(),
             idempotency_keys: Arc::default(),
             below: None,
             usual_type: self.usual_type.clone(),
@@ -40,7 +38,8 @@ impl State {
 
     fn encode(&self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.write(&mut bytes).map(|()| bytes)
+        self.write(&mut bytes)?;
+        Ok(bytes)
     }
 
     /// Returns the time as of which records expire.
@@ -50,7 +49,8 @@ impl State {
 
     /// Returns the budgets for idempotency keys and for events.
     pub(in crate::actors) fn budgets(&self) -> [u64; 2] {
-        let (memory, disk) = (&self.head.limits, &self.head.disk_limits);
+        let memory = &self.head.limits;
+        let disk = &self.head.disk_limits;
         if self.is_on_disk && self.has_results {
             [disk.idempotency_disk_bytes_max, disk.event_disk_bytes_max]
         } else {
@@ -58,7 +58,8 @@ impl State {
         }
     }
 
-    fn keep(&self) -> [Retention; 2] {
+    /// Returns how long idempotency keys and events are kept, in the order of their classes.
+    fn retention(&self) -> [Retention; 2] {
         let [keys, events] = self.budgets();
         [
             Retention {
@@ -78,31 +79,39 @@ impl State {
 
     /// Returns the number and the size of the idempotency keys in all layers.
     pub(in crate::actors) fn key_usage(&self) -> (u64, u64) {
-        let own = (self.idempotency_keys.by_time.len(), self.idempotency_keys.bytes);
         let retention = nanoseconds(self.head.limits.idempotency_retention);
-        let below =
-            self.below.as_ref().map_or((0, 0), |below| below.key_usage(self.now(), retention));
-        (own.0 + below.0, own.1 + below.1)
+        let (count, bytes) = match &self.below {
+            Some(below) => below.key_usage(self.now(), retention),
+            None => (0, 0),
+        };
+        (count + self.idempotency_keys.by_time.len(), bytes + self.idempotency_keys.bytes)
     }
 
     /// Like [`key_usage`](Self::key_usage), for the events from which a watcher can resume.
     pub(in crate::actors) fn event_usage(&self) -> (u64, u64) {
-        let (below, dropped) = (self.below.as_deref(), Some(self.events.last_dropped));
+        let below = self.below.as_deref();
+        let dropped = Some(self.events.last_dropped);
+        let mut count = 0;
+        let mut bytes = 0;
+
         // Reads follow a checkpoint that has dropped events before its layers are released.
-        let (number, totals) = below.map(LowerLayers::published).unwrap_or_default();
-        let stored = Some(&totals.classes[EVENT_CLASS])
-            .filter(|it| it.last().and_then(keys::position_in) > dropped);
-        let Sum { count, bytes, .. } =
-            stored.map(|class| class.newer_than(None)).unwrap_or_default();
-        let frozen =
-            below.into_iter().flat_map(|below| &below.frozen).filter(|layer| layer.number > number);
-        let layers = frozen.map(|layer| &layer.events).chain([&self.events]);
-        let layers =
-            layers.filter(|events| events.ring.last().map(|(position, _)| *position) > dropped);
-        // Each stored event has a second record in the index.
-        layers.fold((count / 2, bytes), |(count, bytes), it| {
-            (count + it.ring.len(), bytes + it.bytes)
-        })
+        let (published, totals) = below.map(LowerLayers::published).unwrap_or_default();
+        let stored = &totals.classes[EVENT_CLASS];
+        if stored.last().and_then(keys::position_in) > dropped {
+            let records = stored.newer_than(None);
+            // Each stored event has a second record in the index.
+            count += records.count / 2;
+            bytes += records.bytes;
+        }
+
+        let frozen = below.into_iter().flat_map(|below| below.layers_after(published));
+        for events in frozen.map(|layer| &layer.events).chain([&self.events]) {
+            if events.ring.last().map(|(position, _)| *position) > dropped {
+                count += events.ring.len();
+                bytes += events.bytes;
+            }
+        }
+        (count, bytes)
     }
 
     /// Returns the size of the stored records.
@@ -118,43 +127,28 @@ impl State {
 
     /// Freezes the tables. The plan, which may block, makes a checkpoint of all layers that the records lack.
     pub(in crate::actors) fn checkpoint(&mut self, create: &dyn Fn() -> Arc<Records>) -> Plan {
-        let (below, expiry) = (self.freeze(create), (self.now(), self.keep()));
+        // The plan reads frozen layers while new writes go to empty tables.
+        let below = self.freeze(create);
+        let now = self.now();
+        let mut retention = self.retention();
         let head = self.head_only();
+
         Box::new(move || {
-            let (published, mut changes) = (below.records.published(), Vec::new());
-            let layers = || below.frozen.iter().filter(|layer| layer.number > published);
-            for layer in layers() {
-                let (newer, older) =
-                    (below.changes(layer, expiry.0)?, std::mem::take(&mut changes));
-                changes = if older.is_empty() {
-                    newer
-                } else {
-                    merge(newer.into_iter(), Box::new(older.into_iter().map(Ok::<_, ReadError>)))
-                        .flatten()
-                        .collect()
-                };
-            }
+            let published = below.records.published();
+            let mut changes = below.changes_after(published, now)?;
+
+            // A ring that has dropped an event has made all older ones useless.
             let dropped = head.events.last_dropped;
             changes.retain(|(key, _)| !keys::is_event_through(key, dropped));
-            let is_new = |key: &[u8]| match key[0] {
-                keys::ACTORS => {
-                    keys::actor_in(key)
-                        .and_then(|it| layers().find_map(|layer| layer.store.has_created(&it)))
-                        == Some(true)
-                }
-                keys::INDEXES => {
-                    layers().find_map(|layer| layer.store.entries.get(&key.into())) == Some(&true)
-                }
-                table => matches!(table, keys::EVENTS | keys::EVENTS_BY_ACTOR),
-            };
-            // A ring that has dropped an event has made all older ones useless.
-            let (now, mut keep) = expiry;
-            let stored = below
+            let last_stored = below
                 .records
                 .totals()
-                .and_then(|(_, it)| keys::position_in(it.classes[EVENT_CLASS].last()?));
-            keep[EVENT_CLASS].starts_over = stored.is_some_and(|last| last <= dropped);
-            below.records.prepare(below.number, head.encode()?.into(), changes, &is_new, now, keep)
+                .and_then(|(_, totals)| keys::position_in(totals.classes[EVENT_CLASS].last()?));
+            retention[EVENT_CLASS].starts_over = last_stored.is_some_and(|last| last <= dropped);
+
+            let encoded_head = head.encode()?.into();
+            let is_new = |key: &[u8]| below.is_new_after(published, key);
+            below.records.prepare(below.number, encoded_head, changes, &is_new, now, retention)
         })
     }
 
@@ -164,27 +158,28 @@ impl State {
             let state = self.clone();
             return Frozen::new(move |to| state.write(to));
         };
-        let (scan, head, now) =
-            (below.records.scan_all(below.number), self.head_only(), self.now());
-        let (store, keys, events) =
-            (self.store.clone(), self.idempotency_keys.clone(), self.events.clone());
-        let newest = Layer { number: u64::MAX, store, keys, events };
+
+        let scan = below.records.scan_all(below.number);
+        let head = self.head_only();
+        let now = self.now();
+        let newest = Layer {
+            number: u64::MAX,
+            store: self.store.clone(),
+            keys: self.idempotency_keys.clone(),
+            events: self.events.clone(),
+        };
+
         Frozen::new(move |to| {
             let (number, totals, stored) = scan.map_err(io::Error::other)?;
             let mut records: Changes<'_, _> =
                 Box::new(stored.map(|record| record.map_err(io::Error::other)));
-            for layer in below
-                .frozen
-                .iter()
-                .map(|it| &**it)
-                .chain(iter::once(&newest))
-                .filter(|it| it.number > number)
-            {
+            for layer in below.layers_after(number).chain([&newest]) {
                 records = below.overlaid(layer, now, records);
             }
+
             let dropped = head.events.last_dropped;
-            let kept = records.filter(|it| {
-                !it.as_ref().is_ok_and(|(key, _)| keys::is_event_through(key, dropped))
+            let kept = records.filter(|record| {
+                !record.as_ref().is_ok_and(|(key, _)| keys::is_event_through(key, dropped))
             });
             Stream::write(&totals, &head.encode()?, Box::new(kept), to)
         })
@@ -211,11 +206,7 @@ impl State {
         let records = stream.load(records_config, name, |key, value| {
             let is_valid = key[0] != keys::ACTORS
                 || keys::actor_in(key).is_some() && ActorRecord::parse(value).is_ok();
-            if is_valid {
-                Ok(())
-            } else {
-                Err(Failed::from(format!("the record {} cannot be decoded", key.escape_ascii())))
-            }
+            if is_valid { Ok(()) } else { Err(Failed::from(undecodable_record(key))) }
         })?;
         Self::on_records(&head, records)
     }
@@ -224,20 +215,24 @@ impl State {
     pub(in crate::actors) fn actors_in(
         stream: Stream<'_>,
     ) -> impl Iterator<Item = Result<(ActorId, Encoded), Failed>> {
-        let decode = |key: &[u8], value: vsr_disk::Bytes| match key[0] {
-            keys::ACTORS if ActorRecord::parse(&value).is_ok() => {
-                Some(Some((keys::actor_in(key)?, Encoded(value))))
-            }
-            keys::IDEMPOTENCY_KEYS => Stored::from_record(key, &value).map(|_| None),
-            keys::EVENTS => keys::position_in(key).and(Event::from_record(&value)).map(|_| None),
-            keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => Some(None),
-            _ => None,
-        };
-        let decoded = stream.map(move |record| {
+        let decoded = stream.map(|record| {
             let (key, value) = record?;
-            decode(&key, value).ok_or_else(|| {
-                format!("the record {} cannot be decoded", key.escape_ascii()).into()
-            })
+            let is_valid = match key[0] {
+                keys::ACTORS => ActorRecord::parse(&value).is_ok(),
+                keys::IDEMPOTENCY_KEYS => Stored::from_record(&key, &value).is_some(),
+                keys::EVENTS => keys::position_in(&key).and(Event::from_record(&value)).is_some(),
+                keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => true,
+                _ => false,
+            };
+            if !is_valid {
+                return Err(undecodable_record(&key).into());
+            }
+            if key[0] != keys::ACTORS {
+                return Ok(None);
+            }
+
+            let actor = keys::actor_in(&key).ok_or_else(|| undecodable_record(&key))?;
+            Ok(Some((actor, Encoded(value))))
         });
         decoded.filter_map(Result::transpose)
     }
@@ -248,41 +243,83 @@ impl State {
         let expired =
             stream.outline.classes[EVENT_CLASS].last_expired().and_then(keys::position_in);
         state.events.last_dropped = state.events.last_dropped.max(expired.unwrap_or_default());
-        let (store, all_keys) =
-            (Arc::make_mut(&mut state.store), Arc::make_mut(&mut state.idempotency_keys));
+
         for record in stream {
             let (key, value) = record?;
-            let mut add = || {
-                match key[0] {
-                    keys::ACTORS => {
-                        store.insert(&keys::actor_in(&key)?, Encoded(value.clone()), true)
-                    }
-                    keys::IDEMPOTENCY_KEYS => {
-                        all_keys.insert(keys::text(&key[1..])?, Stored::from_record(&key, &value)?)
-                    }
-                    keys::EVENTS => state.events.push(
-                        keys::position_in(&key)?,
-                        Event::from_record(&value)?,
-                        state.head.limits.event_bytes_max,
-                    ),
-                    keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => {}
-                    _ => return None,
-                }
-                Some(())
-            };
-            add().ok_or_else(|| format!("the record {} cannot be decoded", key.escape_ascii()))?;
+            state.add_record(&key, value).ok_or_else(|| undecodable_record(&key))?;
         }
         Ok(state)
+    }
+
+    /// Adds a record to its table. Returns `None` if it cannot be decoded.
+    fn add_record(&mut self, key: &[u8], value: Bytes) -> Option<()> {
+        match key[0] {
+            keys::ACTORS => {
+                let actor = keys::actor_in(key)?;
+                Arc::make_mut(&mut self.store).insert(&actor, Encoded(value), true);
+            }
+            keys::IDEMPOTENCY_KEYS => {
+                let scoped_key = keys::text(&key[1..])?;
+                let stored = Stored::from_record(key, &value)?;
+                Arc::make_mut(&mut self.idempotency_keys).insert(scoped_key, stored);
+            }
+            keys::EVENTS => {
+                let position = keys::position_in(key)?;
+                let event = Event::from_record(&value)?;
+                self.events.push(position, event, self.head.limits.event_bytes_max);
+            }
+            // The indexes are rebuilt from the actors and the events.
+            keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => {}
+            _ => return None,
+        }
+        Some(())
     }
 }
 
 impl LowerLayers {
     pub(in crate::actors) fn key_usage(&self, now: u64, retention: u64) -> (u64, u64) {
-        let Sum { count, bytes, .. } =
+        let Sum { mut count, mut bytes, .. } =
             self.totals.classes[KEY_CLASS].newer_than(now.checked_sub(retention));
-        self.frozen.iter().fold((count, bytes), |(count, bytes), it| {
-            (count + it.keys.by_time.len(), bytes + it.keys.bytes)
-        })
+        for layer in &self.frozen {
+            count += layer.keys.by_time.len();
+            bytes += layer.keys.bytes;
+        }
+        (count, bytes)
+    }
+
+    /// Iterates over the layers that a checkpoint lacks, the oldest first.
+    fn layers_after(&self, checkpoint: u64) -> impl Iterator<Item = &Layer> {
+        self.frozen.iter().map(Arc::as_ref).filter(move |layer| layer.number > checkpoint)
+    }
+
+    /// Returns the last change of each key since a checkpoint, sorted by key.
+    fn changes_after(&self, checkpoint: u64, now: u64) -> Result<Vec<Change>, ReadError> {
+        let mut changes = Vec::new();
+        for layer in self.layers_after(checkpoint) {
+            let newer = self.changes(layer, now)?;
+            changes = if changes.is_empty() {
+                newer
+            } else {
+                let older = changes.into_iter().map(Ok::<_, ReadError>);
+                merge(newer.into_iter(), Box::new(older)).flatten().collect()
+            };
+        }
+        Ok(changes)
+    }
+
+    /// Returns whether a checkpoint is known to lack a changed key, which saves the next one a read.
+    fn is_new_after(&self, checkpoint: u64, key: &[u8]) -> bool {
+        // Only the oldest layer that has changed the key knows what the checkpoint has.
+        let mut stores = self.layers_after(checkpoint).map(|layer| &layer.store);
+        match key[0] {
+            keys::ACTORS => {
+                let Some(actor) = keys::actor_in(key) else { return false };
+                stores.find_map(|store| store.has_created(&actor)) == Some(true)
+            }
+            keys::INDEXES => stores.find_map(|store| store.entries.get(&key.into())) == Some(&true),
+            keys::EVENTS | keys::EVENTS_BY_ACTOR => true,
+            _ => false,
+        }
     }
 
     /// Lays a layer over the records of a scan. Its patches apply to those, because the stored ones may be newer.
@@ -292,21 +329,21 @@ impl LowerLayers {
         now: u64,
         records: Changes<'a, io::Error>,
     ) -> Changes<'a, io::Error> {
-        let patch = move |record: io::Result<vsr_disk::Change>| {
+        let patch = move |record: io::Result<Change>| {
             let (key, value) = record?;
-            let actor = (key[0] == keys::ACTORS && !layer.store.patched.is_empty())
-                .then(|| keys::actor_in(&key))
-                .flatten();
-            let Some(patched) =
-                actor.and_then(|it| layer.store.patched.get(&it.type_name)?.get(it.key()))
-            else {
-                return Ok((key, value));
-            };
-            let record = patched
-                .resolve(value.map(Encoded))
-                .ok_or_else(|| io::Error::other(self.undecodable(&key)))?;
-            Ok((key, Some(record.0)))
+            if key[0] == keys::ACTORS
+                && !layer.store.patched.is_empty()
+                && let Some(actor) = keys::actor_in(&key)
+                && let Some(patched) = layer.store.patches_of(&actor)
+            {
+                let record = patched
+                    .resolve(value.map(Encoded))
+                    .ok_or_else(|| io::Error::other(self.undecodable(&key)))?;
+                return Ok((key, Some(record.0)));
+            }
+            Ok((key, value))
         };
+
         merge(layer.changes(Vec::new(), now).into_iter(), Box::new(records.map(patch)))
     }
 }

@@ -62,6 +62,10 @@ impl PendingEffect {
         (self.actor.type_name.clone(), self.name.clone())
     }
 
+    fn is_active(&self) -> bool {
+        self.status == EffectStatus::Active
+    }
+
     pub(in crate::actors) fn is_failed(&self) -> bool {
         matches!(self.status, EffectStatus::Failed(_))
     }
@@ -174,7 +178,9 @@ impl EffectTable {
         revision: u64,
     ) -> Self {
         let mut table = Self { is_restored, revision, ..Self::default() };
-        effects.for_each(|effect| table.insert(effect));
+        for effect in effects {
+            table.insert(effect);
+        }
         table
     }
 
@@ -205,7 +211,8 @@ impl EffectTable {
         revision: u64,
     ) -> Option<impl Iterator<Item = Position>> {
         let count = usize::try_from(self.revision.checked_sub(revision)?).ok()?;
-        Some(self.changes.range(self.changes.len().checked_sub(count)?..).flatten().copied())
+        let first = self.changes.len().checked_sub(count)?;
+        Some(self.changes.range(first..).flatten().copied())
     }
 
     fn note_change(&mut self, id: Option<Position>) {
@@ -221,8 +228,10 @@ impl EffectTable {
 
     /// Holds the effects with this name, or all.
     pub(super) fn hold(&mut self, name: Option<&SmolStr>) {
-        self.holds.all |= name.is_none();
-        self.holds.names.extend(name.cloned());
+        match name {
+            Some(name) => _ = self.holds.names.insert(name.clone()),
+            None => self.holds.all = true,
+        }
         self.note_change(None);
     }
 
@@ -230,7 +239,10 @@ impl EffectTable {
     pub(super) fn resume(&mut self, name: Option<&SmolStr>) {
         match name {
             Some(name) => _ = self.holds.names.remove(name),
-            None => (self.holds, self.is_restored) = (Holds::default(), false),
+            None => {
+                self.holds = Holds::default();
+                self.is_restored = false;
+            }
         }
         self.note_change(None);
     }
@@ -261,7 +273,12 @@ impl EffectTable {
         wanted: impl Fn(&PendingEffect) -> bool,
         change: impl Fn(&mut PendingEffect),
     ) -> bool {
-        let Some(effect) = self.pending.get_mut(&id).filter(|it| wanted(it)) else { return false };
+        let Some(effect) = self.pending.get_mut(&id) else { return false };
+        if !wanted(effect) {
+            return false;
+        }
+
+        // The totals depend on the status, so the effect leaves them while it changes.
         self.failed -= u64::from(effect.is_failed());
         let load = self.loads.entry(effect.kind()).or_default();
         load.add(effect, -1);
@@ -273,38 +290,41 @@ impl EffectTable {
 
     /// Records what a runner reports about an effect that it has not given up.
     pub(super) fn report(&mut self, id: Position, report: impl Fn(&mut EffectProgress)) {
-        self.change(id, |it| !it.is_failed(), |it| report(&mut it.progress));
+        self.change(id, |effect| !effect.is_failed(), |effect| report(&mut effect.progress));
     }
 
     pub(super) fn fail(&mut self, id: Position, reason: &str) {
-        let fail = |effect: &mut PendingEffect| {
-            (effect.status, effect.progress.retry_at) = (EffectStatus::Failed(reason.into()), None);
-        };
-        self.change(id, |it| it.status == EffectStatus::Active, fail);
+        self.change(id, PendingEffect::is_active, |effect| {
+            effect.status = EffectStatus::Failed(reason.into());
+            effect.progress.retry_at = None;
+        });
     }
 
     /// Makes one failed effect active again, or all, and returns their number. With `ends_backoff`, an active
     /// effect that has an error counts too.
     pub(super) fn retry(&mut self, id: Option<Position>, ends_backoff: bool) -> u64 {
-        let is_failing = |it: &PendingEffect| {
-            it.status == EffectStatus::Active && it.progress.last_error.is_some()
+        let is_wanted = |effect: &PendingEffect| {
+            let is_failing = effect.is_active() && effect.progress.last_error.is_some();
+            effect.is_failed() || (ends_backoff && is_failing)
         };
-        let retry = |effect: &mut PendingEffect| {
+
+        self.command(id, is_wanted, |effect| {
             if effect.is_failed() {
-                (effect.progress.attempts, effect.progress.unreported) = (0, 0);
+                effect.progress.attempts = 0;
+                effect.progress.unreported = 0;
             }
-            (effect.status, effect.progress.retry_at) = (EffectStatus::Active, None);
+            effect.status = EffectStatus::Active;
+            effect.progress.retry_at = None;
             effect.progress.retries = effect.progress.retries.wrapping_add(1);
-        };
-        self.command(id, |it| it.is_failed() || ends_backoff && is_failing(it), retry)
+        })
     }
 
     /// Discards one effect, or all that are failed or held after a restore. Returns their number.
     pub(super) fn discard(&mut self, id: Option<Position>) -> u64 {
         let includes_active = id.is_some() || self.is_restored;
-        let is_wanted = |it: &PendingEffect| {
-            it.is_failed() || includes_active && it.status == EffectStatus::Active
-        };
+        let is_wanted =
+            |effect: &PendingEffect| effect.is_failed() || (includes_active && effect.is_active());
+
         self.command(id, is_wanted, |effect| {
             effect.status = EffectStatus::Discarded;
             effect.progress.retry_at = None;
@@ -314,24 +334,22 @@ impl EffectTable {
 
     /// Asks the runner to end an effect if it knows that there has been no attempt.
     pub(in crate::actors) fn withdraw(&mut self, id: Position) {
-        self.command(
-            Some(id),
-            |effect| effect.status == EffectStatus::Active,
-            |effect| effect.progress.is_cancelled = true,
-        );
+        self.command(Some(id), PendingEffect::is_active, |effect| {
+            effect.progress.is_cancelled = true
+        });
     }
 
     /// Discards an effect for the actor that has requested it.
     pub(in crate::actors) fn cancel(&mut self, id: Position, actor: &ActorId) {
-        let cancel = |it: &mut PendingEffect| {
-            (it.status, it.progress.retry_at, it.progress.is_cancelled) =
-                (EffectStatus::Discarded, None, true);
+        let is_wanted = |effect: &PendingEffect| {
+            effect.actor == *actor && effect.status != EffectStatus::Discarded
         };
-        self.command(
-            Some(id),
-            |it| it.actor == *actor && it.status != EffectStatus::Discarded,
-            cancel,
-        );
+
+        self.command(Some(id), is_wanted, |effect| {
+            effect.status = EffectStatus::Discarded;
+            effect.progress.retry_at = None;
+            effect.progress.is_cancelled = true;
+        });
     }
 
     /// Changes one effect or all that are `wanted`, so that the runner notices. Returns their number.
@@ -341,9 +359,13 @@ impl EffectTable {
         wanted: impl Fn(&PendingEffect) -> bool,
         change: impl Fn(&mut PendingEffect),
     ) -> u64 {
-        let all = || self.iter().filter(|it| wanted(it)).map(|it| it.id).collect();
+        let ids = match id {
+            Some(id) => vec![id],
+            None => self.iter().filter(|effect| wanted(effect)).map(|effect| effect.id).collect(),
+        };
+
         let before = self.revision;
-        for id in id.map_or_else(all, |id| vec![id]) {
+        for id in ids {
             if self.change(id, &wanted, &change) {
                 self.note_change(Some(id));
             }

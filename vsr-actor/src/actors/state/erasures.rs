@@ -22,10 +22,17 @@ pub(in crate::actors) struct Erasures {
     pub(in crate::actors) next_due: u64,
     /// The last erasure includes the replies of the sessions that have been idle since this operation.
     pub(in crate::actors) replies_through: Position,
-    /// The time and the operation of an erasure whose replies a later one will include.
-    mark: (u64, Position),
-    /// The same for the last erasure. `mark` stays behind it while they follow each other closely.
-    latest: (u64, Position),
+    /// An erasure whose replies a later one will include.
+    mark: Moment,
+    /// The last erasure. `mark` stays behind it while they follow each other closely.
+    latest: Moment,
+}
+
+/// The time and the operation at which an erasure began.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+struct Moment {
+    time: u64,
+    position: Position,
 }
 
 impl Erasures {
@@ -33,17 +40,22 @@ impl Erasures {
         self.next_due = now.saturating_add(INTERVAL);
     }
 
+    /// Begins an erasure, and returns the time that identifies it.
     pub(super) fn begin(&mut self, now: u64, position: Position) -> u64 {
-        let marks = [std::mem::replace(&mut self.latest, (now, position)), self.mark];
-        if let Some((_, marked)) =
-            marks.into_iter().find(|(time, _)| now.saturating_sub(*time) >= REPLY_AGE_MIN)
-        {
-            self.replies_through = marked;
-            self.mark = (now, position);
+        let current = Moment { time: now, position };
+        let previous = std::mem::replace(&mut self.latest, current);
+
+        // A client may still be waiting for a younger reply.
+        let is_old = |moment: &Moment| now.saturating_sub(moment.time) >= REPLY_AGE_MIN;
+        if let Some(old) = [previous, self.mark].into_iter().find(is_old) {
+            self.replies_through = old.position;
+            self.mark = current;
         }
 
         self.schedule(now);
-        *self.last.insert(self.last.map_or(now, |last| now.max(last + 1)))
+        let began = self.last.map_or(now, |last| now.max(last + 1));
+        self.last = Some(began);
+        began
     }
 
     pub(super) fn next_tick(&self, last_tick: u64) -> u64 {

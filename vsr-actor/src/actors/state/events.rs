@@ -49,9 +49,9 @@ impl Event {
     }
 
     pub(super) fn from_record(record: &[u8]) -> Option<Self> {
-        let ((actor, bytes), _) =
-            bincode::serde::decode_from_slice(record.get(8..)?, bincode::config::standard())
-                .ok()?;
+        let config = bincode::config::standard();
+        let behind_time = record.get(8..)?;
+        let ((actor, bytes), _) = bincode::serde::decode_from_slice(behind_time, config).ok()?;
         Some(Self::new(actor, bytes, time_of(record)))
     }
 
@@ -153,7 +153,9 @@ impl Batch {
 
     /// Gives the events of a decoded batch their times.
     pub(in crate::actors) fn with_times(mut self) -> Self {
-        self.events.iter_mut().zip(&self.times).for_each(|((_, event), time)| event.time = *time);
+        for ((_, event), time) in self.events.iter_mut().zip(&self.times) {
+            event.time = *time;
+        }
         self
     }
 }
@@ -164,15 +166,18 @@ impl Events {
         Self { last_dropped: self.last_dropped, ..Self::default() }
     }
 
+    /// Adds an event, and drops the oldest ones until the ring is within `bytes_max`.
     pub(in crate::actors) fn push(&mut self, position: Position, event: Event, bytes_max: u64) {
         self.bytes += event.size();
         Arc::make_mut(self.buckets.entry(event.bucket).or_default()).push_back(position);
         self.ring.insert(position, event);
+
         while self.bytes > bytes_max
             && let Some((position, event)) = self.ring.pop_first()
         {
             self.bytes -= event.size();
             self.last_dropped = position;
+
             let positions = Arc::make_mut(self.buckets.entry(event.bucket).or_default());
             positions.pop_front();
             if positions.len() * 4 + 16 < positions.capacity() {
@@ -183,7 +188,9 @@ impl Events {
 
     /// Adds the times and the index to a ring that was just decoded.
     pub(super) fn finish_restore(&mut self, times: Vec<u64>) {
-        self.ring.values_mut().zip(times).for_each(|(event, time)| event.time = time);
+        for (event, time) in self.ring.values_mut().zip(times) {
+            event.time = time;
+        }
         for (position, event) in self.ring.iter() {
             Arc::make_mut(self.buckets.entry(event.bucket).or_default()).push_back(*position);
         }
@@ -196,8 +203,10 @@ impl Events {
         after: Position,
     ) -> impl DoubleEndedIterator<Item = (&Position, &Event)> {
         let bucket = self.buckets.get(&(bucket_of(actor) as u16)).into_iter();
-        let positions =
-            bucket.flat_map(move |all| all.range(all.partition_point(|it| *it <= after)..));
+        let positions = bucket.flat_map(move |positions| {
+            let first = positions.partition_point(|position| *position <= after);
+            positions.range(first..)
+        });
         positions.filter_map(|position| Some((position, self.ring.get(position)?)))
     }
 
@@ -206,17 +215,15 @@ impl Events {
         &self,
         after: Position,
         filter: &Filter,
-        ends: (Position, Position),
+        last: Position,
+        head: Position,
     ) -> Result<Batch, E> {
-        match filter {
-            Filter::Actor(actor) => {
-                batch(self.near(actor, after).map(|(at, event)| Ok((*at, event))), filter, ends)
-            }
-            _ => batch(
-                self.ring.iter_after(Some(after)).map(|(at, event)| Ok((*at, event))),
-                filter,
-                ends,
-            ),
+        if let Filter::Actor(actor) = filter {
+            let candidates = self.near(actor, after);
+            batch(candidates.map(|(position, event)| Ok((*position, event))), filter, last, head)
+        } else {
+            let candidates = self.ring.iter_after(Some(after));
+            batch(candidates.map(|(position, event)| Ok((*position, event))), filter, last, head)
         }
     }
 }
@@ -225,9 +232,11 @@ impl Events {
 pub(super) fn batch<E>(
     candidates: impl Iterator<Item = Result<(Position, impl Borrow<Event>), E>>,
     filter: &Filter,
-    (last, head): (Position, Position),
+    last: Position,
+    head: Position,
 ) -> Result<Batch, E> {
-    let (mut events, mut bytes) = (Vec::new(), 0);
+    let mut events = Vec::new();
+    let mut bytes = 0;
     for (count, candidate) in candidates.enumerate() {
         let (position, event) = candidate?;
         if filter.matches(event.borrow()) {
@@ -238,6 +247,7 @@ pub(super) fn batch<E>(
             return Ok(Batch::new(events, position, head));
         }
     }
+
     Ok(Batch::new(events, last, head))
 }
 
@@ -248,8 +258,9 @@ mod tests {
 
     #[test]
     fn a_watcher_of_one_actor_catches_up_with_a_long_ring_in_one_read() {
-        let (mut events, [quiet, busy]) =
-            (Events::default(), ["quiet", "busy"].map(ActorId::of::<Account>));
+        let quiet = ActorId::of::<Account>("quiet");
+        let busy = ActorId::of::<Account>("busy");
+        let mut events = Events::default();
         for op in 1..=3 * SCANNED_MAX as u64 {
             let actor = if op % 5000 == 0 { &quiet } else { &busy };
             events.push(
@@ -258,9 +269,10 @@ mod tests {
                 2_500_000,
             );
         }
+
         let end = Position { op: u64::MAX, index: 0, era: 0 };
         let Batch { events, through, head, .. } =
-            events.read::<()>(events.last_dropped, &Filter::Actor(quiet), (end, end)).unwrap();
+            events.read::<()>(events.last_dropped, &Filter::Actor(quiet), end, end).unwrap();
         assert!(through == head && events.iter().map(|(at, _)| at.op).eq([10_000, 15_000, 20_000]));
     }
 }

@@ -27,6 +27,7 @@ impl History {
         if has_jumped {
             self.end_era(self.head);
         }
+
         // The seed depends on the operation's timestamp, so two restores of one backup get different eras.
         let era = if is_first || has_jumped { commit.seed } else { self.head.era };
         self.head = Position { op: commit.op.0, index: 0, era };

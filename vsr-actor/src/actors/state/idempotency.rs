@@ -46,13 +46,9 @@ impl Stored {
 
     pub(super) fn from_record(key: &[u8], record: &[u8]) -> Option<Self> {
         let (hash, reply) = record.get(8..)?.split_first_chunk()?;
-        Some(Self::new(
-            str::from_utf8(key.get(1..)?).ok()?,
-            u64::from_le_bytes(*hash),
-            reply,
-            reply.len() as u64,
-            time_of(record),
-        ))
+        let hash = u64::from_le_bytes(*hash);
+        let scoped_key = str::from_utf8(key.get(1..)?).ok()?;
+        Some(Self::new(scoped_key, hash, reply, reply.len() as u64, time_of(record)))
     }
 }
 
@@ -95,7 +91,9 @@ impl IdempotencyKeys {
     /// Completes a table that was just decoded.
     pub(super) fn finish_restore(&mut self) {
         for (time, key) in self.by_time.iter() {
-            self.by_key.get_mut(key.as_str()).into_iter().for_each(|stored| stored.time = *time);
+            if let Some(stored) = self.by_key.get_mut(key.as_str()) {
+                stored.time = *time;
+            }
         }
     }
 
@@ -106,9 +104,14 @@ impl IdempotencyKeys {
     /// Forgets up to `count` keys that are older than `retention`.
     pub(in crate::actors) fn expire(&mut self, now: u64, retention: u64, count: u64) {
         for _ in 0..count {
-            let is_due = self.has_expired(now, retention);
-            let Some((_, key)) = is_due.then(|| self.by_time.pop_first()).flatten() else { return };
-            self.bytes -= self.by_key.remove(key.as_str()).map_or(0, |stored| stored.size);
+            if !self.has_expired(now, retention) {
+                return;
+            }
+
+            let Some((_, key)) = self.by_time.pop_first() else { return };
+            if let Some(stored) = self.by_key.remove(key.as_str()) {
+                self.bytes -= stored.size;
+            }
         }
     }
 

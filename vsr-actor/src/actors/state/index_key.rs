@@ -51,6 +51,22 @@ pub(in crate::actors) enum Kind {
     Time,
 }
 
+impl Kind {
+    /// Appends the encoding of a value that is written as text. The error says what was expected.
+    fn parse(self, text: &str, into: &mut Vec<u8>) -> Result<(), &'static str> {
+        match self {
+            Self::Text => text.to_owned().encode(into),
+            Self::Unsigned => text.parse::<u64>().or(Err("a whole number from 0"))?.encode(into),
+            Self::Signed => text.parse::<i64>().or(Err("a whole number"))?.encode(into),
+            Self::Bool => text.parse::<bool>().or(Err("true or false"))?.encode(into),
+            Self::Time => humantime::parse_rfc3339(text)
+                .or(Err("a time from 1970 on, in UTC, such as 2027-01-31T12:00:00Z"))?
+                .encode(into),
+        }
+        Ok(())
+    }
+}
+
 impl KeyPart {
     /// Returns the parts of a key.
     #[must_use]
@@ -61,21 +77,11 @@ impl KeyPart {
     /// Appends the encoding of a value that is written as text.
     pub(in crate::actors) fn parse(self, text: &str, into: &mut Vec<u8>) -> Result<(), String> {
         let start = into.len();
-        let parsed = match self.kind {
-            Kind::Text => Ok(text.to_owned()).map(|it| it.encode(into)),
-            Kind::Unsigned => {
-                text.parse().map(|it: u64| it.encode(into)).or(Err("a whole number from 0"))
-            }
-            Kind::Signed => text.parse().map(|it: i64| it.encode(into)).or(Err("a whole number")),
-            Kind::Bool => text.parse().map(|it: bool| it.encode(into)).or(Err("true or false")),
-            Kind::Time => humantime::parse_rfc3339(text)
-                .map(|it| it.encode(into))
-                .or(Err("a time from 1970 on, in UTC, such as 2027-01-31T12:00:00Z")),
-        };
+        self.kind.parse(text, into).map_err(|wanted| format!("{text:?} is not {wanted}"))?;
         if self.is_reversed {
             invert(&mut into[start..]);
         }
-        parsed.map_err(|wanted| format!("{text:?} is not {wanted}"))
+        Ok(())
     }
 }
 
@@ -93,18 +99,20 @@ impl fmt::Display for KeyPart {
 }
 
 pub(in crate::actors) fn invert(bytes: &mut [u8]) {
-    bytes.iter_mut().for_each(|byte| *byte = !*byte);
+    for byte in bytes {
+        *byte = !*byte;
+    }
 }
 
 macro_rules! scalars {
-    ($kind:ident: $($type:ty)* => |$it:ident, $into:ident| $encode:expr) => {$(
+    ($kind:ident: $($type:ty)* => |$value:ident, $into:ident| $encode:expr) => {$(
         impl IndexKey for $type {
             type First = Self;
         }
 
         impl Encode for $type {
             fn encode(&self, $into: &mut Vec<u8>) {
-                let $it = self;
+                let $value = self;
                 $encode;
             }
 
@@ -115,24 +123,40 @@ macro_rules! scalars {
     )*};
 }
 
-scalars!(Unsigned: u8 u16 u32 u64 => |it, into| into.extend((u128::from(*it) as u64).to_be_bytes()));
-scalars!(Signed: i8 i16 i32 i64 => |it, into| into.extend(((i128::from(*it) + (1 << 63)) as u64).to_be_bytes()));
-scalars!(Bool: bool => |it, into| into.push((*it).into()));
-scalars!(Time: SystemTime => |it, into| {
-    let since = it.duration_since(UNIX_EPOCH);
-    let nanos = since.map_or_else(|before| -(before.duration().as_nanos() as i128), |it| it.as_nanos() as i128);
+scalars!(Unsigned: u8 u16 u32 u64 => |number, into| put_unsigned(*number, into));
+scalars!(Signed: i8 i16 i32 i64 => |number, into| put_signed(*number, into));
+scalars!(Bool: bool => |flag, into| into.push((*flag).into()));
+scalars!(Time: SystemTime => |time, into| put_time(*time, into));
+scalars!(Text: String => |text, into| put_bounded_text(text, into));
+
+fn put_unsigned(number: impl Into<u64>, into: &mut Vec<u8>) {
+    into.extend(number.into().to_be_bytes());
+}
+
+fn put_signed(number: impl Into<i128>, into: &mut Vec<u8>) {
+    // The offset makes negative numbers sort first.
+    put_unsigned((number.into() + (1 << 63)) as u64, into);
+}
+
+fn put_time(time: SystemTime, into: &mut Vec<u8>) {
+    let nanos = match time.duration_since(UNIX_EPOCH) {
+        Ok(since) => since.as_nanos() as i128,
+        Err(before) => -(before.duration().as_nanos() as i128),
+    };
     // A duration has fewer than 2^95 nanoseconds.
     into.extend(&(nanos + (1 << 95)).to_be_bytes()[4..]);
-});
-scalars!(Text: String => |it, into| {
+}
+
+fn put_bounded_text(text: &str, into: &mut Vec<u8>) {
     let start = into.len();
-    put_text(it, into);
-    if it.len() > TEXT_BYTES_MAX {
+    put_text(text, into);
+    if text.len() > TEXT_BYTES_MAX {
         into.truncate(start + TEXT_BYTES_MAX);
+        // A whole text ends with 0, so it sorts before the longer ones that start with it.
         into.push(1);
-        into.extend(vsr_core::checksum(it.as_bytes()).to_be_bytes());
+        into.extend(vsr_core::checksum(text.as_bytes()).to_be_bytes());
     }
-});
+}
 
 impl<K: IndexKey<First = K>> IndexKey for Reverse<K> {
     type First = Self;
@@ -183,21 +207,22 @@ mod tests {
     fn assert_order<K: IndexKey<First = K> + Ord + Clone + fmt::Debug>(values: &[K]) {
         let pairs = values
             .iter()
-            .flat_map(|one| values.iter().map(|it| (one.clone(), Reverse(it.clone()))));
+            .flat_map(|one| values.iter().map(|other| (one.clone(), Reverse(other.clone()))));
         let encoded = |pair: &(K, Reverse<K>)| {
             let mut bytes = Vec::new();
             pair.encode(&mut bytes);
             bytes
         };
-        for (one, other) in
-            pairs.clone().flat_map(|one| pairs.clone().map(move |it| (one.clone(), it)))
-        {
-            assert_eq!(
-                encoded(&one).cmp(&encoded(&other)),
-                one.cmp(&other),
-                "{one:?} and {other:?}"
-            );
-            assert_eq!(encoded(&one).starts_with(&encoded(&other)), one == other);
+
+        for one in pairs.clone() {
+            for other in pairs.clone() {
+                assert_eq!(
+                    encoded(&one).cmp(&encoded(&other)),
+                    one.cmp(&other),
+                    "{one:?} and {other:?}"
+                );
+                assert_eq!(encoded(&one).starts_with(&encoded(&other)), one == other);
+            }
         }
     }
 
@@ -210,7 +235,9 @@ mod tests {
         assert_order(&[0, 1, 255, 256, u64::MAX]);
         assert_order(&[i64::MIN, -256, -1, 0, 1, i64::MAX]);
         assert_order(&[false, true]);
-        let (tick, ages) = (Duration::from_micros(1), Duration::from_secs(1 << 38));
+
+        let tick = Duration::from_micros(1);
+        let ages = Duration::from_secs(1 << 38);
         assert_order(&[UNIX_EPOCH - tick, UNIX_EPOCH, UNIX_EPOCH + tick, UNIX_EPOCH + ages]);
     }
 }

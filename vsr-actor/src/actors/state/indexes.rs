@@ -87,17 +87,20 @@ impl Indexes {
     pub(in crate::actors) fn define(&mut self, new: &Definitions) {
         let old = std::mem::replace(&mut self.definitions, new.clone());
         for name in old.types.keys().chain(new.types.keys()) {
-            let (old, new) = (old.types.get(name), new.types.get(name));
-            if old != new {
-                let mut unfilled = self.passes.remove(name).unwrap_or_default().unfilled;
-                let indexes = new.into_iter().flat_map(|it| &it.indexes);
-                unfilled.extend(
-                    indexes
-                        .filter(|it| old.is_none_or(|old| !old.indexes.contains(it)))
-                        .map(|it| it.id),
-                );
-                self.passes.insert(name.clone(), Pass { unfilled, ..Pass::default() });
+            let old_type = old.types.get(name);
+            let new_type = new.types.get(name);
+            if old_type == new_type {
+                continue;
             }
+
+            // An unfinished pass starts over, and still has to fill its indexes.
+            let mut unfilled = self.passes.remove(name).unwrap_or_default().unfilled;
+            for index in new_type.into_iter().flat_map(|new_type| &new_type.indexes) {
+                if old_type.is_none_or(|old_type| !old_type.indexes.contains(index)) {
+                    unfilled.insert(index.id);
+                }
+            }
+            self.passes.insert(name.clone(), Pass { unfilled, ..Pass::default() });
         }
     }
 
@@ -105,7 +108,8 @@ impl Indexes {
     pub(in crate::actors) fn advance(&mut self, type_name: &str, last: Option<&str>, visited: u64) {
         match self.passes.get_mut(type_name).zip(last) {
             Some((pass, last)) => {
-                (pass.after, pass.visited) = (Some(last.into()), pass.visited + visited)
+                pass.after = Some(last.into());
+                pass.visited += visited;
             }
             None => _ = self.passes.remove(type_name),
         }
@@ -113,21 +117,25 @@ impl Indexes {
 
     pub(in crate::actors) fn count(&mut self, entry: &[u8], is_added: bool) {
         let Some((id, [mark, ..])) = entry.split_first_chunk() else { return };
-        let counts = self.counts.entry(u64::from_be_bytes(*id)).or_default();
+        let id = u64::from_be_bytes(*id);
+
+        let counts = self.counts.entry(id).or_default();
         let count = &mut counts[usize::from(*mark != FAILED)];
         *count = count.saturating_add_signed(if is_added { 1 } else { -1 });
         if *counts == [0; 2] {
-            self.counts.remove(&u64::from_be_bytes(*id));
+            self.counts.remove(&id);
         }
     }
 
+    /// Returns the numbers of failed and of listed entries of an index.
     pub(in crate::actors) fn counts(&self, id: u64) -> [u64; 2] {
         self.counts.get(&id).copied().unwrap_or_default()
     }
 
     /// Returns whether all actors are listed as this definition says.
     pub(in crate::actors) fn is_ready(&self, type_name: &str, index: &Definition) -> bool {
-        self.definitions.types.get(type_name).is_some_and(|it| it.indexes.contains(index))
+        let definition = self.definitions.types.get(type_name);
+        definition.is_some_and(|definition| definition.indexes.contains(index))
             && self.passes.get(type_name).is_none_or(|pass| !pass.unfilled.contains(&index.id))
     }
 
@@ -148,15 +156,12 @@ impl Indexes {
     }
 
     pub(in crate::actors) fn stats(&self) -> Vec<IndexStats> {
-        let all = self
-            .definitions
-            .types
-            .iter()
-            .flat_map(|(name, it)| iter::repeat(name).zip(&it.indexes));
-        let mut stats = Vec::from_iter(all.filter(|(_, index)| index.id > Migration::TO).map(
-            |(type_name, index)| {
+        let mut stats = Vec::new();
+        for (type_name, definition) in &self.definitions.types {
+            // The lowest ids describe a migration, not an index.
+            for index in definition.indexes.iter().filter(|index| index.id > Migration::TO) {
                 let [failed_actors, entries] = self.counts(index.id);
-                IndexStats {
+                stats.push(IndexStats {
                     actor_type: type_name.to_string(),
                     name: index.name.to_string(),
                     key: index.key.clone(),
@@ -164,9 +169,10 @@ impl Indexes {
                     visited: self.passes.get(type_name).map(|pass| pass.visited),
                     entries,
                     failed_actors,
-                }
-            },
-        ));
+                });
+            }
+        }
+
         stats.sort_by(|one, other| {
             (&one.actor_type, &one.name).cmp(&(&other.actor_type, &other.name))
         });
@@ -180,7 +186,8 @@ pub(in crate::actors) fn id_of(type_name: &str, index: &str) -> u64 {
 
 /// Appends an entry to the list in a record, behind its length.
 pub(in crate::actors) fn put_entry(id: u64, mark: u8, key: &[u8], list: &mut Vec<u8>) {
-    list.extend(((size_of_val(&id) + 1 + key.len()) as u16).to_be_bytes());
+    let length = size_of_val(&id) + size_of_val(&mark) + key.len();
+    list.extend((length as u16).to_be_bytes());
     list.extend(id.to_be_bytes());
     list.push(mark);
     list.extend(key);
@@ -190,8 +197,8 @@ pub(in crate::actors) fn put_entry(id: u64, mark: u8, key: &[u8], list: &mut Vec
 pub(in crate::actors) fn entries_in(mut list: &[u8]) -> impl Iterator<Item = &[u8]> {
     iter::from_fn(move || {
         let (length, rest) = list.split_first_chunk()?;
-        let entry;
-        (entry, list) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
+        let (entry, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
+        list = rest;
         Some(entry)
     })
 }

@@ -47,8 +47,8 @@ pub(super) fn of_type(type_name: &str) -> Vec<u8> {
 
 /// The actors of a type sort as in a [`CowMap`]: by bucket, and then by key.
 pub(in crate::actors) fn of_actor(type_name: &str, actor: &str) -> Vec<u8> {
-    let (mut key, bucket) =
-        (of_type(type_name), CowMap::<SmolStr, ()>::new().shard_of(actor) as u16);
+    let mut key = of_type(type_name);
+    let bucket = CowMap::<SmolStr, ()>::new().shard_of(actor) as u16;
     key.extend_from_slice(&bucket.to_be_bytes());
     key.extend_from_slice(actor.as_bytes());
     key
@@ -78,9 +78,11 @@ pub(in crate::actors) type EntryKey = SmallVec<[u8; 36]>;
 /// Returns the key of an actor's entry in an [index](super::indexes).
 pub(in crate::actors) fn of_entry(entry: &[u8], actor: &str) -> EntryKey {
     let mut key = EntryKey::with_capacity(entry.len() + actor.len() + 2);
-    [&[INDEXES], entry, &[u8::MAX], actor.as_bytes()]
-        .iter()
-        .for_each(|part| key.extend_from_slice(part));
+    key.push(INDEXES);
+    key.extend_from_slice(entry);
+    // UTF-8 has no such byte, so the last one marks where the actor's key starts.
+    key.push(u8::MAX);
+    key.extend_from_slice(actor.as_bytes());
     key
 }
 
@@ -147,7 +149,7 @@ mod tests {
         });
         let timers: Vec<_> = [0, 1, 256, u64::MAX]
             .into_iter()
-            .flat_map(|due| actors.clone().map(move |it| (due, it)))
+            .flat_map(|due| actors.clone().map(move |actor| (due, actor)))
             .collect();
         assert!(timers.is_sorted() && timers.iter().map(of_timer).is_sorted());
         assert!(timers.iter().all(|timer| timer_in(&of_timer(timer)).as_ref() == Some(timer)));

@@ -9,7 +9,7 @@ use super::{
     idempotency::{IdempotencyKeys, Stored},
     keys, patch,
     patched::Patched,
-    store::{Due, Found, Slot, Store},
+    store::{Due, Found, Slot, Store, first_at},
 };
 use crate::{
     actors::model::{ActorId, Encoded, Position, bugs::Bug},
@@ -27,6 +27,7 @@ pub(in crate::actors) struct Layer {
     pub(super) events: Events,
 }
 
+/// The frozen layers, and the stored records below them.
 #[derive(Clone, Debug)]
 pub(in crate::actors) struct LowerLayers {
     /// The oldest first. There are several after a checkpoint has failed.
@@ -65,8 +66,21 @@ impl LowerLayers {
                 Err(_) if Bug::ReadErrorIsNewActor.is_planted() => None,
                 stored => stored?.map(Encoded),
             };
-        let Some(patched) = patched else { return Ok(stored) };
-        patched.resolve(stored).map(Some).ok_or_else(|| self.records.report_damage(differs(actor)))
+
+        match patched {
+            Some(patched) => self.resolve(actor, patched, stored).map(Some),
+            None => Ok(stored),
+        }
+    }
+
+    /// Applies patches to a stored record, and reports damage if they do not fit.
+    fn resolve(
+        &self,
+        actor: &ActorId,
+        patched: &Patched,
+        stored: Option<Encoded>,
+    ) -> Result<Encoded, ReadError> {
+        patched.resolve(stored).ok_or_else(|| self.records.report_damage(differs(actor)))
     }
 
     /// Applies the patches that are only in memory to a record from a scan.
@@ -76,10 +90,10 @@ impl LowerLayers {
         actor: &ActorId,
         record: Encoded,
     ) -> Result<Encoded, ReadError> {
-        let Some(Found::Patched(patched)) = newest.find(actor).or_else(|| self.find(actor)) else {
-            return Ok(record);
-        };
-        patched.resolve(Some(record)).ok_or_else(|| self.records.report_damage(differs(actor)))
+        match newest.find(actor).or_else(|| self.find(actor)) {
+            Some(Found::Patched(patched)) => self.resolve(actor, patched, Some(record)),
+            _ => Ok(record),
+        }
     }
 
     /// Returns the changes of a layer, with its patches applied to the stored records.
@@ -87,19 +101,17 @@ impl LowerLayers {
         let mut patched_records = Vec::new();
         for (type_name, actors) in &layer.store.patched {
             for (key, patched) in actors {
-                let record = self.load(
-                    &ActorId { key: key.clone(), type_name: type_name.clone() },
-                    Some(patched),
-                )?;
-                patched_records
-                    .push((keys::of_actor(type_name, key).into(), record.map(|record| record.0)));
+                let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
+                let record = self.load(&actor, Some(patched))?.map(|record| record.0);
+                patched_records.push((keys::of_actor(type_name, key).into(), record));
             }
         }
+
         Ok(layer.changes(patched_records, now))
     }
 
     pub(super) fn undecodable(&self, key: &[u8]) -> ReadError {
-        self.records.report_damage(format!("the record {} cannot be decoded", key.escape_ascii()))
+        self.records.report_damage(undecodable_record(key))
     }
 
     pub(super) fn event(
@@ -107,10 +119,14 @@ impl LowerLayers {
         key: &[u8],
         record: Option<Bytes>,
     ) -> Result<(Position, Event), ReadError> {
-        keys::position_in(key)
-            .zip(record.and_then(|it| Event::from_record(&it)))
-            .ok_or_else(|| self.undecodable(key))
+        let position = keys::position_in(key);
+        let event = record.and_then(|record| Event::from_record(&record));
+        position.zip(event).ok_or_else(|| self.undecodable(key))
     }
+}
+
+pub(super) fn undecodable_record(key: &[u8]) -> String {
+    format!("the record {} cannot be decoded", key.escape_ascii())
 }
 
 fn differs(actor: &ActorId) -> String {
@@ -123,30 +139,29 @@ pub(super) fn actor_changes<'a>(
     type_name: &'a str,
     after: Option<&str>,
 ) -> impl Iterator<Item = Change> + use<'a> {
-    let actors = store
-        .types
-        .get(type_name)
-        .map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key)));
+    let actors = store.types.get(type_name).map(|actors| match after {
+        Some(key) => actors.iter_after(key),
+        None => actors.iter(),
+    });
+
     actors.into_iter().flatten().map(move |(key, Slot { record, .. })| {
-        (keys::of_actor(type_name, key).into(), (!record.is_empty()).then(|| record.0.clone()))
+        let exists = !record.is_empty();
+        (keys::of_actor(type_name, key).into(), exists.then(|| record.0.clone()))
     })
 }
 
-/// Returns the changes of the index. Those before `from` may be left out.
+/// Returns the changes of the timers' index. Those before `from` may be left out.
 pub(super) fn timer_changes<'a>(
     store: &'a Store,
     from: Option<&Due>,
 ) -> vsr_disk::Changes<'a, ReadError> {
-    let before = from.and_then(|(due, _)| {
-        Some((due.checked_sub(1)?, ActorId { key: "".into(), type_name: "".into() }))
-    });
+    let before = from.and_then(|(due, _)| due.checked_sub(1)).map(first_at);
     let removed =
         store.undue.iter_after(before).map(|(entry, ())| Ok((keys::of_timer(entry), None)));
+
     let present = Bytes::default();
-    vsr_disk::merge(
-        store.by_due().map(move |entry| (keys::of_timer(entry), Some(present.clone()))),
-        Box::new(removed),
-    )
+    let added = store.by_due().map(move |entry| (keys::of_timer(entry), Some(present.clone())));
+    vsr_disk::merge(added, Box::new(removed))
 }
 
 /// Returns the changes of the application's indexes from a key on.
@@ -168,6 +183,7 @@ pub(in crate::actors) fn record(
     actor: &ActorId,
 ) -> Reading<Option<Encoded>> {
     let Some(below) = below else { return Reading::Now(store.bytes_of(actor).cloned()) };
+
     let patched = match store.find(actor).or_else(|| below.find(actor)) {
         Some(Found::Record(record)) => {
             return Reading::Now((!record.is_empty()).then(|| record.clone()));
@@ -176,15 +192,17 @@ pub(in crate::actors) fn record(
             return Reading::Now(patched.outcome().cloned());
         }
         Some(Found::Patched(patched)) => Some(patched.clone()),
-        None => match below
-            .records
-            .cached_for(&keys::of_actor(&actor.type_name, &actor.key), below.number)
-        {
-            Some(record) => return Reading::Now(Some(Encoded(record))),
-            None => None,
-        },
+        None => {
+            let key = keys::of_actor(&actor.type_name, &actor.key);
+            if let Some(record) = below.records.cached_for(&key, below.number) {
+                return Reading::Now(Some(Encoded(record)));
+            }
+            None
+        }
     };
-    let (below, actor) = (below.clone(), actor.clone());
+
+    let below = below.clone();
+    let actor = actor.clone();
     Reading::later(move || below.load(&actor, patched.as_deref()))
 }
 
@@ -196,18 +214,16 @@ pub(in crate::actors) fn idempotency_key(
 ) -> Reading<Option<Stored>> {
     let frozen =
         below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
-    match (iter::once(newest).chain(frozen).find_map(|keys| keys.get(key)), below.cloned()) {
-        (None, Some(below)) => {
-            let key = keys::of_idempotency_key(key);
-            Reading::later(move || {
-                let decode = |record: Bytes| {
-                    Stored::from_record(&key, &record).ok_or_else(|| below.undecodable(&key))
-                };
-                below.records.get(&key, below.number)?.map(decode).transpose()
-            })
-        }
-        (stored, _) => Reading::Now(stored.cloned()),
+    if let Some(stored) = iter::once(newest).chain(frozen).find_map(|keys| keys.get(key)) {
+        return Reading::Now(Some(stored.clone()));
     }
+
+    let Some(below) = below.cloned() else { return Reading::Now(None) };
+    let key = keys::of_idempotency_key(key);
+    Reading::later(move || {
+        let Some(record) = below.records.get(&key, below.number)? else { return Ok(None) };
+        Stored::from_record(&key, &record).map(Some).ok_or_else(|| below.undecodable(&key))
+    })
 }
 
 impl State {
@@ -217,40 +233,48 @@ impl State {
 
     /// Patches an actor, or keeps the patch if the actor is not in memory.
     pub(in crate::actors) fn patch(&mut self, actor: &ActorId, patch: &[u8]) -> Result<(), String> {
+        // Only the newest layer may change, so it needs its own copy of the actor.
         if self.below.is_some() && self.store.bytes_of(actor).is_none() {
-            match self.record(actor) {
-                Reading::Now(record) => Arc::make_mut(&mut self.store).insert(
-                    actor,
-                    record.ok_or_else(|| differs(actor))?,
-                    false,
-                ),
-                Reading::Later(_) => {
-                    let found = self.store.find(actor).or_else(|| self.below.as_ref()?.find(actor));
-                    let earlier = if let Some(Found::Patched(earlier)) = found {
-                        Some(earlier.clone())
-                    } else {
-                        None
-                    };
-                    // Once a checkpoint has resolved an earlier patch, the chain ends. A busy actor's would grow forever.
-                    let frozen = earlier.as_ref().filter(|_| self.store.find(actor).is_none());
-                    let Some(record) = frozen.and_then(|earlier| earlier.resolve(None)) else {
-                        Arc::make_mut(&mut self.store)
-                            .insert_patched(actor, Patched::new(patch, earlier));
-                        return Ok(());
-                    };
-                    Arc::make_mut(&mut self.store).insert(actor, record, false);
-                }
-            }
+            let record = match self.record(actor) {
+                Reading::Now(record) => record.ok_or_else(|| differs(actor))?,
+                Reading::Later(_) => match self.resolve_or_defer(actor, patch) {
+                    Some(record) => record,
+                    None => return Ok(()),
+                },
+            };
+            Arc::make_mut(&mut self.store).insert(actor, record, false);
         }
+
+        let mismatch = || format!("{}: replace its storage", differs(actor));
         let store = Arc::make_mut(&mut self.store);
-        let grow = |record: &mut Encoded| {
-            let length = record.len();
-            patch::apply(&mut record.0, patch).map(|()| record.len().saturating_sub(length))
-        };
-        let growth = store.bytes_mut(actor).and_then(grow);
-        store
-            .note_growth(growth.ok_or_else(|| format!("{}: replace its storage", differs(actor)))?);
+        let record = store.bytes_mut(actor).ok_or_else(mismatch)?;
+        let old_length = record.len();
+        patch::apply(&mut record.0, patch).ok_or_else(mismatch)?;
+
+        let growth = record.len().saturating_sub(old_length);
+        store.note_growth(growth);
         Ok(())
+    }
+
+    /// Returns the record that `patch` applies to, if earlier patches yield it without a read.
+    /// Otherwise adds `patch` to their chain, and returns `None`.
+    fn resolve_or_defer(&mut self, actor: &ActorId, patch: &[u8]) -> Option<Encoded> {
+        let earlier = match self.store.find(actor).or_else(|| self.below.as_ref()?.find(actor)) {
+            Some(Found::Patched(earlier)) => Some(earlier.clone()),
+            _ => None,
+        };
+
+        // The chain ends once a checkpoint has resolved an earlier patch. That of a busy actor
+        // would otherwise grow forever.
+        if let Some(earlier) = &earlier
+            && self.store.find(actor).is_none()
+            && let Some(record) = earlier.resolve(None)
+        {
+            return Some(record);
+        }
+
+        Arc::make_mut(&mut self.store).insert_patched(actor, Patched::new(patch, earlier));
+        None
     }
 
     /// Turns the tables into a layer. `create` returns empty records, for the first checkpoint.
@@ -261,8 +285,9 @@ impl State {
         let mut below =
             self.below.take().map_or_else(|| LowerLayers::of(create()), Arc::unwrap_or_clone);
         below.number += 1;
-        let (store, events) =
-            (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
+
+        let store = Arc::new(Store::above(self.store.totals_from_above()));
+        let events = self.events.above();
         let layer = Layer {
             number: below.number,
             store: std::mem::replace(&mut self.store, store),
@@ -272,12 +297,17 @@ impl State {
         if layer.memory() > 0 {
             below.frozen.push(Arc::new(layer));
         }
+
         self.below.insert(Arc::new(below)).clone()
     }
 
     /// Takes out the layers that the records show by now. Dropping them takes a while.
     pub(in crate::actors) fn release(&mut self) -> Option<Arc<LowerLayers>> {
-        let below = self.below.as_mut().filter(|it| it.records.published() > it.released)?;
+        let below = self.below.as_mut()?;
+        if below.records.published() <= below.released {
+            return None;
+        }
+
         let (number, totals) = below.records.totals()?;
         let frozen = below.frozen.iter().filter(|layer| layer.number > number).cloned().collect();
         let rest = LowerLayers {
@@ -304,35 +334,37 @@ impl State {
 impl Layer {
     /// Adds all changes but the patches to `changes`, and sorts them.
     pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
-        changes.extend(
-            self.store.types.keys().flat_map(|name| actor_changes(&self.store, name, None)),
-        );
+        for type_name in self.store.types.keys() {
+            changes.extend(actor_changes(&self.store, type_name, None));
+        }
         changes.extend(timer_changes(&self.store, None).flatten());
         changes.extend(entry_changes(&self.store, &[]));
-        changes.extend(
-            self.keys
-                .iter()
-                .map(|(key, it)| (keys::of_idempotency_key(key).into(), Some(it.to_record()))),
-        );
-        // An event from a snapshot has no time, and counts as young as the first that has one.
-        let first_time = self
-            .events
-            .ring
+        changes.extend(self.key_changes());
+        self.add_event_changes(&mut changes, now);
+
+        // This sort is fast for the parts that are in order already.
+        changes.sort_by(|(one, _), (other, _)| one.cmp(other));
+        changes
+    }
+
+    fn key_changes(&self) -> impl Iterator<Item = Change> {
+        self.keys
             .iter()
-            .map(|(_, event)| event.time)
-            .find(|time| *time > 0)
-            .unwrap_or(now);
+            .map(|(key, stored)| (keys::of_idempotency_key(key).into(), Some(stored.to_record())))
+    }
+
+    /// Adds two records for each event: an entry in the index of its actor, and the event itself.
+    fn add_event_changes(&self, changes: &mut Vec<Change>, now: u64) {
+        // An event from a snapshot has no time, and counts as young as the first that has one.
+        let mut times = self.events.ring.iter().map(|(_, event)| event.time);
+        let first_time = times.find(|time| *time > 0).unwrap_or(now);
+
         for (position, event) in self.events.ring.iter() {
             let record = event.to_record(event.time.max(first_time));
-            changes.push((
-                keys::of_event(Some(&event.actor), *position).into(),
-                Some(record[..8].into()),
-            ));
+            let time = &record[..8];
+            changes.push((keys::of_event(Some(&event.actor), *position).into(), Some(time.into())));
             changes.push((keys::of_event(None, *position).into(), Some(record)));
         }
-        // This sort is fast for the parts that are in order already.
-        changes.sort_by(|one, other| one.0.cmp(&other.0));
-        changes
     }
 
     fn memory(&self) -> u64 {
@@ -359,13 +391,16 @@ mod tests {
         };
         let actor = ActorId { key: "busy".into(), type_name: "probe".into() };
         let bytes = |round: u8| (0..=255).chain(0..=255).chain([round]).collect::<Vec<u8>>();
+
         let mut state = State { has_results: true, ..State::default() };
         Arc::make_mut(&mut state.store).write(&actor, &bytes(0), true);
         state.checkpoint(&create)().unwrap().publish();
         state.release();
+
         let mut links = Vec::new();
         for round in 1..=20 {
-            let (plan, mut change) = (state.checkpoint(&create), Vec::new());
+            let plan = state.checkpoint(&create);
+            let mut change = Vec::new();
             assert!(patch::write(&bytes(round - 1), &bytes(round), &mut change));
             state.patch(&actor, &change).unwrap();
             if let Some(Found::Patched(link)) = state.store.find(&actor) {
@@ -374,6 +409,7 @@ mod tests {
             plan().unwrap().publish();
             state.release();
         }
+
         let kept = links.iter().filter(|link| link.strong_count() > 0).count();
         assert!(kept <= 2, "the patches of {kept} checkpoints are still in memory");
         assert_eq!(state.record(&actor).expect().unwrap().to_vec(), bytes(20));

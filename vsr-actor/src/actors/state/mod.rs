@@ -99,33 +99,42 @@ pub(super) struct State {
 }
 
 impl State {
-    /// With `redefines`, this binary has other definitions than the state.
+    /// Returns when the next tick is due. With `redefines`, this binary has other indexes than the state.
     pub(super) fn next_tick(&self, redefines: bool) -> Option<u64> {
         let head = &self.head;
-        let is_queued = head.has_deliveries() && !Bug::ForgetQueue.is_planted();
-        let delivery = if is_queued { Some(0) } else { self.store.first_due() };
-        let retention = nanoseconds(head.limits.idempotency_retention);
-        let oldest = self
-            .idempotency_keys
-            .oldest()
-            .into_iter()
-            .chain(self.next_stored_keys(retention))
-            .min();
-        let expiry = oldest.map(|time| time.saturating_add(retention).saturating_add(EXPIRY_DELAY));
-        let is_paused = !self.has_results && head.has_too_many_dead_letters();
+        let delivery = self.next_delivery();
+        let expiry = self.next_key_expiry();
+
         let is_indexed = head.indexes.passes.is_empty() && !redefines;
         let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
-        let erasure =
-            (self.is_on_disk && head.has_format_6).then(|| head.erasures.next_tick(head.last_tick));
-        let due = delivery
-            .filter(|_| !is_paused)
-            .into_iter()
-            .chain(expiry)
-            .chain(pass)
-            .chain(erasure)
-            .min()?;
+
+        let erases = self.is_on_disk && head.has_format_6;
+        let erasure = erases.then(|| head.erasures.next_tick(head.last_tick));
+
+        let due = delivery.into_iter().chain(expiry).chain(pass).chain(erasure).min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
+    }
+
+    /// Returns when a queued message or a timer is due.
+    fn next_delivery(&self) -> Option<u64> {
+        let is_paused = !self.has_results && self.head.has_too_many_dead_letters();
+        if is_paused {
+            return None;
+        }
+
+        let is_queued = self.head.has_deliveries() && !Bug::ForgetQueue.is_planted();
+        if is_queued { Some(0) } else { self.store.first_due() }
+    }
+
+    /// Returns when a tick should forget the oldest idempotency keys.
+    fn next_key_expiry(&self) -> Option<u64> {
+        let retention = nanoseconds(self.head.limits.idempotency_retention);
+        let in_memory = self.idempotency_keys.oldest();
+        let on_disk = self.next_stored_keys(retention);
+
+        let oldest = in_memory.into_iter().chain(on_disk).min()?;
+        Some(oldest.saturating_add(retention).saturating_add(EXPIRY_DELAY))
     }
 
     /// Returns the number that `dead_letters_max` limits. Format 1 does not count by type.
@@ -149,11 +158,13 @@ impl State {
             Ok(())
         })?;
 
+        // The timers of a waiting actor must not fire.
         for (actor, _) in self.head.waiting.actors.iter() {
             if let Some(due) = store.get(actor).first_due() {
                 store.set_indexed((due, actor.clone()), false);
             }
         }
+
         if let Some((actor, bytes)) = too_large {
             tracing::warn!(
                 target: "vsr::actors", %actor, bytes, limit,

@@ -33,39 +33,54 @@ pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bo
     if new.len() < RECORD_BYTES_MIN {
         return false;
     }
+
     into.clear();
     into.extend_from_slice(&checksum(new).to_le_bytes());
+
     let mut blocks: Option<HashMap<&[u8], usize>> = None;
     // The bytes of `new` before `done` are described, and their last range ended at `old_end`.
-    let (mut done, mut old_end, mut at) = (0, 0, 0);
+    let mut done = 0;
+    let mut old_end = 0;
+    let mut at = 0;
     while let Some(block) = new.get(at..at + BLOCK) {
         if into.len() + at - done > new.len() / 2 {
             return false;
         }
+
         // Usually bytes were replaced or inserted, or the rest is unchanged.
         let near = [old_end + at - done, old_end, (old.len() + at).wrapping_sub(new.len())];
         let has_block =
             |start: &usize| old.get(*start..).is_some_and(|rest| rest.starts_with(block));
-        let found = near.into_iter().find(has_block).or_else(|| {
-            let index =
-                || old.chunks_exact(BLOCK).zip((0..old.len()).step_by(BLOCK)).rev().collect();
-            let is_worthwhile =
-                at - done >= NEAR_BYTES && (blocks.is_some() || new.len() - at >= REST_BYTES_MIN);
-            is_worthwhile.then(|| blocks.get_or_insert_with(index).get(block).copied())?
-        });
+        let mut found = near.into_iter().find(has_block);
+        if found.is_none()
+            && at - done >= NEAR_BYTES
+            && (blocks.is_some() || new.len() - at >= REST_BYTES_MIN)
+        {
+            found = blocks.get_or_insert_with(|| index_blocks(old)).get(block).copied();
+        }
         let Some(start) = found else {
             at += 1;
             continue;
         };
+
         let length = shared_prefix(&old[start..], &new[at..]);
         append(&Piece { new: &new[done..at], start, length }, into);
         at += length;
-        (done, old_end) = (at, start + length);
+        done = at;
+        old_end = start + length;
     }
+
     append(&Piece { new: &new[done..], start: 0, length: 0 }, into);
     into.len() <= new.len() / 2
 }
 
+/// Maps each aligned block of a record to the offset of its first occurrence.
+fn index_blocks(record: &[u8]) -> HashMap<&[u8], usize> {
+    let offsets = (0..record.len()).step_by(BLOCK);
+    record.chunks_exact(BLOCK).zip(offsets).rev().collect()
+}
+
+/// Returns the length of the common prefix.
 fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
     const STRIDE: usize = 128;
     let strides = one
@@ -73,6 +88,7 @@ fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
         .zip(other.chunks_exact(STRIDE))
         .take_while(|(a, b)| a == b)
         .count();
+
     let start = strides * STRIDE;
     start + one[start..].iter().zip(&other[start..]).take_while(|(a, b)| a == b).count()
 }
@@ -80,16 +96,16 @@ fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
 /// Changes a record. Returns `None` if the patch was made for other bytes, and the record is then invalid.
 pub(in crate::actors) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
     let (expected, patch) = patch.split_first_chunk()?;
-    let end = pieces(patch).try_fold(0, |at, piece| {
-        let start = at + piece.new.len();
-        start.checked_add(piece.length).filter(|_| piece.length == 0 || piece.start == start)
-    });
-    match Arc::get_mut(record).filter(|bytes| end == Some(bytes.len())) {
+    let length = length_in_place(patch);
+
+    match Arc::get_mut(record).filter(|bytes| length == Some(bytes.len())) {
         // No range has moved, so only the new bytes are copied.
-        Some(mut rest) => pieces(patch).for_each(|piece| {
-            rest[..piece.new.len()].copy_from_slice(piece.new);
-            rest = &mut std::mem::take(&mut rest)[piece.new.len() + piece.length..];
-        }),
+        Some(mut rest) => {
+            for piece in pieces(patch) {
+                rest[..piece.new.len()].copy_from_slice(piece.new);
+                rest = &mut rest[piece.new.len() + piece.length..];
+            }
+        }
         None => {
             let mut new = Vec::with_capacity(record.len() + patch.len());
             for piece in pieces(patch) {
@@ -99,7 +115,21 @@ pub(in crate::actors) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<(
             *record = new.into();
         }
     }
+
     (checksum(record) == u64::from_le_bytes(*expected)).then_some(())
+}
+
+/// Returns the length of the patched record, or `None` if a piece moves a range.
+fn length_in_place(patch: &[u8]) -> Option<usize> {
+    let mut end = 0;
+    for piece in pieces(patch) {
+        let start = end + piece.new.len();
+        if piece.length > 0 && piece.start != start {
+            return None;
+        }
+        end = start.checked_add(piece.length)?;
+    }
+    Some(end)
 }
 
 /// Returns the length of the record that a patch leads to.
@@ -135,23 +165,25 @@ mod tests {
 
     #[test]
     fn a_record_of_the_same_shape_changes_in_place_unless_it_is_shared() {
-        let (old, mut patch) = (noise(1, 1000), Vec::new());
+        let old = noise(1, 1000);
         let mut new = old.clone();
-        [0, 500, 999].into_iter().for_each(|at| new[at] ^= 1);
+        for at in [0, 500, 999] {
+            new[at] ^= 1;
+        }
+        let mut patch = Vec::new();
         assert!(write(&old, &new, &mut patch));
+
         let mut record: Arc<[u8]> = old[..].into();
         let address = record.as_ptr();
-        assert_eq!(
-            (apply(&mut record, &patch), &record[..], record.as_ptr()),
-            (Some(()), &new[..], address)
-        );
+        apply(&mut record, &patch).unwrap();
+        assert_eq!(record[..], new);
+        assert_eq!(record.as_ptr(), address);
 
         let shared: Arc<[u8]> = old[..].into();
         let mut record = shared.clone();
-        assert_eq!(
-            (apply(&mut record, &patch), &record[..], &shared[..]),
-            (Some(()), &new[..], &old[..])
-        );
+        apply(&mut record, &patch).unwrap();
+        assert_eq!(record[..], new);
+        assert_eq!(shared[..], old);
         assert_eq!(applied(&noise(2, 1000), &patch), None);
     }
 
@@ -159,7 +191,8 @@ mod tests {
     fn a_few_edits_give_a_small_patch_that_fits_only_its_record() {
         let mut patch = Vec::new();
         for seed in 0..500 {
-            let (old, edits) = (noise(seed, 10_000), 1 + seed % 4);
+            let old = noise(seed, 10_000);
+            let edits = 1 + seed % 4;
             let mut new = old.clone();
             for edit in 0..edits {
                 let [at, removed, added] = [0, 1, 2].map(|draw| mix(seed * 64 + edit * 4 + draw));

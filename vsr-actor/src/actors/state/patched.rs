@@ -28,7 +28,9 @@ impl Patched {
 
     /// Returns the record, or `None` if the patches do not fit. `stored` must have been read before this call.
     pub(super) fn resolve(&self, stored: Option<Encoded>) -> Option<Encoded> {
-        let (mut record, mut patches) = (stored, Vec::new());
+        // Only the patches since the newest known outcome are needed.
+        let mut record = stored;
+        let mut patches = Vec::new();
         for link in iter::successors(Some(self), |link| link.earlier.as_deref()) {
             if let Some(outcome) = link.outcome() {
                 record = Some(outcome.clone());
@@ -36,8 +38,11 @@ impl Patched {
             }
             patches.push(&link.patch);
         }
+
         let mut record = record?;
-        patches.into_iter().rev().try_for_each(|it| patch::apply(&mut record.0, it))?;
+        for patch in patches.into_iter().rev() {
+            patch::apply(&mut record.0, patch)?;
+        }
         Some(self.outcome.get_or_init(|| record).clone())
     }
 }

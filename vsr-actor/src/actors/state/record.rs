@@ -45,6 +45,14 @@ pub(in crate::actors) struct Timer<'a> {
     pub(in crate::actors) period: u64,
 }
 
+/// The optional part of a record between its writer and its entries.
+#[derive(Serialize, Deserialize)]
+struct Extension {
+    carried_from: Option<u32>,
+    /// One for each timer.
+    periods: Vec<u64>,
+}
+
 impl<'a> ActorRecord<'a> {
     #[inline]
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
@@ -55,10 +63,19 @@ impl<'a> ActorRecord<'a> {
     #[inline]
     fn parse_plain(mut fields: Fields<'a>) -> Option<Self> {
         let version = fields.small_number()?;
-        fields.byte().filter(|timers| *timers == 0)?;
+        let timer_count = fields.byte()?;
+        if timer_count != 0 {
+            return None;
+        }
+
         let state = fields.bytes()?;
         let written_by = Some(fields.small_number()?);
-        let (entries @ [] | [0, 0, entries @ ..]) = fields.0 else { return None };
+        let entries = match fields.0 {
+            empty @ [] => empty,
+            // The zeros are an extension without a version and without periods.
+            [0, 0, entries @ ..] => entries,
+            _ => return None,
+        };
         Some(Self { version, timers: Vec::new(), state, written_by, carried_from: None, entries })
     }
 
@@ -68,13 +85,17 @@ impl<'a> ActorRecord<'a> {
             bincode::serde::borrow_decode_from_slice(bytes, config)?;
         if length < bytes.len() {
             let (writer, size) = bincode::decode_from_slice(&bytes[length..], config)?;
-            (record.written_by, length) = (Some(writer), length + size);
+            record.written_by = Some(writer);
+            length += size;
         }
+
         if length < bytes.len() {
-            let (periods, size): (Vec<u64>, _);
-            ((record.carried_from, periods), size) =
+            let (extension, size): (Extension, _) =
                 bincode::serde::decode_from_slice(&bytes[length..], config)?;
-            record.timers.iter_mut().zip(periods).for_each(|(timer, period)| timer.period = period);
+            record.carried_from = extension.carried_from;
+            for (timer, period) in record.timers.iter_mut().zip(extension.periods) {
+                timer.period = period;
+            }
             record.entries = &bytes[length + size..];
         }
         Ok(record)
@@ -89,18 +110,16 @@ impl<'a> ActorRecord<'a> {
     pub(in crate::actors) fn write(&self, into: &mut Vec<u8>) {
         into.clear();
         append(self, into);
-        self.written_by.iter().for_each(|version| append(version, into));
+        if let Some(version) = &self.written_by {
+            append(version, into);
+        }
+
         if self.carried_from.is_some()
             || !self.entries.is_empty()
             || self.timers.iter().any(|timer| timer.period > 0)
         {
-            append(
-                &(
-                    self.carried_from,
-                    self.timers.iter().map(|timer| timer.period).collect::<Vec<_>>(),
-                ),
-                into,
-            );
+            let periods = self.timers.iter().map(|timer| timer.period).collect();
+            append(&Extension { carried_from: self.carried_from, periods }, into);
             into.extend_from_slice(self.entries);
         }
     }
@@ -119,7 +138,9 @@ impl<'a> ActorRecord<'a> {
     /// Makes this a record of format 2.
     pub(in crate::actors) fn set_writer(&mut self, writer: u32) {
         if self.written_by.replace(writer).is_none() {
-            self.timers.iter_mut().for_each(|timer| timer.note = self.version.into());
+            for timer in &mut self.timers {
+                timer.note = self.version.into();
+            }
         }
     }
 
@@ -133,18 +154,19 @@ impl<'a> ActorRecord<'a> {
 
     /// Returns the size of the state and of the timers' names and messages.
     pub(in crate::actors) fn bytes(&self) -> u64 {
-        (self.state.len()
-            + self.timers.iter().map(|it| it.name.len() + it.message.len()).sum::<usize>())
-            as u64
+        let timers = self.timers.iter().map(|timer| timer.name.len() + timer.message.len());
+        (self.state.len() + timers.sum::<usize>()) as u64
     }
 
     /// Removes the first timer, which is due at `now`, and returns it with the number of rounds that it has
     /// missed. A repeating timer stays for its next round after `now`.
     pub(in crate::actors) fn take_timer(&mut self, now: u64) -> (Timer<'a>, u64) {
         let timer = self.timers.remove(0);
-        let Some(missed) = now.saturating_sub(timer.due).checked_div(timer.period) else {
+        if timer.period == 0 {
             return (timer, 0);
-        };
+        }
+
+        let missed = now.saturating_sub(timer.due) / timer.period;
         let due = timer.due.saturating_add((missed + 1).saturating_mul(timer.period));
         self.insert_timer(Timer { due, ..timer.clone() });
         (timer, missed)

@@ -65,7 +65,8 @@ pub(in crate::actors) struct ResidentState {
 impl ResidentState {
     /// Starts an operation or a tick.
     pub(in crate::actors) fn begin(&mut self, commit: &Commit) {
-        (self.version, self.time) = (commit.version, commit.timestamp);
+        self.version = commit.version;
+        self.time = commit.timestamp;
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
             self.effects.set_restored(!Bug::RunAfterRestore.is_planted());
@@ -126,7 +127,8 @@ impl ResidentState {
     pub(in crate::actors) fn enqueue(&mut self, envelope: Envelope) {
         self.enqueued += 1;
         self.queue_bytes += envelope.message.len() as u64;
-        self.queue.insert(self.queue.last().map_or(0, |(number, _)| number + 1), envelope);
+        let number = self.queue.last().map_or(0, |(last, _)| last + 1);
+        self.queue.insert(number, envelope);
     }
 
     pub(in crate::actors) fn dequeue(&mut self) -> Option<Envelope> {
@@ -137,16 +139,21 @@ impl ResidentState {
 
     /// Keeps a message that has just failed. Its id is the number of failures so far.
     pub(in crate::actors) fn add_dead_letter(&mut self, envelope: Envelope, reason: &str) {
-        let (Envelope { to, from, message, writer, .. }, id) = (envelope, self.failed);
-        let (reason, timestamp) = (shortened(reason).into(), self.time);
-        self.insert_dead_letter(DeadLetter { id, to, from, message, reason, timestamp, writer });
+        let Envelope { to, from, message, writer, .. } = envelope;
+        self.insert_dead_letter(DeadLetter {
+            id: self.failed,
+            to,
+            from,
+            message,
+            reason: shortened(reason).into(),
+            timestamp: self.time,
+            writer,
+        });
     }
 
     pub(super) fn insert_dead_letter(&mut self, letter: DeadLetter) {
-        self.letters_of.insert(
-            letter.to.clone(),
-            self.letters_of.get(&letter.to).map_or(1, |count| count + 1),
-        );
+        let count = self.letters_of.get(&letter.to).copied().unwrap_or(0);
+        self.letters_of.insert(letter.to.clone(), count + 1);
         *self.letters_of_type.entry(letter.to.type_name.clone()).or_default() += 1;
         self.dead_letters.insert(letter.id, letter);
     }
@@ -158,7 +165,8 @@ impl ResidentState {
         writer: u32,
         trace: Option<TraceContext>,
     ) {
-        let (id, status) = (self.history.next_position(), EffectStatus::Active);
+        let id = self.history.next_position();
+        let status = EffectStatus::Active;
         let progress =
             EffectProgress { requested_at: Some(self.time), trace, ..EffectProgress::default() };
         self.effects.insert(PendingEffect { id, actor, effect, status, name, progress, writer });
@@ -174,6 +182,7 @@ impl ResidentState {
     ) -> u64 {
         match command {
             Command::Call { .. } | Command::Claim | Command::Delete { .. } => {}
+
             Command::FinishEffect { id, type_name } => {
                 return self.finish_effect(*id, type_name, message, writer.unwrap_or(0));
             }
@@ -184,33 +193,38 @@ impl ResidentState {
             }
             Command::FailEffect { id, reason } => self.effects.fail(*id, shortened(reason)),
             Command::AnnounceAttempt { id, unreported } => {
-                let is_next = |effect: &PendingEffect| effect.progress.unreported < *unreported;
+                let effect = self.effects.pending.get(id);
                 let is_outdated =
-                    !self.effects.pending.get(id).is_some_and(|effect| is_next(effect));
+                    effect.is_none_or(|effect| effect.progress.unreported >= *unreported);
                 self.effects.report(*id, |progress| progress.unreported = *unreported);
                 return is_outdated.into();
             }
             Command::ReportAttempt { id, attempts, error, delay } => {
                 self.effects.report(*id, |progress| {
-                    (progress.attempts, progress.unreported) =
-                        (progress.attempts.max(*attempts), 0);
-                    (progress.last_error, progress.retry_at) =
-                        (Some(shortened(error).into()), Some(self.time.saturating_add(*delay)));
-                })
+                    progress.attempts = progress.attempts.max(*attempts);
+                    progress.unreported = 0;
+                    progress.last_error = Some(shortened(error).into());
+                    progress.retry_at = Some(self.time.saturating_add(*delay));
+                });
             }
+
             Command::HoldEffects(name) => self.effects.hold(name.as_ref()),
             Command::ResumeEffects => self.effects.resume(None),
             Command::ResumeEffectType(name) => self.effects.resume(Some(name)),
             Command::RetryEffects(id) => {
-                return self.effects.retry(*id, id.is_some() && writer.is_some());
+                let ends_backoff = id.is_some() && writer.is_some();
+                return self.effects.retry(*id, ends_backoff);
             }
             Command::DiscardEffects(id) => return self.effects.discard(*id),
+
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
+
             Command::Erase if self.has_format_6 => {
                 return self.erasures.begin(self.time, self.history.head());
             }
             Command::Erase | Command::Follow(_) | Command::FinishEffects => {}
+
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;
@@ -224,18 +238,21 @@ impl ResidentState {
     fn finish_effect(&mut self, id: Position, type_name: &str, message: &[u8], writer: u32) -> u64 {
         let message = (!message.is_empty()).then(|| Encoded(message.into()));
         let is_pending =
-            self.effects.pending.get(&id).is_some_and(|it| it.actor.type_name == type_name);
-        if !is_pending
-            && Bug::DeliverSecondResult.is_planted()
-            && let Some(message) = message
-        {
-            let to = ActorId { key: "late".into(), type_name: type_name.into() };
-            self.enqueue(Envelope { to, from: None, message, writer, trace: None });
+            self.effects.pending.get(&id).is_some_and(|effect| effect.actor.type_name == type_name);
+        if !is_pending {
+            if Bug::DeliverSecondResult.is_planted()
+                && let Some(message) = message
+            {
+                let to = ActorId { key: "late".into(), type_name: type_name.into() };
+                self.enqueue(Envelope { to, from: None, message, writer, trace: None });
+            }
             return 0;
         }
-        let Some(effect) = is_pending.then(|| self.effects.remove(id)).flatten() else { return 0 };
+
+        let Some(effect) = self.effects.remove(id) else { return 0 };
         if let Some(message) = message {
-            let (to, trace) = (effect.actor.clone(), effect.progress.trace);
+            let to = effect.actor.clone();
+            let trace = effect.progress.trace;
             self.enqueue(Envelope { to, from: None, message, writer, trace });
         }
         1
@@ -244,18 +261,27 @@ impl ResidentState {
     /// Removes one dead letter or all, and returns their number.
     fn take_dead_letters(&mut self, id: Option<u64>, then: fn(&mut Self, Envelope)) -> u64 {
         let before = self.dead_letters.len();
-        while let Some(DeadLetter { to, from, message, writer, .. }) = match id {
-            Some(id) => self.dead_letters.remove(&id),
-            None => self.dead_letters.pop_first().map(|(_, letter)| letter),
-        } {
-            if let Some(count @ 2..) = self.letters_of.remove(&to) {
-                self.letters_of.insert(to.clone(), count - 1);
-            }
-            *self.letters_of_type.entry(to.type_name.clone()).or_default() -= 1;
+        while let Some(letter) = self.remove_dead_letter(id) {
+            let DeadLetter { to, from, message, writer, .. } = letter;
             then(self, Envelope { to, from, message, writer, trace: None });
         }
+
         self.waiting.release_paused();
         before - self.dead_letters.len()
+    }
+
+    /// Removes the dead letter with this id, or the oldest.
+    fn remove_dead_letter(&mut self, id: Option<u64>) -> Option<DeadLetter> {
+        let letter = match id {
+            Some(id) => self.dead_letters.remove(&id)?,
+            None => self.dead_letters.pop_first().map(|(_, letter)| letter)?,
+        };
+
+        if let Some(count @ 2..) = self.letters_of.remove(&letter.to) {
+            self.letters_of.insert(letter.to.clone(), count - 1);
+        }
+        *self.letters_of_type.entry(letter.to.type_name.clone()).or_default() -= 1;
+        Some(letter)
     }
 }
 

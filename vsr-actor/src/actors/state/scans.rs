@@ -13,10 +13,31 @@ use crate::{
 };
 use smol_str::SmolStr;
 use std::{convert::Infallible, ops::Range, sync::Arc};
-use vsr_disk::{Bytes, Changes, ReadError, RecordTotals, merge};
+use vsr_disk::{Bytes, Change, Changes, ReadError, RecordTotals, merge};
 
-/// A stored event, which the index of an actor does not have itself.
-type Indexed = (Position, Option<Event>);
+/// An event that a scan has found.
+struct ScannedEvent {
+    position: Position,
+    /// `None` in the index of an actor, which has only positions.
+    event: Option<Event>,
+}
+
+/// Returns the key at which a scan of a type's actors starts.
+fn start_of_actors(type_name: &str, after: Option<&str>) -> Vec<u8> {
+    match after {
+        Some(key) => keys::after(keys::of_actor(type_name, key)),
+        None => keys::of_type(type_name),
+    }
+}
+
+/// Returns whether a scan has reached `end`. An error has not, so that the reader sees it.
+fn has_reached(change: &Result<Change, ReadError>, end: &[u8]) -> bool {
+    change.as_ref().is_ok_and(|(key, _)| key[..] >= *end)
+}
+
+fn is_deletion(change: &Result<Change, ReadError>) -> bool {
+    matches!(change, Ok((_, None)))
+}
 
 impl LowerLayers {
     /// Returns the stored records from a key on, as long as they start with `prefix`.
@@ -28,6 +49,7 @@ impl LowerLayers {
         self.records.scan(from, &keys::end_of(prefix), self.number)
     }
 
+    /// Iterates over the stores in memory, the oldest first.
     fn stores<'a>(&'a self, newest: &'a Store) -> impl Iterator<Item = &'a Store> {
         self.frozen.iter().map(|layer| &*layer.store).chain([newest])
     }
@@ -37,17 +59,18 @@ impl LowerLayers {
         newest: &Store,
         type_name: &str,
         after: Option<&str>,
-        (count, bytes_max): (usize, usize),
+        count: usize,
+        bytes_max: usize,
     ) -> Result<(Vec<SmolStr>, bool), ReadError> {
-        let from = after.map_or_else(
-            || keys::of_type(type_name),
-            |key| keys::after(keys::of_actor(type_name, key)),
-        );
+        let from = start_of_actors(type_name, after);
         let (_, stored) = self.scan(keys::of_type(type_name), &from)?;
-        let all = self.stores(newest).fold(stored as Changes<'_, _>, |older, store| {
-            merge(actor_changes(store, type_name, after), older)
-        });
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut all: Changes<'_, _> = stored;
+        for store in self.stores(newest) {
+            all = merge(actor_changes(store, type_name, after), all);
+        }
+
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for record in all {
             let (key, Some(value)) = record? else { continue };
             if found.len() == count || bytes >= bytes_max {
@@ -70,21 +93,21 @@ impl LowerLayers {
         let end = keys::of_timer(end);
         let (_, stored) = self.records.scan(&first, &end, self.number)?;
 
-        let frozen = self.frozen.iter().fold(stored as Changes<'a, _>, |older, layer| {
+        let mut all: Changes<'a, _> = stored;
+        for layer in &self.frozen {
             let first = first.clone();
-            merge(
-                timer_changes(&layer.store, Some(from))
-                    .flatten()
-                    .skip_while(move |(key, _)| *key < first),
-                older,
-            )
-        });
-        let all = merge(timer_changes(newest, Some(from)).flatten(), frozen)
-            .take_while(move |record| !record.as_ref().is_ok_and(|(key, _)| *key >= end));
-        let entry = |record: Result<vsr_disk::Change, _>| {
-            record.and_then(|(key, _)| keys::timer_in(&key).ok_or_else(|| self.undecodable(&key)))
-        };
-        Ok(all.filter(|record| !matches!(record, Ok((_, None)))).map(entry))
+            let changes = timer_changes(&layer.store, Some(from)).flatten();
+            all = merge(changes.skip_while(move |(key, _)| *key < first), all);
+        }
+        all = merge(timer_changes(newest, Some(from)).flatten(), all);
+
+        let entries = all
+            .take_while(move |change| !has_reached(change, &end))
+            .filter(|change| !is_deletion(change));
+        Ok(entries.map(|entry| {
+            let (key, _) = entry?;
+            keys::timer_in(&key).ok_or_else(|| self.undecodable(&key))
+        }))
     }
 
     pub(super) fn last_stored_event(&self) -> Option<Position> {
@@ -97,36 +120,43 @@ impl LowerLayers {
         &self,
         actor: Option<&ActorId>,
         after: Position,
-    ) -> Result<(bool, impl Iterator<Item = Result<Indexed, ReadError>>), ReadError> {
-        let (totals, records) =
-            self.scan(keys::of_events(actor), &keys::after(keys::of_event(actor, after)))?;
-        let is_whole =
-            totals.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
-        let (last, is_index) = (self.last_stored_event(), actor.is_some());
-        let events = records.map(move |record| match record? {
-            (key, _) if is_index => {
-                Ok((keys::position_in(&key).ok_or_else(|| self.undecodable(&key))?, None))
-            }
-            (key, record) => {
-                self.event(&key, record).map(|(position, event)| (position, Some(event)))
+    ) -> Result<(bool, impl Iterator<Item = Result<ScannedEvent, ReadError>>), ReadError> {
+        let from = keys::after(keys::of_event(actor, after));
+        let (totals, records) = self.scan(keys::of_events(actor), &from)?;
+        let last_expired = totals.classes[EVENT_CLASS].last_expired().and_then(keys::position_in);
+        let is_whole = last_expired <= Some(after);
+
+        let is_index = actor.is_some();
+        let events = records.map(move |record| {
+            let (key, value) = record?;
+            if is_index {
+                let position = keys::position_in(&key).ok_or_else(|| self.undecodable(&key))?;
+                Ok(ScannedEvent { position, event: None })
+            } else {
+                let (position, event) = self.event(&key, value)?;
+                Ok(ScannedEvent { position, event: Some(event) })
             }
         });
-        Ok((
-            is_whole,
-            events.take_while(move |it| it.as_ref().map_or(true, |(at, _)| Some(*at) <= last)),
-        ))
+
+        // The records may already show the events of a layer that is not released yet.
+        let last = self.last_stored_event();
+        let events = events.take_while(move |scanned| match scanned {
+            Ok(scanned) => Some(scanned.position) <= last,
+            Err(_) => true,
+        });
+        Ok((is_whole, events))
     }
 
-    fn with_event(&self, (position, event): Indexed) -> Result<(Position, Event), ReadError> {
-        let Some(event) = event else {
-            let key = keys::of_event(None, position);
-            // It may have expired since the index was read.
-            return self.event(
-                &key,
-                Some(self.records.get(&key, self.number)?.ok_or(ReadError::Outdated)?),
-            );
-        };
-        Ok((position, event))
+    /// Reads the event itself, if the scan has found only its position.
+    fn load_event(&self, scanned: ScannedEvent) -> Result<(Position, Event), ReadError> {
+        if let Some(event) = scanned.event {
+            return Ok((scanned.position, event));
+        }
+
+        let key = keys::of_event(None, scanned.position);
+        // It may have expired since the index was read.
+        let record = self.records.get(&key, self.number)?.ok_or(ReadError::Outdated)?;
+        self.event(&key, Some(record))
     }
 
     /// Scans run only forwards, so this bisects for an operation behind which the actor has just enough events.
@@ -135,18 +165,24 @@ impl LowerLayers {
         actor: &ActorId,
         count: usize,
     ) -> Result<Vec<(Position, Event)>, ReadError> {
-        let (mut op, mut low, mut high) =
-            (0, 0, self.last_stored_event().unwrap_or_default().op + 1);
+        let mut low = 0;
+        let mut high = self.last_stored_event().unwrap_or_default().op + 1;
+        let mut op = low;
+
         loop {
+            // A single operation cannot be bisected, however many events it has.
             let most = if high - low > 1 { 4 * count } else { usize::MAX };
-            let events = self.stored_events(Some(actor), Position { op, ..Position::START })?.1;
+            let (_, events) =
+                self.stored_events(Some(actor), Position { op, ..Position::START })?;
             let found: Vec<_> = events.take(most).collect::<Result<_, _>>()?;
+
             if found.len() == most {
                 low = op;
             } else if found.len() < count && op > low {
                 high = op;
             } else {
-                return found.into_iter().rev().take(count).map(|it| self.with_event(it)).collect();
+                let latest = found.into_iter().rev().take(count);
+                return latest.map(|scanned| self.load_event(scanned)).collect();
             }
             op = low.midpoint(high);
         }
@@ -161,16 +197,23 @@ pub(in crate::actors) fn actor_keys(
     (type_name, after): (SmolStr, Option<SmolStr>),
     (count, bytes_max): (usize, usize),
 ) -> Reading<(Vec<SmolStr>, bool)> {
-    let (Some(below), store) = (below.cloned(), store.clone()) else {
-        let all = store.types.get(&type_name);
-        let rest =
-            all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
-        let mut keys = rest.into_iter().flatten().map(|(key, _)| key.clone());
-        return Reading::Now((keys.by_ref().take(count).collect(), keys.next().is_some()));
+    if let Some(below) = below.cloned() {
+        let store = store.clone();
+        return Reading::later(move || {
+            below.actor_keys(&store, &type_name, after.as_deref(), count, bytes_max)
+        });
+    }
+
+    let Some(actors) = store.types.get(&type_name) else {
+        return Reading::Now((Vec::new(), false));
     };
-    Reading::later(move || {
-        below.actor_keys(&store, &type_name, after.as_deref(), (count, bytes_max))
-    })
+    let mut rest = match after {
+        Some(key) => actors.iter_after(key.as_str()),
+        None => actors.iter(),
+    };
+    let page = rest.by_ref().take(count).map(|(key, _)| key.clone()).collect();
+    let has_more = rest.next().is_some();
+    Reading::Now((page, has_more))
 }
 
 /// Whether a failed read stops the replica.
@@ -189,11 +232,8 @@ pub(in crate::actors) fn actors(
     count: usize,
     need: Need,
 ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
-    let from = after.map_or_else(
-        || keys::of_type(type_name),
-        |key| keys::after(keys::of_actor(type_name, key)),
-    );
-    let stored: Changes<'_, _> = match (below, need) {
+    let from = start_of_actors(type_name, after);
+    let mut all: Changes<'_, _> = match (below, need) {
         (Some(below), Need::Required) => below.scan(keys::of_type(type_name), &from)?.1,
         (Some(below), Need::Optional) => {
             below.records.try_scan(&from, &keys::end_of(keys::of_type(type_name)), below.number)?
@@ -201,9 +241,9 @@ pub(in crate::actors) fn actors(
         (None, _) => Box::new(std::iter::empty()),
     };
     let frozen = below.into_iter().flat_map(|below| &below.frozen).map(|layer| &*layer.store);
-    let all = frozen
-        .chain([store])
-        .fold(stored, |older, store| merge(actor_changes(store, type_name, after), older));
+    for store in frozen.chain([store]) {
+        all = merge(actor_changes(store, type_name, after), all);
+    }
 
     let mut page = Vec::new();
     let mut bytes = 0;
@@ -242,28 +282,32 @@ impl State {
         Range { start, end }: Range<Vec<u8>>,
         count: usize,
     ) -> Reading<Vec<(SmolStr, Bytes)>> {
-        let (Some(below), store) = (self.below.clone(), self.store.clone()) else {
+        let Some(below) = self.below.clone() else {
             let entries = entry_changes(&self.store, &start)
                 .take_while(|(key, _)| key[..] < end[..])
-                .take(count);
-            return Reading::Now(
-                entries.filter_map(|(key, _)| Some((keys::actor_in_entry(&key)?, key))).collect(),
-            );
+                .take(count)
+                .filter_map(|(key, _)| Some((keys::actor_in_entry(&key)?, key)));
+            return Reading::Now(entries.collect());
         };
+
+        let newest = self.store.clone();
         Reading::later(move || {
-            let stored: Changes<'_, _> = below.records.scan(&start, &end, below.number)?.1;
-            let all = below
-                .stores(&store)
-                .fold(stored, |older, store| merge(entry_changes(store, &start), older));
-            let within =
-                all.take_while(|record| record.as_ref().map_or(true, |(key, _)| key[..] < end[..]));
-            let entries = within.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(
-                |record| {
-                    let (key, _) = record?;
-                    Ok((keys::actor_in_entry(&key).ok_or_else(|| below.undecodable(&key))?, key))
-                },
-            );
-            entries.collect()
+            let (_, stored) = below.records.scan(&start, &end, below.number)?;
+            let mut all: Changes<'_, _> = stored;
+            for store in below.stores(&newest) {
+                all = merge(entry_changes(store, &start), all);
+            }
+
+            let entries = all
+                .take_while(|change| !has_reached(change, &end))
+                .filter(|change| !is_deletion(change));
+            let mut page = Vec::new();
+            for entry in entries.take(count) {
+                let (key, _) = entry?;
+                let actor = keys::actor_in_entry(&key).ok_or_else(|| below.undecodable(&key))?;
+                page.push((actor, key));
+            }
+            Ok(page)
         })
     }
 
@@ -278,23 +322,32 @@ impl State {
         if after < self.events.last_dropped || !self.head.history.contains(after) {
             return Reading::Now(None);
         }
+
+        // A batch comes from one layer: the oldest that has an event behind `after`.
         let below = self.below.as_ref().filter(|_| !Bug::SkipStoredEvents.is_planted());
-        if let Some((below, last)) = below
-            .and_then(|it| Some((it.clone(), it.last_stored_event().filter(|last| after < *last)?)))
+        if let Some(below) = below
+            && let Some(last) = below.last_stored_event()
+            && after < last
         {
+            let below = below.clone();
             return Reading::later(move || {
                 let actor = if let Filter::Actor(actor) = &filter { Some(actor) } else { None };
-                let (is_whole, events) = below.stored_events(actor, after)?;
-                is_whole
-                    .then(|| batch(events.map(|it| below.with_event(it?)), &filter, (last, head)))
-                    .transpose()
+                let (is_whole, scan) = below.stored_events(actor, after)?;
+                if !is_whole {
+                    return Ok(None);
+                }
+
+                let events = scan.map(|scanned| below.load_event(scanned?));
+                batch(events, &filter, last, head).map(Some)
             });
         }
-        let frozen = below.into_iter().flat_map(|below| &below.frozen).map(|layer| &layer.events);
-        let ends = frozen.filter_map(|events| Some((events, events.ring.last()?.0)));
-        let (events, last) =
-            ends.into_iter().find(|(_, last)| after < *last).unwrap_or((&self.events, head));
-        let Ok::<_, Infallible>(batch) = events.read(after, &filter, (last, head));
+
+        let frozen = below.into_iter().flat_map(|below| &below.frozen).find_map(|layer| {
+            let (last, _) = layer.events.ring.last()?;
+            (after < *last).then_some((&layer.events, *last))
+        });
+        let (events, last) = frozen.unwrap_or((&self.events, head));
+        let Ok::<_, Infallible>(batch) = events.read(after, &filter, last, head);
         Reading::Now(Some(batch))
     }
 
@@ -309,9 +362,11 @@ impl State {
             frozen.chain([&self.events]).flat_map(|events| events.near(actor, Position::START));
         let own = all.rev().filter(|(_, event)| event.actor == *actor).take(count);
         let mut events: Vec<_> = own.map(|(position, event)| (*position, event.clone())).collect();
-        let Some(below) = self.below.clone().filter(|_| events.len() < count) else {
+        if events.len() == count {
             return Reading::Now(events);
-        };
+        }
+
+        let Some(below) = self.below.clone() else { return Reading::Now(events) };
         let actor = actor.clone();
         Reading::later(move || {
             events.extend(below.latest_events(&actor, count - events.len())?);

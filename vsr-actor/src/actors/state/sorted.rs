@@ -5,6 +5,7 @@ use std::{cmp::Ordering, collections::VecDeque, fmt, marker::PhantomData, sync::
 
 const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 
+/// A search tries this many chunks at the end before it bisects.
 const TAIL_CHUNKS: usize = 8;
 
 /// A map of sorted chunks that clones share. A write copies one chunk at most. Unlike
@@ -57,12 +58,9 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         } else {
             self.bounds.partition_point(is_before).saturating_sub(1)
         };
-        (
-            chunk,
-            self.chunks
-                .get(chunk)
-                .map_or(Err(0), |chunk| chunk.binary_search_by(|(own, _)| own.cmp(key))),
-        )
+
+        let Some(entries) = self.chunks.get(chunk) else { return (chunk, Err(0)) };
+        (chunk, entries.binary_search_by(|(own, _)| own.cmp(key)))
     }
 
     pub(in crate::actors) fn get(&self, key: &K) -> Option<&V> {
@@ -76,19 +74,10 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
     }
 
     pub(in crate::actors) fn insert(&mut self, key: K, value: V) {
-        if self.last().is_none_or(|(last, _)| *last < key) {
-            self.len += 1;
-            return match self.chunks.back_mut().filter(|chunk| chunk.len() < CHUNK_MAX) {
-                Some(chunk) => Arc::make_mut(chunk).push_back((key, value)),
-                None => {
-                    self.bounds.push_back(key.clone());
-                    let mut chunk =
-                        self.spare.take().unwrap_or_else(|| Arc::new(VecDeque::with_capacity(1)));
-                    Arc::make_mut(&mut chunk).push_back((key, value));
-                    self.chunks.push_back(chunk);
-                }
-            };
+        if self.is_behind_last(&key) {
+            return self.push(key, value);
         }
+
         match self.search(&key) {
             (index, Ok(at)) => Arc::make_mut(&mut self.chunks[index])[at].1 = value,
             (index, Err(at)) => self.insert_at(index, at, key, value),
@@ -100,16 +89,38 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         let (index, found) = self.search(&key);
         match found {
             Ok(at) => _ = self.remove_at(index, at),
-            Err(_) if self.last().is_none_or(|(last, _)| *last < key) => self.insert(key, value),
+            Err(_) if self.is_behind_last(&key) => self.push(key, value),
             Err(at) => self.insert_at(index, at, key, value),
         }
         found.is_err()
+    }
+
+    fn is_behind_last(&self, key: &K) -> bool {
+        self.last().is_none_or(|(last, _)| last < key)
+    }
+
+    /// Appends an entry whose key is above all others.
+    #[inline]
+    fn push(&mut self, key: K, value: V) {
+        self.len += 1;
+        if let Some(chunk) = self.chunks.back_mut()
+            && chunk.len() < CHUNK_MAX
+        {
+            Arc::make_mut(chunk).push_back((key, value));
+            return;
+        }
+
+        self.bounds.push_back(key.clone());
+        let mut chunk = self.spare.take().unwrap_or_else(|| Arc::new(VecDeque::with_capacity(1)));
+        Arc::make_mut(&mut chunk).push_back((key, value));
+        self.chunks.push_back(chunk);
     }
 
     fn insert_at(&mut self, index: usize, at: usize, key: K, value: V) {
         if at == 0 {
             self.bounds[index] = key.clone();
         }
+
         let chunk = Arc::make_mut(&mut self.chunks[index]);
         // Doubling would leave a quarter of the memory unused.
         if chunk.len() == chunk.capacity() {
@@ -117,6 +128,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         }
         chunk.insert(at, (key, value));
         self.len += 1;
+
         if chunk.len() > CHUNK_MAX {
             let upper = chunk.split_off(CHUNK_MAX / 2);
             chunk.shrink_to_fit();
@@ -138,6 +150,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         let chunk = Arc::make_mut(self.chunks.get_mut(index)?);
         let removed = chunk.remove(at)?;
         self.len -= 1;
+
         if chunk.is_empty() {
             self.spare = self.chunks.remove(index);
             self.bounds.remove(index);
@@ -166,7 +179,10 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
     /// Iterates over the entries behind `key`, or over all.
     pub(in crate::actors) fn iter_after(&self, key: Option<K>) -> impl Iterator<Item = &(K, V)> {
         let (first, at) = key.map_or((0, Err(0)), |key| self.search(&key));
-        let skipped = at.map_or_else(|at| at, |at| at + 1);
+        let skipped = match at {
+            Ok(found) => found + 1,
+            Err(next) => next,
+        };
         self.chunks.range(first..).flat_map(|chunk| chunk.iter()).skip(skipped)
     }
 }
@@ -174,7 +190,9 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Serialize for SortedMap<K, V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut list = serializer.serialize_seq(Some(self.len))?;
-        self.iter().try_for_each(|entry| list.serialize_element(entry))?;
+        for entry in self.iter() {
+            list.serialize_element(entry)?;
+        }
         list.end()
     }
 }
@@ -218,16 +236,22 @@ mod tests {
 
     #[test]
     fn a_sorted_map_behaves_like_a_btree_map_and_leaves_its_clones_unchanged() {
-        let (mut map, mut model, mut clones) = (SortedMap::default(), BTreeMap::new(), Vec::new());
+        let mut map = SortedMap::default();
+        let mut model = BTreeMap::new();
+        let mut clones = Vec::new();
+
         for step in 0..5000 {
-            let (choice, key) = (mix(step) % 9, mix(!step) % 80);
-            match choice {
-                0..=3 => (map.insert(key, step), model.insert(key, step)).0,
+            let key = mix(!step) % 80;
+            match mix(step) % 9 {
+                0..=3 => {
+                    map.insert(key, step);
+                    model.insert(key, step);
+                }
                 4 => assert_eq!(map.remove(&key), model.remove(&key)),
                 5 => assert_eq!(map.pop_first(), model.pop_first()),
                 6 => assert_eq!(
-                    map.get_mut(&key).map(|it| *it += 1),
-                    model.get_mut(&key).map(|it| *it += 1)
+                    map.get_mut(&key).map(|value| *value += 1),
+                    model.get_mut(&key).map(|value| *value += 1)
                 ),
                 7 => assert_eq!(
                     map.toggle(key, step),
@@ -235,6 +259,7 @@ mod tests {
                 ),
                 _ => clones.push((map.clone(), model.clone())),
             }
+
             assert_eq!((map.get(&key), map.len()), (model.get(&key), model.len() as u64));
             assert!(
                 map.iter_after(Some(key))

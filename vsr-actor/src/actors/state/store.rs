@@ -125,8 +125,14 @@ impl Store {
     }
 
     pub(super) fn find(&self, actor: &ActorId) -> Option<Found<'_>> {
-        let patched = || self.patched.get(&actor.type_name)?.get(actor.key()).map(Found::Patched);
-        self.bytes_of(actor).map(Found::Record).or_else(patched)
+        match self.bytes_of(actor) {
+            Some(record) => Some(Found::Record(record)),
+            None => self.patches_of(actor).map(Found::Patched),
+        }
+    }
+
+    pub(super) fn patches_of(&self, actor: &ActorId) -> Option<&Arc<Patched>> {
+        self.patched.get(&actor.type_name)?.get(actor.key())
     }
 
     /// Returns whether lower layers are known to lack an actor, or `None` if this layer has not changed it.
@@ -191,6 +197,8 @@ impl Store {
             self.insert(actor, Encoded(record.into()), is_new);
             return true;
         };
+
+        // Overwriting saves an allocation, unless a snapshot or a reader shares the record.
         let growth = record.len().saturating_sub(stored.len());
         match Arc::get_mut(&mut stored.0).filter(|stored| stored.len() == record.len()) {
             Some(stored) => stored.copy_from_slice(record),
@@ -203,21 +211,20 @@ impl Store {
     /// Adds a record that is not in `types`.
     pub(in crate::actors) fn insert(&mut self, actor: &ActorId, record: Encoded, is_new: bool) {
         self.bytes += entry_bytes(&actor.key) + record.len() as u64;
-        self.patched.get_mut(&actor.type_name).and_then(|patched| patched.remove(actor.key()));
-        self.types
-            .entry(actor.type_name.clone())
-            .or_default()
-            .insert(actor.key.clone(), Slot { record, is_new });
+        if let Some(patched) = self.patched.get_mut(&actor.type_name) {
+            patched.remove(actor.key());
+        }
+
+        let actors = self.types.entry(actor.type_name.clone()).or_default();
+        actors.insert(actor.key.clone(), Slot { record, is_new });
     }
 
     pub(super) fn insert_patched(&mut self, actor: &ActorId, patched: Patched) {
-        let (patch_bytes, record_bytes) =
-            (patched.patch.len() as u64, patch::length(&patched.patch));
-        let earlier = self
-            .patched
-            .entry(actor.type_name.clone())
-            .or_default()
-            .insert(actor.key.clone(), Arc::new(patched));
+        let patch_bytes = patched.patch.len() as u64;
+        let record_bytes = patch::length(&patched.patch);
+        let actors = self.patched.entry(actor.type_name.clone()).or_default();
+        let earlier = actors.insert(actor.key.clone(), Arc::new(patched));
+
         // A checkpoint has the whole record in memory.
         let counted = earlier.map_or(0, |earlier| patch::length(&earlier.patch));
         self.bytes += entry_bytes(&actor.key) + patch_bytes + record_bytes.saturating_sub(counted);
@@ -230,19 +237,19 @@ impl Store {
     /// Deletes an actor, and returns whether this layer had it.
     pub(in crate::actors) fn erase(&mut self, actor: &ActorId) -> bool {
         if self.has_lower_layers && !Bug::ForgetDeletion.is_planted() {
+            // An empty record hides that of a lower layer.
             return !self.write(actor, &[], false);
         }
+
         let Some(actors) = self.types.get_mut(&actor.type_name) else { return false };
         let removed = actors.remove(actor.key());
         if actors.is_empty() {
             self.types.remove(&actor.type_name);
         }
-        removed
-            .inspect(|it| {
-                self.bytes =
-                    self.bytes.saturating_sub(entry_bytes(&actor.key) + it.record.len() as u64)
-            })
-            .is_some()
+
+        let Some(slot) = removed else { return false };
+        self.bytes = self.bytes.saturating_sub(entry_bytes(&actor.key) + slot.record.len() as u64);
+        true
     }
 
     /// Notes whether an actor existed before a write, and does after it.
@@ -265,13 +272,15 @@ impl Store {
         is_waiting: bool,
     ) {
         self.totals.timers = self.totals.timers.saturating_sub(before.count) + after.count;
-        if before.first_due != after.first_due {
-            before
-                .first_due
-                .into_iter()
-                .for_each(|due| self.set_indexed((due, actor.clone()), false));
-            let after = after.first_due.filter(|_| !is_waiting);
-            after.into_iter().for_each(|due| self.set_indexed((due, actor.clone()), true));
+        if before.first_due == after.first_due {
+            return;
+        }
+
+        if let Some(due) = before.first_due {
+            self.set_indexed((due, actor.clone()), false);
+        }
+        if !is_waiting && let Some(due) = after.first_due {
+            self.set_indexed((due, actor.clone()), true);
         }
     }
 
@@ -328,8 +337,11 @@ impl Store {
         &mut self,
         mut check: impl FnMut(&ActorId, &ActorRecord<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
-        let (mut due, mut entries) = (Vec::new(), Vec::new());
-        (self.totals, self.bytes) = Default::default();
+        self.totals = Totals::default();
+        self.bytes = 0;
+
+        let mut due = Vec::new();
+        let mut entries = Vec::new();
         for (type_name, actors) in &self.types {
             self.totals.actors.insert(type_name.clone(), actors.len() as u64);
             for (key, Slot { record: bytes, .. }) in actors {
@@ -337,16 +349,23 @@ impl Store {
                 let record =
                     ActorRecord::parse(bytes).map_err(|error| format!("{actor}: {error}"))?;
                 check(&actor, &record)?;
+
                 self.totals.timers += record.timers.len() as u64;
                 self.bytes += entry_bytes(key) + bytes.len() as u64;
                 entries.extend(entries_in(record.entries).map(|entry| keys::of_entry(entry, key)));
                 due.extend(record.first_due().map(|due| (due, actor)));
             }
         }
+
+        // A sorted map is fastest when it is filled in order.
         entries.sort_unstable();
-        entries.into_iter().for_each(|key| self.change_entry(key, true));
+        for key in entries {
+            self.change_entry(key, true);
+        }
         due.sort_unstable();
-        due.into_iter().for_each(|entry| self.due.insert(entry, ()));
+        for entry in due {
+            self.due.insert(entry, ());
+        }
         Ok(())
     }
 }

@@ -130,17 +130,19 @@ impl Waiting {
 
     /// Makes an actor wait. One that already does keeps its turn.
     pub(in crate::actors) fn wait(&mut self, actor: ActorId, cause: Cause) {
-        let (turn, messages) = match self.take(&actor) {
-            Some(waiter) => (waiter.turn, waiter.messages),
-            None => (self.next_number(), 0),
+        let waiter = match self.take(&actor) {
+            Some(waiter) => Waiter { cause, ..waiter },
+            None => Waiter { cause, turn: self.next_number(), messages: 0 },
         };
-        self.put(actor, Waiter { cause, turn, messages });
+        self.put(actor, waiter);
     }
 
     /// Lets the actors that wait for an operator try again.
     pub(super) fn release_paused(&mut self) {
         let line = self.lines.get(&Cause::DeadLetters).cloned().unwrap_or_default();
-        line.iter().for_each(|(_, actor)| self.wait(actor.clone(), Cause::Turn));
+        for (_, actor) in line.iter() {
+            self.wait(actor.clone(), Cause::Turn);
+        }
     }
 
     /// Keeps a message for an actor that waits.
@@ -154,6 +156,7 @@ impl Waiting {
         if waiter.messages == 1 {
             *self.mailboxes.entry(envelope.to.type_name.clone()).or_default() += 1;
         }
+
         self.bytes += envelope.message.len() as u64;
         self.count_parked(&envelope, 1);
         self.messages.insert(key, Parked { envelope, since });
@@ -162,17 +165,22 @@ impl Waiting {
     /// Ends an actor's turn, in which it may have taken its first message. It waits again if it has more.
     pub(in crate::actors) fn proceed(&mut self, actor: ActorId, takes_message: bool) {
         let Some(Waiter { mut messages, .. }) = self.take(&actor) else { return };
-        let first =
-            self.messages_of(&actor).next().filter(|_| takes_message).map(|(key, _)| key.clone());
-        if let Some(parked) = first.and_then(|key| self.messages.remove(&key)) {
-            self.bytes -= parked.envelope.message.len() as u64;
-            self.count_parked(&parked.envelope, -1);
+        if takes_message && self.remove_first_message(&actor).is_some() {
             messages -= 1;
             *self.mailboxes.entry(actor.type_name.clone()).or_default() -= u64::from(messages == 0);
         }
+
         if messages > 0 {
             let turn = self.next_number();
             self.put(actor, Waiter { cause: Cause::Turn, turn, messages });
         }
+    }
+
+    fn remove_first_message(&mut self, actor: &ActorId) -> Option<Parked> {
+        let key = self.messages_of(actor).next().map(|(key, _)| key.clone())?;
+        let parked = self.messages.remove(&key)?;
+        self.bytes -= parked.envelope.message.len() as u64;
+        self.count_parked(&parked.envelope, -1);
+        Some(parked)
     }
 }
