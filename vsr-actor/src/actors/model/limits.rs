@@ -94,16 +94,15 @@ impl ActorLimits {
             ("deliveries_per_request", self.deliveries_per_request, 0..=PER_OPERATION_MAX),
             ("deliveries_per_tick", self.deliveries_per_tick, 1..=PER_OPERATION_MAX),
         ];
-        match ranges.into_iter().find(|(_, value, range)| !range.contains(value)) {
-            Some((name, value, range)) => Err(Failure::InvalidLimits {
-                reason: format!(
-                    "{name} is {value}, but must be from {} to {}",
-                    range.start(),
-                    range.end()
-                ),
-            }),
-            None => Ok(()),
+
+        for (name, value, range) in ranges {
+            if !range.contains(&value) {
+                let (min, max) = range.into_inner();
+                let reason = format!("{name} is {value}, but must be from {min} to {max}");
+                return Err(Failure::InvalidLimits { reason });
+            }
         }
+        Ok(())
     }
 }
 

@@ -45,7 +45,10 @@ impl Outputs {
         self.limits_own_size = false;
         self.is_retried = false;
         self.reply = None;
-        (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
+        self.deletes = false;
+        self.failure = None;
+        self.dropped_field = None;
+        self.status = None;
     }
 
     /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It
@@ -58,15 +61,20 @@ impl Outputs {
                 dues.push(due);
             } else if *period > 0 && fired.repeats && *due <= fired.due {
                 // A repeating timer that sets itself again keeps its phase.
-                *due = (fired.due - (fired.due - *due) % *period).saturating_add(*period);
+                let last_round = fired.due - (fired.due - *due) % *period;
+                *due = last_round.saturating_add(*period);
             }
         }
         if dues.iter().all(|due| **due > fired.due) {
             return;
         }
+
+        // Timers that were due together stay together, so that their names still order them.
         dues.sort_unstable();
         for (equal, later) in dues.chunk_by_mut(|one, other| one == other).zip(now + 1..) {
-            equal.iter_mut().for_each(|due| **due = later);
+            for due in equal {
+                **due = later;
+            }
         }
     }
 }

@@ -107,8 +107,12 @@ impl Parts<'_> {
 
     fn field(&mut self, name: u64, part: Summary) {
         self.total.names = self.total.names.wrapping_add(name as u16);
-        if (part.hash != 0 || part.size != 0) && !self.rules.ignored.contains(&name) {
-            self.rules.seen.iter().for_each(|seen| _ = seen.borrow_mut().insert(name));
+
+        let is_empty = part.hash == 0 && part.size == 0;
+        if !is_empty && !self.rules.ignored.contains(&name) {
+            if let Some(seen) = self.rules.seen {
+                seen.borrow_mut().insert(name);
+            }
             self.in_any_order(name, part);
         }
     }
@@ -215,9 +219,9 @@ impl<'a> Serializer for Rules<'a> {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<Summary, Error> {
         let is_set = type_name::<I>().split('<').next().is_some_and(|name| name.ends_with("Set"));
         let mut parts = Parts { is_set: is_set || self.any_order, ..self.parts(None) };
-        items
-            .into_iter()
-            .try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
+        for item in items {
+            ser::SerializeSeq::serialize_element(&mut parts, &item)?;
+        }
         parts.finish()
     }
 
@@ -297,7 +301,10 @@ parts!(SerializeStructVariant: fn serialize_field(parts, part, name) {
     parts.field(checksum(name.as_bytes()), part)
 });
 parts!(SerializeMap:
-    fn serialize_key(parts, key) { (parts.key, parts.is_field) = (key, parts.is_struct && (parts.is_str || !parts.rules.is_exact)) }
+    fn serialize_key(parts, key) {
+        parts.key = key;
+        parts.is_field = parts.is_struct && (parts.is_str || !parts.rules.is_exact);
+    }
     fn serialize_value(parts, part) {
         if parts.is_field {
             parts.field(parts.key.hash, part);
@@ -353,7 +360,8 @@ mod tests {
             flat: Added,
         }
         let new = New { cents: 5, name: "Ada", nested: Added::default(), flat: Added::default() };
-        let (old, new) = (of(Old { name: "Ada", cents: 5 }), of(new));
+        let old = of(Old { name: "Ada", cents: 5 });
+        let new = of(new);
         assert_eq!((old.hash, old.size), (new.hash, new.size));
     }
 
@@ -373,7 +381,7 @@ mod tests {
         let maps =
             [[(1, 2), (3, 4)], [(1, 4), (3, 2)], [(2, 1), (4, 3)]].map(HashMap::from).map(of);
         let hashes: HashSet<_> =
-            lists.iter().chain(&others).chain(&maps).map(|it| it.hash).collect();
+            lists.iter().chain(&others).chain(&maps).map(|summary| summary.hash).collect();
         assert_eq!(hashes.len(), 16);
     }
 }

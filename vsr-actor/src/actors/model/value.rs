@@ -72,7 +72,9 @@ pub(in crate::actors) fn lost_in<T: Serialize + DeserializeOwned>(
     if ignored == Ignored::Nothing {
         return Ok(None);
     }
-    Ok(known_part(value, bytes)?.and_then(|known| lost_part(bytes, &known, ignored, rewrite::<T>)))
+
+    let Some(known) = known_part(value, bytes)? else { return Ok(None) };
+    Ok(lost_part(bytes, &known, ignored, rewrite::<T>))
 }
 
 /// Encodes a value again, unless that gives the `bytes` which it was decoded from.
@@ -85,6 +87,7 @@ pub(in crate::actors) fn known_part<T: Serialize>(
     Ok((!codec::are_permutations(bytes, &known)).then_some(known))
 }
 
+/// Names a field or a variant of `bytes` that is missing from their [`known_part`].
 pub(in crate::actors) fn lost_part(
     bytes: &[u8],
     known: &[u8],
@@ -98,9 +101,13 @@ pub(in crate::actors) fn lost_part(
 
 /// A [`Rewrite`]. The bytes may have been changed on trial, so a panic only means that they are invalid.
 pub(in crate::actors) fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
-    let mut rewritten = Vec::new();
-    caught(|| encode(&decode::<T>(bytes).ok()?, &mut rewritten).ok()).ok()??;
-    Some(rewritten)
+    let rewritten = caught(|| {
+        let value = decode::<T>(bytes).ok()?;
+        let mut rewritten = Vec::new();
+        encode(&value, &mut rewritten).ok()?;
+        Some(rewritten)
+    });
+    rewritten.ok().flatten()
 }
 
 /// Replaces the contents of `into` with the encoding of `value`.
@@ -126,7 +133,8 @@ pub(in crate::actors) fn encoded_checked<T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> Result<Encoded, Failure> {
     let mut bytes = Vec::with_capacity(64);
-    encode_checked(value, &mut bytes).map(|()| Encoded(bytes.into()))
+    encode_checked(value, &mut bytes)?;
+    Ok(Encoded(bytes.into()))
 }
 
 /// Like [`encode_checked`], and decodes this very value, because a type may refuse some of its own.
@@ -193,9 +201,11 @@ mod tests {
     #[test]
     fn a_value_with_missing_or_additional_bytes_is_refused() {
         type Value = (String, Vec<u32>, Option<bool>);
-        let (value, mut bytes): (Value, _) = (("ada".into(), vec![1, 70_000], None), Vec::new());
+        let value: Value = ("ada".into(), vec![1, 70_000], None);
+        let mut bytes = Vec::new();
         encode(&value, &mut bytes).unwrap();
         assert_eq!(decode::<Value>(&bytes).unwrap(), value);
+
         for length in 0..bytes.len() {
             assert!(decode::<Value>(&bytes[..length]).is_err(), "the first {length} bytes");
         }

@@ -103,7 +103,8 @@ impl ActorSystem {
         check_key(key)?;
         let mut page =
             self.listing(type_name, Source::One(key.into())).query_by_name(name, query).await?;
-        Ok(page.rows.pop().ok_or_else(wrong_answer)?.1)
+        let (_, answer) = page.rows.pop().ok_or_else(wrong_answer)?;
+        Ok(answer)
     }
 
     fn in_index<I: Index>(&self, range: Range) -> Find<I::Actor> {
@@ -111,11 +112,10 @@ impl ActorSystem {
     }
 
     fn listing<A>(&self, type_name: &str, source: Source) -> Find<A> {
-        let (type_name, select) = (type_name.into(), Select::Key);
         let search = Search {
-            type_name,
+            type_name: type_name.into(),
             source,
-            select,
+            select: Select::Key,
             after: None,
             limit: DEFAULT_LIMIT,
             is_partial: false,
@@ -167,8 +167,8 @@ impl<A> Find<A> {
         select: Select,
         row: fn((String, Encoded)) -> Result<T, ActorError>,
     ) -> Result<Page<T>, ActorError> {
-        let (group, read) =
-            (&self.system.connection, Read::Search(Box::new(Search { select, ..self.search })));
+        let group = &self.system.connection;
+        let read = Read::Search(Box::new(Search { select, ..self.search }));
         let answer = match group.read(read.clone()).await {
             // A group shows its format only once it has committed something in it.
             Err(ActorError::Failed(Failure::NeedsFormat2 { .. })) => {
@@ -177,6 +177,7 @@ impl<A> Find<A> {
             }
             answer => answer?,
         };
+
         let ReadAnswer::Rows(Rows { rows, next, position, missing }) = answer else {
             return Err(wrong_answer());
         };
