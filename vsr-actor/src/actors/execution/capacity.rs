@@ -41,24 +41,26 @@ pub(super) fn check_call(
     outputs: &[Output],
     delivers: bool,
 ) -> Result<(), Failure> {
-    outputs.iter().try_for_each(|output| match output {
-        Output::Send(to, _) => check_receiver(head, to),
-        Output::Effect(name, _) => {
-            // The result of a turn is a message, which waits if the workflow's next step has no room.
-            if name == TURN {
-                check_receiver(head, actor)?;
+    for output in outputs {
+        match output {
+            Output::Send(to, _) => check_receiver(head, to)?,
+            Output::Effect(name, _) => {
+                // The result of a turn is a message, which waits if the workflow's next step has no room.
+                if name == TURN {
+                    check_receiver(head, actor)?;
+                }
+
+                let kind = (actor.type_name.clone(), name.clone());
+                let is_refused = head.effects.is_full(&kind, head.limits.effects_max)
+                    || (delivers && head.waiting.has_line(&Cause::Effects(kind.clone())));
+                if is_refused && !only_replaces(head, actor, &kind, outputs) {
+                    return Err(Failure::overloaded("effects_max"));
+                }
             }
-            let kind = (actor.type_name.clone(), name.clone());
-            let is_refused = head.effects.is_full(&kind, head.limits.effects_max)
-                || delivers && head.waiting.has_line(&Cause::Effects(kind.clone()));
-            if is_refused && !only_replaces(head, actor, &kind, outputs) {
-                Err(Failure::overloaded("effects_max"))
-            } else {
-                Ok(())
-            }
+            _ => {}
         }
-        _ => Ok(()),
-    })
+    }
+    Ok(())
 }
 
 /// Whether a call needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
@@ -84,8 +86,8 @@ pub(super) fn is_new_work(
             Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. }
         )
     };
-    outputs.bytes.len() + usize::from(has_new_key) > ActorRecord::of(old).state.len()
-        || outputs.list.iter().any(adds)
+    let grows = outputs.bytes.len() + usize::from(has_new_key) > ActorRecord::of(old).state.len();
+    grows || outputs.list.iter().any(adds)
 }
 
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.
@@ -96,20 +98,22 @@ fn check_receiver(head: &ResidentState, to: &ActorId) -> Result<(), Failure> {
     {
         return Err(Failure::overloaded("queue_max"));
     }
+
     let max = limits.queue_max.min(limits.effects_max);
-    match waiting.get(to).filter(|it| it.messages > max / MAILBOX_SHARE).map(|it| &it.cause) {
+    let crowded = waiting.get(to).filter(|waiter| waiter.messages > max / MAILBOX_SHARE);
+    match crowded.map(|waiter| &waiter.cause) {
         Some(Cause::DeadLetters) => Err(Failure::overloaded("dead_letters_max")),
         None if waiting.mailboxes_of(&to.type_name) < max => Ok(()),
         _ => Err(Failure::overloaded("effects_max")),
     }
 }
 
-/// Checks the outputs of a message to `actor` for which no caller waits. `taken` is 1 if it is still queued.
+/// Checks the outputs of a message to `actor` for which no caller waits.
 pub(super) fn check_delivery(
     head: &ResidentState,
     actor: &ActorId,
     outputs: &[Output],
-    taken: u64,
+    is_queued: bool,
 ) -> Result<(), Stopped> {
     let mut sends = 0;
     for output in outputs {
@@ -123,8 +127,13 @@ pub(super) fn check_delivery(
             }
         }
     }
+
     // A delivered message makes room for one more, but a timer does not.
-    let has_no_room = |output: &Output| matches!(output, Output::Send(to, _) if is_overfull(head, to, taken, OVERFLOW_FACTOR));
+    let taken = u64::from(is_queued);
+    let has_no_room = |output: &Output| match output {
+        Output::Send(to, _) => is_overfull(head, to, taken, OVERFLOW_FACTOR),
+        _ => false,
+    };
     if sends > taken && outputs.iter().any(has_no_room) {
         return Err(Stopped::Failed(Failure::overloaded("queue_max").into()));
     }
@@ -134,17 +143,19 @@ pub(super) fn check_delivery(
 /// Whether a handler cancels as many effects of a kind as it requests. It must not wait for the room that only it can
 /// make. A cancelled effect stays until its actor is told, so there is a bound even then.
 fn only_replaces(head: &ResidentState, actor: &ActorId, kind: &Kind, outputs: &[Output]) -> bool {
+    let (_, effect_name) = kind;
     let frees_place = |id| {
         let effect = head.effects.pending.get(id);
         effect.is_some_and(|effect| {
             effect.actor == *actor
-                && effect.name == kind.1
+                && effect.name == *effect_name
                 && effect.status != EffectStatus::Discarded
         })
     };
+
     let requested = outputs
         .iter()
-        .filter(|output| matches!(output, Output::Effect(name, _) if *name == kind.1));
+        .filter(|output| matches!(output, Output::Effect(name, _) if name == effect_name));
     let cancelled = outputs
         .iter()
         .filter(|output| matches!(output, Output::CancelEffect(id) if frees_place(id)));
@@ -155,6 +166,8 @@ fn only_replaces(head: &ResidentState, actor: &ActorId, kind: &Kind, outputs: &[
     has_room && requested.count() <= cancelled.count()
 }
 
+/// Whether the queued messages and those parked for the type of `to`, less `taken`, fill the
+/// queue `factor` times.
 fn is_overfull(head: &ResidentState, to: &ActorId, taken: u64, factor: u64) -> bool {
     let (parked, parked_bytes) = head.waiting.parked_for(&to.type_name);
     let count = (head.queue.len() + parked).saturating_sub(taken);

@@ -28,10 +28,8 @@ impl Engine<'_> {
             let Completion { id, type_name, message } =
                 take(&mut batch).map_err(Failure::unencodable::<Command>)?;
             self.check_completion(type_name, message)?;
-            finished += self.emit(&Step::Command(
-                Command::FinishEffect { id, type_name: type_name.into() },
-                message,
-            ));
+            let command = Command::FinishEffect { id, type_name: type_name.into() };
+            finished += self.emit(&Step::Command(command, message));
 
             // As behind a request of its own, so that a batch needs no more room in the queue.
             if !batch.is_empty() && self.fork.buffers.result.len() < RESULT_BYTES && !is_over() {
@@ -42,6 +40,7 @@ impl Engine<'_> {
         Ok(finished)
     }
 
+    /// Checks the size of the message with an effect's result, and that it can be decoded.
     pub(super) fn check_completion(
         &mut self,
         type_name: &str,
@@ -50,6 +49,7 @@ impl Engine<'_> {
         if message.is_empty() {
             return Ok(());
         }
+
         // A workflow's message has only the library's types, and its values were checked against the limit.
         let receiver = (self.fork.binary.find)(type_name)?;
         if receiver.is_workflow {

@@ -24,15 +24,7 @@ impl Engine<'_> {
         type_name: &SmolStr,
         key: Option<SmolStr>,
     ) -> Result<u64, ReadError> {
-        let is_chosen = |actor: &ActorId| {
-            actor.type_name == *type_name && key.as_ref().is_none_or(|key| actor.key == *key)
-        };
-        let letters =
-            self.fork.head.dead_letters.iter().filter(|(_, letter)| is_chosen(&letter.to));
-        let letters: Vec<_> = letters.map(|(id, _)| *id).take(DELETED_MAX).collect();
-        for id in &letters {
-            self.emit(&Step::Command(Command::DiscardDeadLetters(Some(*id)), &[]));
-        }
+        let letters = self.discard_dead_letters(type_name, key.as_ref());
 
         let actors = match key {
             Some(key) => {
@@ -41,23 +33,37 @@ impl Engine<'_> {
             }
             None => self.budget.reading(|| self.committed.actors(type_name, None, DELETED_MAX))?,
         };
-        let count = letters.len() + actors.len();
+        let count = letters + actors.len();
+
         for (actor, committed) in actors {
+            let Some(old) = self.fork.overlay.over(&actor, committed) else { continue };
             // A workflow may have started since the client has checked for that.
-            let is_running = |old: &[u8]| {
-                self.fork.head.workflows.contains_key(type_name) && workflows::awaits(old)
-            };
-            if let Some(old) =
-                self.fork.overlay.over(&actor, committed).filter(|old| !is_running(old))
-            {
-                self.delete_actor(&actor, &old);
-                if self.fork.head.waiting.get(&actor).is_some() {
-                    // What it has waited for may have been the need of a timer.
-                    self.emit(&Step::Wait((&actor).into(), Cause::Turn));
-                }
+            if self.fork.head.workflows.contains_key(type_name) && workflows::awaits(&old) {
+                continue;
+            }
+
+            self.delete_actor(&actor, &old);
+            if self.fork.head.waiting.get(&actor).is_some() {
+                // The actor may have waited only for the room that one of its timers needed.
+                self.emit(&Step::Wait((&actor).into(), Cause::Turn));
             }
         }
         Ok(count as u64)
+    }
+
+    /// Discards dead letters of one actor or of a type, and returns their number.
+    fn discard_dead_letters(&mut self, type_name: &SmolStr, key: Option<&SmolStr>) -> usize {
+        let is_chosen = |actor: &ActorId| {
+            actor.type_name == *type_name && key.is_none_or(|key| actor.key == *key)
+        };
+        let letters =
+            self.fork.head.dead_letters.iter().filter(|(_, letter)| is_chosen(&letter.to));
+        let ids: Vec<_> = letters.map(|(id, _)| *id).take(DELETED_MAX).collect();
+
+        for id in &ids {
+            self.emit(&Step::Command(Command::DiscardDeadLetters(Some(*id)), &[]));
+        }
+        ids.len()
     }
 
     pub(super) fn delete_actor(&mut self, actor: &ActorId, old: &[u8]) {

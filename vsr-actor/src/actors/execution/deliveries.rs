@@ -9,7 +9,7 @@ use super::{
 use crate::actors::inject;
 use crate::{
     actors::{
-        handler::{sites, types::Source},
+        handler::{failed::Failed, sites, types::Source},
         model::{
             ActorId, Encoded,
             ask::AskHeader,
@@ -42,9 +42,10 @@ enum Delivered {
 impl Engine<'_> {
     /// Whether another message may be delivered after `done` others. The first always is, unless all wait.
     fn may_deliver(&self, done: u64, is_over: &impl Fn() -> bool) -> bool {
-        !self.budget.holds_deliveries
-            && !self.fork.has_met_culprit
-            && (done == 0 || self.fork.buffers.result.len() < RESULT_BYTES && !is_over())
+        if self.budget.holds_deliveries || self.fork.has_met_culprit {
+            return false;
+        }
+        done == 0 || (self.fork.buffers.result.len() < RESULT_BYTES && !is_over())
     }
 
     /// Gives up to `count` turns to the actors whose wait is over.
@@ -54,21 +55,32 @@ impl Engine<'_> {
         is_over: &impl Fn() -> bool,
     ) -> Result<(), ReadError> {
         for done in 0..count {
-            let next = self.fork.head.next_waiter().filter(|_| self.may_deliver(done, is_over));
-            let Some(to) = next.cloned() else { break };
-            let first =
-                self.fork.head.waiting.messages_of(&to).next().map(|(_, parked)| parked.clone());
-            // The older one goes first, so that neither timers nor messages starve.
-            let until = first.as_ref().map_or(self.commit.timestamp, |parked| parked.since);
-            let (proceed, old) =
-                (|takes_message| Step::Proceed((&to).into(), takes_message), self.record(&to)?);
-            if due_by(old.as_ref(), until).is_some() {
-                self.fire(&to, Some(&proceed(false)))?;
-            } else if let Some(parked) = first {
-                self.deliver_message(&parked.envelope, Some(&proceed(true)))?;
-            } else {
-                self.emit_move(&proceed(false), &to, old.as_deref());
+            let Some(waiter) = self.fork.head.next_waiter() else { break };
+            if !self.may_deliver(done, is_over) {
+                break;
             }
+
+            let waiter = waiter.clone();
+            self.give_turn(&waiter)?;
+        }
+        Ok(())
+    }
+
+    /// Delivers one timer or one parked message of a waiting actor, if it has any.
+    #[inline]
+    fn give_turn(&mut self, to: &ActorId) -> Result<(), ReadError> {
+        let first = self.fork.head.waiting.messages_of(to).next().map(|(_, parked)| parked.clone());
+        let old = self.record(to)?;
+        let proceed = |takes_message| Step::Proceed(to.into(), takes_message);
+
+        // The older one goes first, so that neither timers nor messages starve.
+        let until = first.as_ref().map_or(self.commit.timestamp, |parked| parked.since);
+        if due_by(old.as_ref(), until).is_some() {
+            self.fire(to, Some(&proceed(false)))?;
+        } else if let Some(parked) = first {
+            self.deliver_message(&parked.envelope, Some(&proceed(true)))?;
+        } else {
+            self.emit_move(&proceed(false), to, old.as_deref());
         }
         Ok(())
     }
@@ -78,6 +90,7 @@ impl Engine<'_> {
             .reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
     }
 
+    /// Fires up to `count` timers that are due, the earliest first.
     pub(super) fn fire_timers(
         &mut self,
         count: u64,
@@ -86,27 +99,43 @@ impl Engine<'_> {
         let now =
             self.commit.timestamp + if Bug::FireEarly.is_planted() { 1_000_000_000 } else { 0 };
         let mut due = self.due(now, count)?;
+
         for fired in 0..count {
-            // Timers wait for a full queue, but not forever, because it may never drain.
-            let ResidentState { queue, queue_bytes, limits, .. } = &self.fork.head;
-            if !self.may_deliver(fired, is_over)
-                || fired > 0 && is_full(queue.len(), *queue_bytes, limits.queue_max, 1)
-            {
+            if !self.may_deliver(fired, is_over) {
                 break;
             }
-            let Some((_, to)) = due.pop_first().filter(|(due, _)| *due <= now) else { break };
+            // Timers wait for a full queue, but not forever, because it may never drain.
+            let ResidentState { queue, queue_bytes, limits, .. } = &self.fork.head;
+            if fired > 0 && is_full(queue.len(), *queue_bytes, limits.queue_max, 1) {
+                break;
+            }
+
+            let Some((_, to)) = due.pop_first().filter(|(time, _)| *time <= now) else { break };
             if fired == 1 && Bug::LoseTimer.is_planted() {
-                let old = self.record(&to)?.expect("an actor with a timer exists");
-                let mut record = ActorRecord::of(&old);
-                record.timers.remove(0);
-                self.emit(&Step::Handled((&to).into()));
-                self.write(&to, Some(&old), Some(&record));
+                self.lose_timer(&to)?;
                 continue;
             }
-            if self.fire(&to, None)? != Delivered::Waits && !self.budget.is_stepwise {
-                due.extend(due_by(self.record(&to)?.as_ref(), now).map(|due| (due, to)));
+            let delivered = self.fire(&to, None)?;
+
+            // The index has only the first timer of each actor, and the next one may be due too.
+            if delivered != Delivered::Waits
+                && !self.budget.is_stepwise
+                && let Some(time) = due_by(self.record(&to)?.as_ref(), now)
+            {
+                due.insert((time, to));
             }
         }
+        Ok(())
+    }
+
+    /// Removes an actor's first timer without firing it, for [`Bug::LoseTimer`].
+    fn lose_timer(&mut self, to: &ActorId) -> Result<(), ReadError> {
+        let old = self.record(to)?.expect("an actor with a timer exists");
+        let mut record = ActorRecord::of(&old);
+        record.timers.remove(0);
+
+        self.emit(&Step::Handled(to.into()));
+        self.write(to, Some(&old), Some(&record));
         Ok(())
     }
 
@@ -117,10 +146,11 @@ impl Engine<'_> {
             self.delete_actor(to, &old);
             return Ok(Delivered::Handled);
         }
+
         let mut record = ActorRecord::of(&old);
         let (timer, missed) = record.take_timer(self.commit.timestamp);
-        let (writer, fired) =
-            (record.writer_of(&timer), Fired { due: timer.due, missed, repeats: timer.period > 0 });
+        let writer = record.writer_of(&timer);
+        let fired = Fired { due: timer.due, missed, repeats: timer.period > 0 };
         let envelope = Envelope {
             to: to.clone(),
             from: None,
@@ -128,32 +158,43 @@ impl Engine<'_> {
             writer,
             trace: None,
         };
-        let delivered = self.deliver(&envelope, (Some(&old), record.clone()), Some(fired), removal);
+
+        let delivered = self.deliver(&envelope, Some(&old), record.clone(), Some(fired), removal);
         if delivered == Delivered::DeadLetter {
+            // A failed handler stores nothing, but this round of its timer must not fire again.
             record.set_writer(record.writer());
             self.write(to, Some(&old), Some(&record));
         }
         Ok(delivered)
     }
 
+    /// Delivers up to `count` queued messages, and parks those whose receiver waits.
     pub(super) fn deliver_queued(
         &mut self,
         count: u64,
         is_over: &impl Fn() -> bool,
     ) -> Result<(), ReadError> {
         for done in 0..count {
-            let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
-            let Some((_, envelope)) = next.cloned() else { break };
-            let is_committed =
-                self.fork.head.enqueued - self.fork.head.queue.len() < self.committed.enqueued;
+            let head = &self.fork.head;
+            let Some((_, envelope)) = head.queue.first() else { break };
+            if !self.may_deliver(done, is_over) {
+                break;
+            }
+
+            // An uncommitted message may be sent again with other bytes, so the guard could not
+            // recognise it as the cause of a crash.
+            let is_committed = head.enqueued - head.queue.len() < self.committed.enqueued;
             if self.budget.is_stepwise && !is_committed {
                 break;
             }
+
+            let envelope = envelope.clone();
             let is_behind_others = self.fork.head.waiting.get(&envelope.to).is_some()
                 && !Bug::OvertakeWaiting.is_planted();
             if self.fork.head.queue.len() == 1 && Bug::DoubleDelivery.is_planted() {
                 self.deliver_message(&envelope, None)?;
             }
+
             if is_behind_others
                 || self.deliver_message(&envelope, Some(&Step::Dequeue))? == Delivered::Waits
             {
@@ -167,8 +208,8 @@ impl Engine<'_> {
     pub(super) fn rescue_dead_letters(&mut self, id: Option<u64>) -> Result<(), ReadError> {
         let head = self.fork.head.clone();
         for letter in chosen_letters(&head, id) {
-            if (self.fork.binary.find)(&letter.to.type_name)
-                .is_ok_and(|receiver| receiver.is_workflow)
+            if let Ok(receiver) = (self.fork.binary.find)(&letter.to.type_name)
+                && receiver.is_workflow
                 && let Some(workflow) = workflows::waiting_workflow(letter)
                 && self.record(workflow)?.is_some_and(|record| workflows::awaits(&record))
             {
@@ -180,11 +221,11 @@ impl Engine<'_> {
 
     /// Lets dead letters run again even if they have ended processes, because an operator may have removed the cause.
     pub(super) fn pardon_dead_letters(&self, id: Option<u64>) {
-        guard::pardon(chosen_letters(&self.fork.head, id).into_iter().flat_map(
-            |DeadLetter { to, message, .. }| {
-                [sites::of_message(Code::Handler, to, message), sites::of_actor(Code::Load, to)]
-            },
-        ));
+        let letters = chosen_letters(&self.fork.head, id);
+        let suspects = letters.into_iter().flat_map(|DeadLetter { to, message, .. }| {
+            [sites::of_message(Code::Handler, to, message), sites::of_actor(Code::Load, to)]
+        });
+        guard::pardon(suspects);
     }
 
     fn deliver_message(
@@ -194,61 +235,70 @@ impl Engine<'_> {
     ) -> Result<Delivered, ReadError> {
         let old = self.record(&envelope.to)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-        Ok(self.deliver(envelope, (old.as_deref(), record), None, removal))
+        Ok(self.deliver(envelope, old.as_deref(), record, None, removal))
     }
 
     /// Handles a message, or makes its actor wait. `removal` is the step that removes the message from its place.
     fn deliver(
         &mut self,
-        Envelope { to, from, message, writer, trace }: &Envelope,
-        stored: (Option<&[u8]>, ActorRecord<'_>),
+        envelope: &Envelope,
+        old: Option<&[u8]>,
+        record: ActorRecord<'_>,
         timer: Option<Fired>,
         removal: Option<&Step<'_>>,
     ) -> Delivered {
+        let Envelope { to, from, message, writer, trace } = envelope;
         let _span =
             trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         #[cfg(feature = "inject")]
         inject::delivers(message, timer.is_some());
-        let old = stored.0;
+
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
         } else {
             let message =
                 Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, removal };
-            self.handle(message, stored, Source::Stored(*writer))
+            self.handle(message, old, record, Source::Stored(*writer))
         };
+
         match handled {
             Ok(()) => Delivered::Handled,
             Err(Stopped::Waits(cause)) => {
                 self.emit_move(&Step::Wait(to.into(), cause), to, old);
                 Delivered::Waits
             }
-            Err(Stopped::Failed(failed)) => {
-                self.fork.has_met_culprit |= failed.is_of_culprit();
-                if let (Some(question), Some(asker)) = (AskHeader::split(message).0, from)
-                    && let Some(then) = question.then(false)
-                {
-                    failed.warn_of_fault(to);
-                    let SpeculativeState { binary, head, .. } = &*self.fork;
-                    let answer = AskHeader::answer(
-                        Err(failed.failure),
-                        *writer,
-                        binary.version,
-                        head.has_format_6,
-                    )
-                    .with(then);
-                    #[cfg(feature = "inject")]
-                    inject::answers(&answer);
-                    self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);
-                    return Delivered::Handled;
-                }
-                let (id, reason) = (self.fork.head.failed, failed.reason());
-                let (from, reason) = (from.as_ref().map(Into::into), shortened(&reason));
-                tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
-                self.emit(&Step::DeadLetter { from, message, writer: *writer, reason });
-                Delivered::DeadLetter
-            }
+            Err(Stopped::Failed(failed)) => self.report_failure(envelope, failed),
         }
+    }
+
+    /// Sends the failure to the actor that has asked. Any other message becomes a dead letter.
+    fn report_failure(&mut self, envelope: &Envelope, failed: Failed) -> Delivered {
+        let Envelope { to, from, message, writer, trace } = envelope;
+        self.fork.has_met_culprit |= failed.is_of_culprit();
+
+        if let (Some(question), _) = AskHeader::split(message)
+            && let Some(asker) = from
+            && let Some(then) = question.then(false)
+        {
+            failed.warn_of_fault(to);
+            let SpeculativeState { binary, head, .. } = &*self.fork;
+            let header =
+                AskHeader::answer(Err(failed.failure), *writer, binary.version, head.has_format_6);
+            let answer = header.with(then);
+            #[cfg(feature = "inject")]
+            inject::answers(&answer);
+            self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);
+            return Delivered::Handled;
+        }
+
+        let id = self.fork.head.failed;
+        let reason = failed.reason();
+        let reason = shortened(&reason);
+        tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
+
+        let from = from.as_ref().map(Into::into);
+        self.emit(&Step::DeadLetter { from, message, writer: *writer, reason });
+        Delivered::DeadLetter
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
             command::{Command, Idempotency},
             error::DISK_RESERVE,
             limits::{at_most, check_idempotency_key, check_key, nanoseconds},
-            outputs::{Fired, Output},
+            outputs::{Fired, Output, Outputs},
             value::{append, encode},
             workflow::TURN,
         },
@@ -49,6 +49,7 @@ use vsr_disk::ReadError;
 /// How long one result continues with timers and queued messages. Later ticks do the rest.
 pub(super) const DELIVERY_TIME: Duration = Duration::from_millis(50);
 
+/// Writes one result. Each step is also applied to `fork`, so that the next handler sees it.
 pub(super) struct Engine<'a> {
     pub(super) fork: &'a mut SpeculativeState,
     pub(super) committed: &'a Committed,
@@ -84,25 +85,31 @@ pub(super) struct Message<'a> {
 }
 
 impl<'a> Engine<'a> {
+    /// Starts a result with its header, and with the steps that a new primary or version needs.
     pub(super) fn begin(
         fork: &'a mut SpeculativeState,
         committed: &'a Committed,
         commit: &'a Commit,
         budget: &'a ExecutionBudget,
     ) -> Self {
-        let (distance, writer) =
-            (commit.op.0.wrapping_sub(fork.head.history.head().op), fork.binary.version);
+        let distance = commit.op.0.wrapping_sub(fork.head.history.head().op);
+        let writer = fork.binary.version;
         let result = &mut fork.buffers.result;
         result.clear();
+        // `results::split` writes the frame into this byte.
         result.push(0);
         append(&Header { distance, writer }, result);
+
+        // This needs the version of the previous result, which `Cursor::begin` overwrites.
         let begins_format_6 = fork.may_begin_format_6(commit.version);
         if fork.versions.active != commit.version {
             fork.versions = fork.head.versions(writer, commit.version);
         }
         fork.has_met_culprit = false;
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
-        let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
+        let begins_era = !fork.has_era && !Bug::KeepEra.is_planted();
+        fork.has_era = true;
+
         let mut engine = Self { fork, committed, commit, budget, cursor, has_new_key: false };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
@@ -116,6 +123,7 @@ impl<'a> Engine<'a> {
         engine
     }
 
+    /// Records a step. Returns the count of a command, and 0 for any other step.
     pub(super) fn emit(&mut self, step: &Step<'_>) -> u64 {
         emit(step, &mut self.cursor, &mut self.fork.head, &mut self.fork.buffers.result)
     }
@@ -136,6 +144,7 @@ impl<'a> Engine<'a> {
         }
     }
 
+    /// Executes a request, delivers queued messages, and ends the result with the reply.
     pub(super) fn request(
         mut self,
         operation: &[u8],
@@ -145,6 +154,7 @@ impl<'a> Engine<'a> {
         let has_backlog = self.fork.head.has_deliveries();
         let mut reply = std::mem::take(&mut self.fork.buffers.reply);
         reply.clear();
+
         let span =
             trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         let executed = match self.execute(operation, trace, &mut reply) {
@@ -153,15 +163,15 @@ impl<'a> Engine<'a> {
             Ok(()) => Ok(()),
         };
         drop(span);
+
         if self.fork.head.has_deliveries() {
-            let is_over = self.budget.timer(if has_backlog {
-                ExecutionBudget::LENGTH
-            } else {
-                DELIVERY_TIME
-            });
-            self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over)?;
-            self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over)?;
+            let time = if has_backlog { ExecutionBudget::LENGTH } else { DELIVERY_TIME };
+            let is_over = self.budget.timer(time);
+            let count = self.fork.head.limits.deliveries_per_request;
+            self.resume_waiting(count, &is_over)?;
+            self.deliver_queued(count, &is_over)?;
         }
+
         match executed {
             Ok(()) => self.emit(&Step::Reply(&reply)),
             Err(failure) => {
@@ -173,9 +183,11 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
+    /// Does the work for which no caller waits.
     pub(super) fn tick(mut self) -> Result<(), ReadError> {
-        let (count, is_over) =
-            (self.fork.head.limits.deliveries_per_tick, self.budget.timer(DELIVERY_TIME));
+        let count = self.fork.head.limits.deliveries_per_tick;
+        let is_over = self.budget.timer(DELIVERY_TIME);
+
         self.emit(&Step::Tick);
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
@@ -187,10 +199,12 @@ impl<'a> Engine<'a> {
             self.emit(&Step::Command(Command::Erase, &[]));
         }
 
-        let next = self.due(self.commit.timestamp, 1)?.pop_first();
-        // The state must not keep the key of an actor that may be deleted before its timer is due.
-        let next =
-            next.map(|next| if next.0 > self.commit.timestamp { first_at(next.0) } else { next });
+        let now = self.commit.timestamp;
+        let next = match self.due(now, 1)?.pop_first() {
+            // The state must not keep the key of an actor that may be deleted before its timer is due.
+            Some((due, _)) if due > now => Some(first_at(due)),
+            next => next,
+        };
         self.emit(&Step::NextTimer(next.as_ref().map(|(due, actor)| (*due, actor.into()))));
         self.emit(&Step::Reply(&[]));
         Ok(())
@@ -205,7 +219,10 @@ impl<'a> Engine<'a> {
         let (command, message) = split_request(operation)
             .map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
         match &command {
-            Command::FinishEffects => return Ok(encode(&self.finish_effects(message)?, reply)?),
+            Command::FinishEffects => {
+                let count = self.finish_effects(message)?;
+                return Ok(encode(&count, reply)?);
+            }
             Command::FinishEffect { type_name, .. } | Command::FinishUntried { type_name, .. } => {
                 self.check_completion(type_name, message)?;
             }
@@ -218,14 +235,15 @@ impl<'a> Engine<'a> {
 
         match command {
             Command::Call { to, idempotency } => {
-                return self.call(&to, idempotency, (message, trace, Caller::of(operation)), reply);
+                return self.call(&to, idempotency, message, trace, Caller::of(operation), reply);
             }
             Command::Delete { type_name, key } => {
                 let count = self.delete(&type_name, key).map_err(Unanswered::Unread)?;
                 return Ok(encode(&count, reply)?);
             }
             Command::Follow(type_name) => {
-                self.follow((self.fork.binary.find)(&type_name)?.name);
+                let actor_type = (self.fork.binary.find)(&type_name)?;
+                self.follow(actor_type.name);
                 return Ok(encode(&0_u64, reply)?);
             }
             Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
@@ -235,17 +253,23 @@ impl<'a> Engine<'a> {
             }
             _ => {}
         }
-        Ok(encode(&self.emit(&Step::Command(command, message)), reply)?)
+
+        let count = self.emit(&Step::Command(command, message));
+        Ok(encode(&count, reply)?)
     }
 
+    /// Runs the handler of a call, unless its idempotency key already has a reply.
     fn call(
         &mut self,
         to: &ActorId,
         idempotency: Option<Idempotency>,
-        (message, trace, caller): (&[u8], Option<TraceContext>, Caller),
+        message: &[u8],
+        trace: Option<TraceContext>,
+        caller: Caller,
         reply: &mut Vec<u8>,
     ) -> Result<(), Unanswered> {
         check_key(to.key())?;
+
         let mut new_key = None;
         if let Some(idempotency) = idempotency {
             let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else {
@@ -254,19 +278,23 @@ impl<'a> Engine<'a> {
             new_key = Some(key);
             self.has_new_key = true;
         }
+
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
         let message = Message { to, from: None, bytes: message, trace, timer: None, removal: None };
-        if let Err(stopped) =
-            self.handle(message, (old.as_deref(), record), Source::Caller(caller, reply))
-        {
-            let Stopped::Failed(failed) = stopped else { unreachable!("a call never waits") };
-            return Err(self.refusal(failed, to).into());
+        match self.handle(message, old.as_deref(), record, Source::Caller(caller, reply)) {
+            Ok(()) => {}
+            Err(Stopped::Failed(failed)) => return Err(self.refusal(failed, to).into()),
+            Err(Stopped::Waits(_)) => unreachable!("a call never waits"),
         }
-        if self.fork.head.waiting.get(to).is_some_and(|it| matches!(it.cause, Cause::Effects(_))) {
+
+        if let Some(waiter) = self.fork.head.waiting.get(to)
+            && matches!(waiter.cause, Cause::Effects(_))
+        {
             // The call may have removed the need for the effect, as by cancelling a timer.
             self.emit(&Step::Wait(to.into(), Cause::Turn));
         }
+
         if let Some((key, fingerprint)) = new_key {
             self.emit(&Step::Key(&key, fingerprint));
             let stored =
@@ -276,6 +304,7 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
+    /// Logs a fault, and returns the part of it that the caller may see.
     pub(super) fn refusal(&mut self, failed: Failed, actor: &ActorId) -> Failure {
         self.fork.has_met_culprit |= failed.is_of_culprit();
         failed.warn_of_fault(actor);
@@ -292,24 +321,28 @@ impl<'a> Engine<'a> {
         reply: &mut Vec<u8>,
     ) -> Result<Option<(SmolStr, u64)>, Unanswered> {
         check_idempotency_key(key)?;
-        let (now, retention) =
-            (self.commit.timestamp, nanoseconds(self.fork.head.limits.idempotency_retention));
-        let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
+        let now = self.commit.timestamp;
+        let retention = nanoseconds(self.fork.head.limits.idempotency_retention);
+        let key = scoped(to, key);
+        let compare = (self.fork.binary.find)(&to.type_name)?.compare;
+
         let first =
             self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
         let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
+
         // At the handler's site, a repeat would fail while an equal message is overdue.
         let site = sites::of_message(Code::Message, to, message);
         let compared = guarded(site, || compare(message, first.map(|first| first.hash)));
-        let compared = compared.map_err(|failed| self.refusal(failed, to));
-        match (first, compared?) {
+        let (fingerprint, is_repeat) = compared.map_err(|failed| self.refusal(failed, to))?;
+
+        match first {
             // Format 1 has stored the caller's hash.
-            (Some(first), (_, is_repeat)) if is_repeat || first.hash == *hash => {
+            Some(first) if is_repeat || first.hash == *hash => {
                 reply.extend_from_slice(&first.reply);
                 Ok(None)
             }
-            (Some(_), _) => Err(Failure::KeyReused.into()),
-            (None, (fingerprint, _)) => {
+            Some(_) => Err(Failure::KeyReused.into()),
+            None => {
                 self.check_room_for_key(now, retention)?;
                 Ok(Some((key, fingerprint)))
             }
@@ -323,9 +356,11 @@ impl<'a> Engine<'a> {
         } else {
             ("idempotency_bytes_max", self.fork.head.limits.idempotency_bytes_max)
         };
-        let bytes = keys.bytes
-            + self.fork.overlay.key_bytes
-            + below.as_ref().map_or(0, |it| it.key_usage(now, retention).1);
+
+        let (_, bytes_below) =
+            below.as_ref().map_or((0, 0), |layers| layers.key_usage(now, retention));
+        let bytes = keys.bytes + self.fork.overlay.key_bytes + bytes_below;
+
         // Storing a key forgets two that have expired.
         if bytes < bytes_max || keys.has_expired(now, retention) {
             Ok(())
@@ -337,93 +372,163 @@ impl<'a> Engine<'a> {
     /// Runs a handler on `record`, which replaces the bytes `old`. Records all that it did, or nothing.
     pub(super) fn handle(
         &mut self,
-        Message { to, from, bytes: message, trace, timer, removal }: Message<'_>,
-        (old, mut record): (Option<&[u8]>, ActorRecord<'_>),
+        message: Message<'_>,
+        old: Option<&[u8]>,
+        mut record: ActorRecord<'_>,
         source: Source<'_>,
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
-        outputs.trace = trace;
-        let (SpeculativeState { head, binary, catalog, versions, .. }, commit) =
-            (&mut *self.fork, self.commit);
+        outputs.trace = message.trace;
+
         let is_request = matches!(source, Source::Caller(..));
-        let handled = (|| {
-            let actor_type = (binary.find)(&to.type_name)?;
-            let call = Call {
-                commit,
-                actor: to,
-                sender: from,
-                limits: &head.limits,
-                find: Some(binary.find),
-                seed: (commit.seed ^ mix(head.handled + 1)).into(),
-                writer: Some(binary.version),
-                has_format_6: head.has_format_6,
-                are_turns_held: actor_type.is_workflow && head.effects.is_held(TURN),
-                position: head.history.head(),
-                timer,
-                outputs: &mut outputs,
-            };
-            let declared = &catalog.types[actor_type.name];
-            let delivery =
-                Delivery { message, versions: *versions, source, indexes: &declared.indexes };
-            self.budget
-                .timing(&declared.handler_time, || (actor_type.handle)(call, &mut record, delivery))
-        })();
-        let handled = handled.map_err(Stopped::Failed).and_then(|()| {
-            if is_request
-                && self.committed.is_nearly_full
-                && is_new_work(head, to, old, &outputs, self.has_new_key)
-            {
-                Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()))
-            } else if is_request {
-                check_call(head, to, &outputs.list, !self.budget.holds_deliveries)
-                    .map_err(|failure| Stopped::Failed(failure.into()))
-            } else {
-                check_delivery(head, to, &outputs.list, timer.is_none().into())
-            }
-        });
-        let ended = match &handled {
-            Ok(()) => Some(None),
-            Err(Stopped::Failed(failed)) => Some(Some(failed)),
-            Err(Stopped::Waits(_)) => None,
+        let handled = match self.run_handler(&message, &mut record, source, &mut outputs) {
+            Ok(()) => self.check_room(&message, old, &outputs, is_request),
+            Err(failed) => Err(Stopped::Failed(failed)),
         };
-        if let Some(failed) = ended {
-            #[cfg(feature = "inject")]
-            inject::handled(to, from, &outputs, failed, head.history.head(), Some(record.state));
-            removal.into_iter().for_each(|step| self.emit_move(step, to, old));
-            self.emit(&if failed.is_none() {
-                Step::Handled(to.into())
-            } else {
-                Step::Failed(to.into())
-            });
+        #[cfg(feature = "inject")]
+        self.note_in_journal(&message, &record, &outputs, &handled);
+
+        match &handled {
+            Ok(()) => {
+                self.remove_message(&message, old);
+                self.emit(&Step::Handled(message.to.into()));
+                self.emit_changes(message.to, old, record, &outputs);
+            }
+            Err(Stopped::Failed(_)) => {
+                // A failed message is removed too, or it would be delivered again without end.
+                self.remove_message(&message, old);
+                self.emit(&Step::Failed(message.to.into()));
+            }
+            Err(Stopped::Waits(_)) => {}
         }
-        if handled.is_ok() {
-            self.fork.warn_of_dropped(to, outputs.dropped_field.as_deref());
-            if outputs.is_retried {
-                guard::pardon([sites::of_actor(Code::Workflow, to)]);
-            }
-            let record = ActorRecord {
-                version: commit.version,
-                state: &outputs.bytes,
-                entries: &outputs.entries,
-                ..record
-            };
-            if outputs.list.iter().any(|output| matches!(output, Output::Event(_))) {
-                self.begin_events(&to.type_name);
-            }
-            self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
-            self.emit_outputs(&outputs.list, outputs.trace);
-            if outputs.deletes && (old.is_some() || !outputs.list.is_empty()) {
-                self.announce_deletion(to);
-            }
-            outputs
-                .status
-                .into_iter()
-                .for_each(|(before, after)| _ = self.emit(&Step::Workflow(before, after)));
-        }
+
         self.note_refusal();
         outputs.clear();
         self.fork.buffers.outputs = outputs;
         handled
+    }
+
+    /// Runs the application's code. Its changes stay in `record` and `outputs`.
+    #[inline]
+    fn run_handler(
+        &self,
+        message: &Message<'_>,
+        record: &mut ActorRecord<'_>,
+        source: Source<'_>,
+        outputs: &mut Outputs,
+    ) -> Result<(), Failed> {
+        let SpeculativeState { head, binary, catalog, versions, .. } = &*self.fork;
+        let actor_type = (binary.find)(&message.to.type_name)?;
+
+        let call = Call {
+            commit: self.commit,
+            actor: message.to,
+            sender: message.from,
+            limits: &head.limits,
+            find: Some(binary.find),
+            seed: (self.commit.seed ^ mix(head.handled + 1)).into(),
+            writer: Some(binary.version),
+            has_format_6: head.has_format_6,
+            are_turns_held: actor_type.is_workflow && head.effects.is_held(TURN),
+            position: head.history.head(),
+            timer: message.timer,
+            outputs,
+        };
+        let declared = &catalog.types[actor_type.name];
+        let delivery = Delivery {
+            message: message.bytes,
+            versions: *versions,
+            source,
+            indexes: &declared.indexes,
+        };
+
+        self.budget.timing(&declared.handler_time, || (actor_type.handle)(call, record, delivery))
+    }
+
+    /// Checks that there is room for a handler's outputs. A stored message may wait for room,
+    /// but a request is refused.
+    #[inline]
+    fn check_room(
+        &self,
+        message: &Message<'_>,
+        old: Option<&[u8]>,
+        outputs: &Outputs,
+        is_request: bool,
+    ) -> Result<(), Stopped> {
+        let head = &self.fork.head;
+        let actor = message.to;
+        if !is_request {
+            let is_queued = message.timer.is_none();
+            return check_delivery(head, actor, &outputs.list, is_queued);
+        }
+
+        if self.committed.is_nearly_full && is_new_work(head, actor, old, outputs, self.has_new_key)
+        {
+            return Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()));
+        }
+        check_call(head, actor, &outputs.list, !self.budget.holds_deliveries)
+            .map_err(|failure| Stopped::Failed(failure.into()))
+    }
+
+    /// Tells the tests' journal how a handler has ended, unless it will run again.
+    #[cfg(feature = "inject")]
+    fn note_in_journal(
+        &self,
+        message: &Message<'_>,
+        record: &ActorRecord<'_>,
+        outputs: &Outputs,
+        handled: &Result<(), Stopped>,
+    ) {
+        let failed = match handled {
+            Ok(()) => None,
+            Err(Stopped::Failed(failed)) => Some(failed),
+            Err(Stopped::Waits(_)) => return,
+        };
+        let position = self.fork.head.history.head();
+        inject::handled(message.to, message.from, outputs, failed, position, Some(record.state));
+    }
+
+    #[inline]
+    fn remove_message(&mut self, message: &Message<'_>, old: Option<&[u8]>) {
+        if let Some(step) = message.removal {
+            self.emit_move(step, message.to, old);
+        }
+    }
+
+    /// Records the new state and the outputs of a handler that has succeeded.
+    #[inline]
+    fn emit_changes(
+        &mut self,
+        actor: &ActorId,
+        old: Option<&[u8]>,
+        record: ActorRecord<'_>,
+        outputs: &Outputs,
+    ) {
+        self.fork.warn_of_dropped(actor, outputs.dropped_field.as_deref());
+        if outputs.is_retried {
+            guard::pardon([sites::of_actor(Code::Workflow, actor)]);
+        }
+
+        let record = ActorRecord {
+            version: self.commit.version,
+            state: &outputs.bytes,
+            entries: &outputs.entries,
+            ..record
+        };
+        if outputs.list.iter().any(|output| matches!(output, Output::Event(_))) {
+            self.begin_events(&actor.type_name);
+        }
+        let new = if outputs.deletes { None } else { Some(&record) };
+        self.write(actor, old, new);
+        self.emit_outputs(&outputs.list, outputs.trace);
+
+        // A feed cannot know an actor that was never stored and has emitted nothing.
+        if outputs.deletes && (old.is_some() || !outputs.list.is_empty()) {
+            self.announce_deletion(actor);
+        }
+        if let Some((before, after)) = outputs.status {
+            self.emit(&Step::Workflow(before, after));
+        }
     }
 
     /// An index that is refused fails no message. The work must still end, or the next timeout would discard it.
@@ -437,13 +542,15 @@ impl<'a> Engine<'a> {
             {
                 self.emit(&Step::Trace(trace));
             }
+
             match output {
                 Output::Send(to, message) => self.emit(&Step::Send(to.into(), message)),
                 Output::Effect(name, effect) => self.emit(&Step::Effect(name, effect)),
                 Output::CancelEffect(id) => self.emit(&Step::CancelEffect(*id)),
                 Output::WithdrawEffect(id) => self.emit(&Step::WithdrawEffect(*id)),
                 Output::Event(event) => self.emit(&Step::Event(event)),
-                Output::SetTimer { .. } | Output::CancelTimer(_) => 0,
+                // Timers are part of the actor's record.
+                Output::SetTimer { .. } | Output::CancelTimer(_) => continue,
             };
         }
     }
@@ -455,12 +562,8 @@ impl<'a> Engine<'a> {
         old: Option<&[u8]>,
         record: Option<&ActorRecord<'_>>,
     ) {
-        let SpeculativeState {
-            overlay,
-            head,
-            buffers: Buffers { record: bytes, patch, result, .. },
-            ..
-        } = &mut *self.fork;
+        let SpeculativeState { overlay, head, buffers, .. } = &mut *self.fork;
+        let Buffers { record: bytes, patch, result, .. } = buffers;
         let new = record.map(|record| {
             record.write(bytes);
             &bytes[..]
@@ -468,6 +571,7 @@ impl<'a> Engine<'a> {
         if new == old {
             return;
         }
+
         let stored = old.map(ActorRecord::of);
         let before = match &stored {
             Some(old) if old.written_by.is_some() => Before::Result(Timers::of(old)),
@@ -476,21 +580,28 @@ impl<'a> Engine<'a> {
         };
         let change = match (before, old, new) {
             (Before::Result(before), Some(old), Some(new)) if patch::write(old, new, patch) => {
-                let after = record.map(Timers::of).filter(|after| *after != before);
-                after.map_or(Change::Patch(patch), |after| Change::PatchWithTimers(patch, after))
+                match record.map(Timers::of) {
+                    Some(after) if after != before => Change::PatchWithTimers(patch, after),
+                    _ => Change::Patch(patch),
+                }
             }
             (.., Some(new)) => Change::Put(new),
             (.., None) => Change::Delete,
         };
         emit(&Step::Write { before, change }, &mut self.cursor, head, result);
-        let [had, has] = [stored.map(|it| it.entries), record.map(|it| it.entries)]
-            .map(Option::unwrap_or_default);
-        for entry in difference(had, has).filter(|_| !Bug::KeepIndexEntry.is_planted()) {
+
+        let old_entries = stored.map(|stored| stored.entries).unwrap_or_default();
+        let new_entries = record.map(|record| record.entries).unwrap_or_default();
+        for entry in difference(old_entries, new_entries) {
+            if Bug::KeepIndexEntry.is_planted() {
+                continue;
+            }
             emit(&Step::Index(entry, false), &mut self.cursor, head, result);
         }
-        for entry in difference(has, had) {
+        for entry in difference(new_entries, old_entries) {
             emit(&Step::Index(entry, true), &mut self.cursor, head, result);
         }
+
         if Bug::ForgetOverlay.is_planted() {
             return;
         }

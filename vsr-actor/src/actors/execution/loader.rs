@@ -39,24 +39,33 @@ impl Loader {
         if self.seen.len() > 16 * AHEAD_MAX {
             self.seen.clear();
         }
+
+        // The handlers read for the first request at once, so it gains nothing.
         for operation in work.waiting_operations().skip(1).take(AHEAD_MAX) {
             if Arc::strong_count(&self.in_flight) > READS_MAX {
                 return;
             }
-            let request = self
-                .seen
-                .insert(checksum(operation))
-                .then(|| split_request(operation).ok())
-                .flatten();
-            let Some((Command::Call { to, idempotency }, _)) = request else { continue };
-            let key =
-                idempotency.map_or(Reading::Now(None), |it| committed.key(&scoped(&to, &it.key)));
-            if let Reading::Later(read) = key.zip(committed.record(&to)) {
-                let in_flight = self.in_flight.clone();
-                spawn_blocking(
-                    Box::new(move || drop((read(), in_flight))) as Box<dyn FnOnce() + Send>
-                );
+            let is_new = self.seen.insert(checksum(operation));
+            if is_new {
+                self.start_read(operation, committed);
             }
         }
+    }
+
+    /// Reads the actor and the key of a call in the background, unless both are in memory.
+    fn start_read(&self, operation: &[u8], committed: &Committed) {
+        let Ok((Command::Call { to, idempotency }, _)) = split_request(operation) else { return };
+        let key = match idempotency {
+            Some(idempotency) => committed.key(&scoped(&to, &idempotency.key)),
+            None => Reading::Now(None),
+        };
+        let Reading::Later(read) = key.zip(committed.record(&to)) else { return };
+
+        let in_flight = self.in_flight.clone();
+        let job: Box<dyn FnOnce() + Send> = Box::new(move || {
+            drop(read());
+            drop(in_flight);
+        });
+        spawn_blocking(job);
     }
 }

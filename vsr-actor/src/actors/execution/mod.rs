@@ -71,14 +71,13 @@ struct Buffers {
 
 impl SpeculativeState {
     pub(super) fn new(state: &State, binary: Binary, catalog: &Arc<Catalog>) -> Self {
-        let (buffers, warned) = Default::default();
         Self {
             binary,
             catalog: catalog.clone(),
             head: state.head.clone(),
             overlay: Overlay::on(state),
-            buffers,
-            warned,
+            buffers: Buffers::default(),
+            warned: BTreeSet::new(),
             has_era: false,
             pass_due: 0,
             handled_at_pass: 0,
@@ -98,7 +97,9 @@ impl SpeculativeState {
 
     #[inline]
     fn warn_of_dropped(&mut self, actor: &ActorId, field: Option<&str>) {
-        if let Some(field) = field.filter(|_| self.warned.insert(actor.type_name.clone())) {
+        if let Some(field) = field
+            && self.warned.insert(actor.type_name.clone())
+        {
             tracing::warn!(
                 target: "vsr::actors", %actor, field,
                 "this version does not know a stored field, and drops it once the version is active: if it \
@@ -110,9 +111,14 @@ impl SpeculativeState {
     /// Returns a copy that continues from the same results.
     #[cfg(feature = "inject")]
     pub(super) fn branch(&self) -> Self {
-        let (head, overlay, (buffers, warned)) =
-            (self.head.clone(), self.overlay.clone(), Default::default());
-        Self { head, overlay, buffers, warned, catalog: self.catalog.clone(), ..*self }
+        Self {
+            head: self.head.clone(),
+            overlay: self.overlay.clone(),
+            buffers: Buffers::default(),
+            warned: BTreeSet::new(),
+            catalog: self.catalog.clone(),
+            ..*self
+        }
     }
 
     /// Executes a request or a tick, and returns its result behind one spare byte. After an error, this fork must not
@@ -124,9 +130,11 @@ impl SpeculativeState {
         (operation, trace): (&[u8], Option<TraceContext>),
         budget: &ExecutionBudget,
     ) -> Result<&mut [u8], ReadError> {
+        // One large result must not hold its memory for the rest of the view.
         if self.buffers.result.capacity() > 4 * RESULT_BYTES {
             self.buffers = Buffers::default();
         }
+
         let engine = Engine::begin(self, committed, commit, budget);
         if commit.request.is_some() {
             engine.request(operation, trace)?;
@@ -165,6 +173,7 @@ impl Executor for SpeculativeState {
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });
+
             if work.result_bytes() >= RESULT_BYTES || budget.is_over() || self.has_met_culprit {
                 break;
             }

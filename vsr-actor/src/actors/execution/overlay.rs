@@ -94,14 +94,52 @@ impl Committed {
     pub(super) fn key(&self, key: &str) -> Reading<Option<Stored>> {
         layers::idempotency_key(&self.keys, self.below.as_ref(), key)
     }
+
+    /// Starts a scan of the timers' index. It reads lower layers only if a timer may be due there.
+    #[inline]
+    fn scan_timers(&self, now: u64) -> Result<TimerScan<'_>, ReadError> {
+        let store = &self.store;
+        if let Some(below) = &self.below
+            && let Some(first @ (first_due, _)) = &store.totals.first_below
+            && *first_due <= now
+        {
+            let next_in_memory = store.by_due().take(LOOKED_AHEAD).find(|(due, _)| *due > now);
+            let horizon = now.saturating_add(TIMER_HORIZON);
+            let end = first_at(next_in_memory.map_or(horizon, |(due, _)| horizon.min(*due)));
+
+            return Ok(TimerScan {
+                entries: Box::new(below.by_due(store, first, &end)?),
+                unread_from: (store.totals.timers > 0).then_some(end),
+            });
+        }
+
+        Ok(TimerScan {
+            entries: Box::new(store.by_due().cloned().map(Ok)),
+            unread_from: store.totals.first_below.clone(),
+        })
+    }
 }
 
-/// Each entry has the op-number of the last result that changed it.
+/// A part of the committed index of timers, in the order of their times.
+struct TimerScan<'a> {
+    entries: Box<dyn Iterator<Item = Result<Due, ReadError>> + 'a>,
+    /// No entry that the scan leaves out comes before this one.
+    unread_from: Option<Due>,
+}
+
+#[derive(Clone)]
+struct Changed<T> {
+    /// The op-number of the last result that changed the value.
+    op: u64,
+    value: T,
+}
+
+/// The changes that handlers see on top of the [`Committed`] tables.
 #[derive(Clone, Default)]
 pub(super) struct Overlay {
     /// `None` for a deleted actor.
-    records: HashMap<ActorId, (u64, Option<Encoded>)>,
-    keys: HashMap<SmolStr, (u64, Stored)>,
+    records: HashMap<ActorId, Changed<Option<Encoded>>>,
+    keys: HashMap<SmolStr, Changed<Stored>>,
     pub(super) key_bytes: u64,
     /// The op-number of the last result in the committed state, when it was last seen.
     base: u64,
@@ -115,12 +153,15 @@ impl Overlay {
     /// Forgets the changes that `committed` has too.
     pub(super) fn rebase(&mut self, committed: &Committed) {
         // A seeded state has an op-number of another group, until its first result is applied.
-        if std::mem::replace(&mut self.base, committed.op) == committed.op {
+        if self.base == committed.op {
             return;
         }
-        self.records.retain(|_, (op, _)| *op > committed.op);
-        self.keys.retain(|_, (op, _)| *op > committed.op);
-        self.key_bytes = self.keys.values().map(|(_, stored)| stored.size).sum();
+        self.base = committed.op;
+
+        self.records.retain(|_, record| record.op > committed.op);
+        self.keys.retain(|_, key| key.op > committed.op);
+        self.key_bytes = self.keys.values().map(|key| key.value.size).sum();
+
         // The time of `retain` follows the capacity.
         if self.records.capacity() > 16 * (self.records.len() + 256) {
             self.records.shrink_to_fit();
@@ -134,24 +175,25 @@ impl Overlay {
         budget: &ExecutionBudget,
     ) -> Result<Option<Encoded>, ReadError> {
         match self.records.get(actor) {
-            Some((_, record)) => Ok(record.clone()),
+            Some(record) => Ok(record.value.clone()),
             None => budget.wait_for(committed.record(actor)),
         }
     }
 
     /// Like [`record`](Self::record), for an actor whose committed record is at hand.
     pub(super) fn over(&self, actor: &ActorId, committed: Encoded) -> Option<Encoded> {
-        self.records.get(actor).map_or(Some(committed), |(_, record)| record.clone())
+        self.records.get(actor).map_or(Some(committed), |record| record.value.clone())
     }
 
     pub(super) fn has_actors(&self, type_name: &str) -> bool {
         self.records
             .iter()
-            .any(|(actor, (_, record))| actor.type_name == type_name && record.is_some())
+            .any(|(actor, record)| actor.type_name == type_name && record.value.is_some())
     }
 
     pub(super) fn put(&mut self, op: u64, actor: &ActorId, record: Option<&[u8]>) {
-        self.records.insert(actor.clone(), (op, record.map(|bytes| Encoded(bytes.into()))));
+        let value = record.map(|bytes| Encoded(bytes.into()));
+        self.records.insert(actor.clone(), Changed { op, value });
     }
 
     /// The key may have expired.
@@ -162,14 +204,14 @@ impl Overlay {
         budget: &ExecutionBudget,
     ) -> Result<Option<Stored>, ReadError> {
         match self.keys.get(key) {
-            Some((_, stored)) => Ok(Some(stored.clone())),
+            Some(stored) => Ok(Some(stored.value.clone())),
             None => budget.wait_for(committed.key(key)),
         }
     }
 
     pub(super) fn put_key(&mut self, op: u64, key: SmolStr, stored: Stored) {
         self.key_bytes += stored.size;
-        self.keys.insert(key, (op, stored));
+        self.keys.insert(key, Changed { op, value: stored });
     }
 
     /// Returns at least the first `count` entries of the timers' index that are due at `now`. If there are fewer,
@@ -181,46 +223,46 @@ impl Overlay {
         now: u64,
         count: u64,
     ) -> Result<BTreeSet<Due>, ReadError> {
-        let (store, first_below) = (&committed.store, committed.store.totals.first_below.as_ref());
-        let (stored, unread): (Box<dyn Iterator<Item = _>>, _) =
-            match committed.below.as_ref().zip(first_below) {
-                Some((below, first)) if first.0 <= now => {
-                    let next_in_memory =
-                        store.by_due().take(LOOKED_AHEAD).find(|(due, _)| *due > now);
-                    let horizon = now.saturating_add(TIMER_HORIZON);
-                    let end =
-                        first_at(next_in_memory.map_or(horizon, |(due, _)| horizon.min(*due)));
-                    (
-                        Box::new(below.by_due(store, first, &end)?),
-                        (store.totals.timers > 0).then_some(end),
-                    )
-                }
-                _ => (Box::new(store.by_due().cloned().map(Ok)), first_below.cloned()),
-            };
-        let mut entries = BTreeSet::from_iter(unread);
-        let is_current =
-            |(_, actor): &Due| waiting.get(actor).is_none() && !self.records.contains_key(actor);
-        for entry in stored.filter(|it| it.as_ref().map_or(true, is_current)).take(count as usize) {
-            let entry = entry?;
-            let is_due = entry.0 <= now;
-            entries.insert(entry);
-            if !is_due {
+        let scan = committed.scan_timers(now)?;
+        let mut entries = BTreeSet::from_iter(scan.unread_from);
+
+        // The committed index may be out of date for an actor that waits or has changed.
+        let current = scan.entries.filter(|entry| match entry {
+            Ok((_, actor)) => waiting.get(actor).is_none() && !self.records.contains_key(actor),
+            Err(_) => true,
+        });
+        for entry in current.take(count as usize) {
+            let (due, actor) = entry?;
+            entries.insert((due, actor));
+            if due > now {
                 break;
             }
         }
-        let changed = self.records.iter().filter(|(actor, _)| waiting.get(actor).is_none());
-        let changed = changed.filter_map(|(actor, (_, record))| {
-            Some((ActorRecord::of(record.as_ref()?).first_due()?, actor))
-        });
+
+        self.add_changed_timers(waiting, now, &mut entries);
+        Ok(entries)
+    }
+
+    /// Adds the entries of changed actors that are due at `now`, and the first one that is not.
+    #[inline]
+    fn add_changed_timers(&self, waiting: &Waiting, now: u64, entries: &mut BTreeSet<Due>) {
         let mut next = None;
-        for entry in changed {
-            if entry.0 <= now {
-                entries.insert((entry.0, entry.1.clone()));
-            } else {
-                next = Some(next.map_or(entry, |next| entry.min(next)));
+        for (actor, changed) in &self.records {
+            if waiting.get(actor).is_some() {
+                continue;
+            }
+            let Some(record) = &changed.value else { continue };
+            let Some(due) = ActorRecord::of(record).first_due() else { continue };
+
+            if due <= now {
+                entries.insert((due, actor.clone()));
+            } else if next.is_none_or(|next| (due, actor) < next) {
+                next = Some((due, actor));
             }
         }
-        entries.extend(next.map(|(due, actor)| (due, actor.clone())));
-        Ok(entries)
+
+        if let Some((due, actor)) = next {
+            entries.insert((due, actor.clone()));
+        }
     }
 }

@@ -32,24 +32,27 @@ impl Engine<'_> {
         // A pass begins only if the definitions change.
         if self.fork.catalog.repeats_pass.swap(false, Relaxed) {
             let mut others = self.fork.head.indexes.definitions.clone();
-            others
-                .types
-                .values_mut()
-                .for_each(|definition| definition.edition = !definition.edition);
+            for definition in others.types.values_mut() {
+                definition.edition = !definition.edition;
+            }
             self.emit(&Step::DefineIndexes(Box::new(others)));
         }
-        let without =
-            self.fork.catalog.repeats_migration.swap(false, Relaxed).then(Migration::default);
-        for migration in without.into_iter().chain([self.fork.versions.migration]) {
-            let definitions = self.fork.catalog.definitions_with(migration, self.commit.version);
-            self.emit(&Step::DefineIndexes(Box::new(definitions)));
+        if self.fork.catalog.repeats_migration.swap(false, Relaxed) {
+            self.emit_definitions(Migration::default());
         }
+        self.emit_definitions(self.fork.versions.migration);
 
+        // The pass over a type without actors ends at once.
         for name in Vec::from_iter(self.fork.head.indexes.passes.keys().cloned()) {
             if !self.committed.has_actors(&name) || Bug::SkipIndexPass.is_planted() {
                 self.emit(&Step::IndexPass(&name, None, 0));
             }
         }
+    }
+
+    fn emit_definitions(&mut self, migration: Migration) {
+        let definitions = self.fork.catalog.definitions_with(migration, self.commit.version);
+        self.emit(&Step::DefineIndexes(Box::new(definitions)));
     }
 
     /// Visits up to `count` actors. Those that are not committed yet were written by this binary.
@@ -58,8 +61,10 @@ impl Engine<'_> {
         if self.commit.timestamp < self.fork.pass_due || self.budget.holds_deliveries {
             return Ok(());
         }
-        let handled = self.fork.head.handled;
-        let is_busy = std::mem::replace(&mut self.fork.handled_at_pass, handled) != handled;
+
+        let is_busy = self.fork.handled_at_pass != self.fork.head.handled;
+        self.fork.handled_at_pass = self.fork.head.handled;
+
         let is_late = self.budget.timer(if is_busy { BUSY_PASS_TIME } else { PASS_TIME });
         let bytes_max = self.fork.buffers.result.len() + RESULT_BYTES;
         let is_over = |engine: &Self| {
@@ -94,6 +99,7 @@ impl Engine<'_> {
         let page = self
             .budget
             .reading(|| self.committed.actors(&type_name, after.as_deref(), count as usize))?;
+
         let mut last = None;
         let mut visited = 0;
         for (actor, committed) in page {
@@ -185,7 +191,9 @@ impl Engine<'_> {
         let indexes = self.fork.catalog.indexes_of(actor_type.name);
         let mut entries = Vec::new();
         if indexes.is_empty() || !sites::may_load_in_background(actor) {
-            indexes.iter().for_each(|index| index.list_as_failed(&mut entries));
+            for index in indexes {
+                index.list_as_failed(&mut entries);
+            }
             return entries;
         }
 
@@ -209,7 +217,9 @@ impl Engine<'_> {
 
         if let Err(failed) = listed {
             entries.clear();
-            indexes.iter().for_each(|index| index.list(actor, Err(&failed), &mut entries));
+            for index in indexes {
+                index.list(actor, Err(&failed), &mut entries);
+            }
         }
         entries
     }
