@@ -54,7 +54,7 @@ impl Cursor {
     }
 
     fn change_head(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
-        let (writer, trace) = (self.writer, self.trace);
+        let Self { writer, trace, .. } = *self;
         match *step {
             Step::Handled(actor) | Step::Failed(actor) => {
                 self.turn_to(actor);
@@ -62,7 +62,8 @@ impl Cursor {
                 head.failed += u64::from(matches!(step, Step::Failed(_)));
             }
             Step::Send(to, message) => {
-                let (from, message) = (Some(self.actor.clone()), Encoded(message.into()));
+                let from = Some(self.actor.clone());
+                let message = Encoded(message.into());
                 head.enqueue(Envelope { to: to.into(), from, message, writer, trace });
             }
             Step::Effect(name, effect) => {
@@ -75,8 +76,9 @@ impl Cursor {
             }
             Step::Event(_) => _ = head.history.next_position(),
             Step::DeadLetter { from, message, writer, reason } => {
-                let (to, from, message) =
-                    (self.actor.clone(), from.map(Into::into), Encoded(message.into()));
+                let to = self.actor.clone();
+                let from = from.map(Into::into);
+                let message = Encoded(message.into());
                 head.add_dead_letter(Envelope { to, from, message, writer, trace: None }, reason);
             }
             Step::Dequeue => _ = head.dequeue(),
@@ -92,22 +94,21 @@ impl Cursor {
                 head.erasures.schedule(head.time);
             }
             Step::Follow(type_name, has_actors) => {
-                _ = head.followed.insert(type_name.into(), has_actors)
+                head.followed.insert(type_name.into(), has_actors);
             }
             Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
-            Step::Park => head
-                .dequeue()
-                .into_iter()
-                .for_each(|envelope| head.waiting.park(envelope, head.time)),
+            Step::Park => {
+                if let Some(envelope) = head.dequeue() {
+                    head.waiting.park(envelope, head.time);
+                }
+            }
             Step::Proceed(actor, takes_message) => {
                 head.waiting.proceed(actor.into(), takes_message)
             }
             Step::Workflow(before, after) => {
-                head.workflows
-                    .entry(self.actor.type_name.clone())
-                    .or_default()
-                    .change(before, after);
+                let counts = head.workflows.entry(self.actor.type_name.clone()).or_default();
+                counts.change(before, after);
             }
             Step::DefineIndexes(ref definitions) => head.indexes.define(definitions),
             Step::Index(entry, is_added) => head.indexes.count(entry, is_added),
@@ -147,26 +148,30 @@ impl State {
     ) -> Result<Applied<CommandResult>, String> {
         self.has_results = true;
         let (&frame, bytes) = operation.split_first().unwrap_or((&0, &[]));
+
         // The parts of a result whose primary was replaced end with the next operation.
         let parts = self.parts.take();
         let is = |wanted: Frame| frame == wanted as u8;
-        let mut parts = match parts {
-            _ if is(Frame::Whole) => return self.apply_whole(commit, bytes),
-            _ if is(Frame::FirstPart) => {
-                Parts { first: (commit.op.0, commit.timestamp, commit.seed), bytes: Vec::new() }
-            }
-            Some(parts) if is(Frame::NextPart) || is(Frame::LastPart) => parts,
-            _ => {
-                return Err(format!(
-                    "an operation that starts with {frame} is no result of format 2"
-                ));
-            }
+        if is(Frame::Whole) {
+            return self.apply_whole(commit, bytes);
+        }
+
+        let mut parts = if is(Frame::FirstPart) {
+            Parts { first: (commit.op.0, commit.timestamp, commit.seed), bytes: Vec::new() }
+        } else if (is(Frame::NextPart) || is(Frame::LastPart))
+            && let Some(parts) = parts
+        {
+            parts
+        } else {
+            return Err(format!("an operation that starts with {frame} is no result of format 2"));
         };
         parts.bytes.push(Encoded(bytes.into()));
         if !is(Frame::LastPart) {
             self.parts = Some(parts);
             return Ok(Applied::Part);
         }
+
+        // The handlers have run with the op-number, time and seed of the first part.
         let (op, timestamp, seed) = parts.first;
         let whole = parts.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat();
         self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole)
@@ -181,15 +186,17 @@ impl State {
         let mut fields = Fields(bytes);
         let Header { distance, writer } =
             wire::header(&mut fields).ok_or("a result cannot be decoded: it has no header")?;
+
+        // A result is valid only on top of the one that its handlers have seen.
         if commit.op.0.wrapping_sub(distance) != self.head.history.head().op {
-            return Ok(Applied::Ignored(CommandResult::failed(Failure::overloaded(
-                "the end of a run of results",
-            ))));
+            let failure = Failure::overloaded("the end of a run of results");
+            return Ok(Applied::Ignored(CommandResult::failed(failure)));
         }
 
         let usual_type = std::mem::take(&mut self.usual_type);
         let mut cursor = Cursor::begin(&mut self.head, commit, writer);
         cursor.actor.type_name = usual_type.clone();
+
         let mut key = None;
         let answer = loop {
             let step = wire::step(&mut fields, &usual_type)?;
@@ -199,45 +206,32 @@ impl State {
                     self.write_record(&cursor.actor, before, &change)?;
                 }
                 Step::Index(entry, is_added) => {
-                    Arc::make_mut(&mut self.store)
-                        .change_entry(keys::of_entry(entry, cursor.actor.key()), is_added);
+                    let entry_key = keys::of_entry(entry, cursor.actor.key());
+                    Arc::make_mut(&mut self.store).change_entry(entry_key, is_added);
                 }
                 Step::Reindex(actor, due) => {
                     let actor = ActorId::from(actor);
                     let is_indexed = self.head.waiting.get(&actor).is_none();
                     Arc::make_mut(&mut self.store).set_indexed((due, actor), is_indexed);
                 }
-                Step::NextTimer(next) if self.store.totals.first_below.is_some() => {
-                    let first = &mut Arc::make_mut(&mut self.store).totals.first_below;
-                    *first = next
-                        .map(|(due, actor)| (due, actor.into()))
-                        .zip(first.take())
-                        .map(|(new, old)| old.max(new));
-                }
+                Step::NextTimer(next) => self.advance_first_timer(next),
                 Step::Event(event) => {
                     let event =
                         Event::new(cursor.actor.clone(), Encoded(event.into()), commit.timestamp);
-                    self.events.push(self.head.history.head(), event, self.budgets()[1]);
+                    let [_, event_bytes_max] = self.budgets();
+                    self.events.push(self.head.history.head(), event, event_bytes_max);
                 }
                 Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
                 Step::Tick => self.expire_keys(self.head.limits.deliveries_per_tick),
                 Step::Reply(reply) => {
                     if let Some((scoped, fingerprint)) = key {
-                        // More keys expire than are added, so that a full table accepts new ones without a tick.
-                        self.expire_keys(2);
-                        let stored = Stored::new(
-                            scoped,
-                            fingerprint,
-                            reply,
-                            reply.len() as u64,
-                            commit.timestamp,
-                        );
-                        Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
+                        self.store_key(scoped, fingerprint, reply, commit.timestamp);
                     }
                     break CommandResult::replied(reply, 0);
                 }
                 Step::Refusal(failure) => {
-                    break CommandResult::failed(decode(failure).map_err(|it| it.to_string())?);
+                    let failure = decode(failure).map_err(|error| error.to_string())?;
+                    break CommandResult::failed(failure);
                 }
                 _ => {}
             }
@@ -246,16 +240,41 @@ impl State {
 
         // The counts reveal a difference between replicas that format 1 has left behind.
         let counts = self.head.queue.len()
-            ^ self.head.effects.pending.len() << 20
-            ^ self.store.totals.timers << 40;
+            ^ (self.head.effects.pending.len() << 20)
+            ^ (self.store.totals.timers << 40);
         self.digest = mix(self.digest ^ checksum) ^ counts;
         Ok(Applied::Result(answer))
     }
 
+    /// Raises the bound before which the lower layers have no timer. `None` means that none is left.
+    #[inline]
+    fn advance_first_timer(&mut self, next: Option<(u64, Id<'_>)>) {
+        // `make_mut` would copy a store that is lent to the handlers.
+        if self.store.totals.first_below.is_none() {
+            return;
+        }
+
+        let first = &mut Arc::make_mut(&mut self.store).totals.first_below;
+        *first = match (first.take(), next) {
+            (Some(old), Some((due, actor))) => Some(old.max((due, actor.into()))),
+            _ => None,
+        };
+    }
+
+    /// Stores a reply under its idempotency key.
+    #[inline]
+    fn store_key(&mut self, scoped: &str, fingerprint: u64, reply: &[u8], now: u64) {
+        // More keys expire than are added, so that a full table accepts new ones without a tick.
+        self.expire_keys(2);
+
+        let stored = Stored::new(scoped, fingerprint, reply, reply.len() as u64, now);
+        Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
+    }
+
     /// Each replica decides by itself, because its newest layer began at a checkpoint of its own.
     fn expire_keys(&mut self, count: u64) {
-        let (now, retention) =
-            (self.head.time, nanoseconds(self.head.limits.idempotency_retention));
+        let now = self.head.time;
+        let retention = nanoseconds(self.head.limits.idempotency_retention);
         if self.idempotency_keys.has_expired(now, retention) {
             Arc::make_mut(&mut self.idempotency_keys).expire(now, retention, count);
         }
@@ -267,6 +286,8 @@ impl State {
         before: Before,
         change: &Change<'_>,
     ) -> Result<(), String> {
+        // Records of format 1 may differ between replicas, so each consults its own, unless that
+        // could need a read from the disk.
         let before = match (before, &self.below) {
             (Before::Result(timers), _) | (Before::Format1(timers), Some(_)) => Some(timers),
             (Before::Absent, Some(_)) => None,
@@ -274,18 +295,21 @@ impl State {
                 self.store.bytes_of(actor).map(|record| Timers::of(&ActorRecord::of(record)))
             }
         };
-        let timers = |record: &[u8]| {
-            let parsed = ActorRecord::parse(record).map(|record| Timers::of(&record));
-            parsed.map_err(|error| format!("the record of {actor} is damaged: {error}"))
-        };
+
         let after = match *change {
             Change::Put(record) => {
                 Arc::make_mut(&mut self.store).write(actor, record, before.is_none());
-                Some(timers(record)?)
+                let record = ActorRecord::parse(record)
+                    .map_err(|error| format!("the record of {actor} is damaged: {error}"))?;
+                Some(Timers::of(&record))
             }
-            Change::Patch(patch) => self.patch(actor, patch).map(|()| before)?,
+            Change::Patch(patch) => {
+                self.patch(actor, patch)?;
+                before
+            }
             Change::PatchWithTimers(patch, after) => {
-                self.patch(actor, patch).map(|()| Some(after))?
+                self.patch(actor, patch)?;
+                Some(after)
             }
             Change::Delete => {
                 Arc::make_mut(&mut self.store).erase(actor);

@@ -27,13 +27,17 @@ enum Frame {
 /// Passes the operations that carry a result to `push`, which also learns whether one is the last. `result`
 /// starts with a spare byte.
 pub(super) fn split(result: &mut [u8], bytes_max: usize, mut push: impl FnMut(&[u8], bool)) {
-    let (mut start, room) = (0, bytes_max.max(2));
+    // A part needs its frame and at least one byte of the result.
+    let room = bytes_max.max(2);
+    let mut start = 0;
+
     while result.len() - start > room {
         result[start] = if start == 0 { Frame::FirstPart } else { Frame::NextPart } as u8;
         push(&result[start..start + room], false);
         // The last byte of this part makes room for the frame of the next.
         start += room - 1;
     }
+
     result[start] = if start == 0 { Frame::Whole } else { Frame::LastPart } as u8;
     push(&result[start..], true);
 }

@@ -8,6 +8,18 @@ use crate::actors::{
 };
 use serde::Deserialize;
 
+// The indexes of the frequent variants of `Step`.
+const HANDLED: u8 = 0;
+const WRITE: u8 = 2;
+const SEND: u8 = 3;
+const EFFECT: u8 = 4;
+const DEQUEUE: u8 = 7;
+const COMMAND: u8 = 11;
+const REPLY: u8 = 12;
+
+/// The index of [`Command::FinishEffect`].
+const FINISH_EFFECT: u8 = 2;
+
 /// Decodes the value at the start of `bytes`, and moves past it.
 #[inline(never)]
 pub(in crate::actors) fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, String> {
@@ -28,8 +40,13 @@ pub(super) fn header(fields: &mut Fields<'_>) -> Option<Header> {
 pub(super) fn first_actor(result: &[u8]) -> Option<(&[u8], &str)> {
     let mut fields = Fields(result);
     header(&mut fields)?;
-    (fields.byte()? == 0).then_some(())?;
-    Some((fields.bytes()?, fields.text()?))
+    if fields.byte()? != HANDLED {
+        return None;
+    }
+
+    let type_name = fields.bytes()?;
+    let key = fields.text()?;
+    Some((type_name, key))
 }
 
 /// `usual_type` is a name that need not be checked again.
@@ -45,16 +62,16 @@ pub(super) fn step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Result<S
     }
 }
 
-/// The numbers are those of the variants.
+/// Returns `None` for a step that is rare or damaged, which is left to serde.
 #[inline]
 fn frequent_step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Option<Step<'a>> {
     Some(match fields.byte()? {
-        0 => Step::Handled(Id(fields.text_like(usual_type)?, fields.text()?)),
-        2 => Step::Write { before: before(fields)?, change: change(fields)? },
-        3 => Step::Send(Id(fields.text_like(usual_type)?, fields.text()?), fields.bytes()?),
-        4 => Step::Effect(fields.text()?, fields.bytes()?),
-        7 => Step::Dequeue,
-        11 if fields.byte()? == 2 => {
+        HANDLED => Step::Handled(Id(fields.text_like(usual_type)?, fields.text()?)),
+        WRITE => Step::Write { before: before(fields)?, change: change(fields)? },
+        SEND => Step::Send(Id(fields.text_like(usual_type)?, fields.text()?), fields.bytes()?),
+        EFFECT => Step::Effect(fields.text()?, fields.bytes()?),
+        DEQUEUE => Step::Dequeue,
+        COMMAND if fields.byte()? == FINISH_EFFECT => {
             let id = Position {
                 op: fields.number()?,
                 index: fields.small_number()?,
@@ -63,7 +80,7 @@ fn frequent_step<'a>(fields: &mut Fields<'a>, usual_type: &'a str) -> Option<Ste
             let type_name = fields.text_like(usual_type)?.into();
             Step::Command(Command::FinishEffect { id, type_name }, fields.bytes()?)
         }
-        12 => Step::Reply(fields.bytes()?),
+        REPLY => Step::Reply(fields.bytes()?),
         _ => return None,
     })
 }
