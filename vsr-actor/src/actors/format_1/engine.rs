@@ -8,6 +8,7 @@ use crate::{
     actors::{
         handler::{
             failed::Failed,
+            format_1::encoding::encode,
             types::{AnyMessage, Call, Find, Format1Reply, check_active},
         },
         model::{
@@ -64,16 +65,19 @@ impl<'a> Engine<'a> {
     }
 
     pub(in crate::actors) fn tick(mut self) {
-        let (now, limits) = (self.commit.timestamp, self.state.head.limits);
+        let now = self.commit.timestamp;
+        let limits = self.state.head.limits;
         self.state.head.last_tick = now;
         self.expire_keys(limits.deliveries_per_tick);
+
         for fired in 0..limits.deliveries_per_tick {
             // Timers wait for a full queue, but not forever, because it may never drain.
             if self.state.head.has_too_many_dead_letters()
-                || fired > 0 && self.state.head.queue.len() >= limits.queue_max
+                || (fired > 0 && self.state.head.queue.len() >= limits.queue_max)
             {
                 break;
             }
+
             let now = if Bug::FireEarly.is_planted() { now + 1_000_000_000 } else { now };
             let Some((to, message)) = self.take_due(now) else { break };
             if fired == 1 && Bug::LoseTimer.is_planted() {
@@ -83,6 +87,7 @@ impl<'a> Engine<'a> {
             inject::delivers(&message, true);
             self.deliver(Envelope { to, from: None, message, writer: 0, trace: None });
         }
+
         self.deliver_queued(limits.deliveries_per_tick);
     }
 
@@ -94,11 +99,8 @@ impl<'a> Engine<'a> {
         match command {
             Command::Call { to, idempotency } => {
                 at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
-                return self.call(
-                    &to,
-                    idempotency,
-                    message.expect("a call is decoded with its message"),
-                );
+                let message = message.expect("a call is decoded with its message");
+                return self.call(&to, idempotency, message);
             }
             Command::FinishEffect { .. } => {
                 at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
@@ -106,18 +108,23 @@ impl<'a> Engine<'a> {
             Command::SetLimits(ref limits) => limits.check()?,
             _ => {}
         }
-        let (count, mut reply) = (self.state.head.command(&command, &bytes, None), Vec::new());
-        crate::actors::handler::format_1::encoding::encode(&count, &mut reply)?;
+
+        let count = self.state.head.command(&command, &bytes, None);
+        let mut reply = Vec::new();
+        encode(&count, &mut reply)?;
         Ok(CommandResult::replied(&reply, mix(count) as u32))
     }
 
     /// Removes the first timer if it is due, and returns its actor and message.
     fn take_due(&mut self, now: u64) -> Option<(ActorId, Encoded)> {
-        let (store, scratch) = (Arc::make_mut(&mut self.state.store), &mut self.buffers.record);
+        let store = Arc::make_mut(&mut self.state.store);
         let (_, actor) = store.by_due().next().filter(|(due, _)| *due <= now)?.clone();
+
         let mut record = store.get(&actor);
         let before = Timers::of(&record);
         let message = Encoded(record.timers.remove(0).message.into());
+
+        let scratch = &mut self.buffers.record;
         record.write(scratch);
         let after = Timers::of(&record);
         store.put(&actor, scratch, before, after);
@@ -132,12 +139,15 @@ impl<'a> Engine<'a> {
     ) -> Result<CommandResult, Failure> {
         check_key(to.key())?;
         check_active(message.introduced_in, self.commit.version)?;
+
         let mut new_key = None;
         if let Some(Idempotency { key, hash }) = idempotency {
             check_key(&key)?;
             // More keys expire than are added, so that a full table accepts new ones without a tick.
             self.expire_keys(2);
-            let (keys, key) = (&self.state.idempotency_keys, scoped(to, &key));
+
+            let keys = &self.state.idempotency_keys;
+            let key = scoped(to, &key);
             match keys.get(&key) {
                 // Another binary may have stored the reply, so its content is not compared again.
                 Some(stored) if stored.hash == hash => {
@@ -150,11 +160,13 @@ impl<'a> Engine<'a> {
                 None => new_key = Some((key, hash)),
             }
         }
+
         let mut reply = Format1Reply::default();
-        self.handle(to, None, message, Some(&mut reply)).map_err(|failed| {
+        if let Err(failed) = self.handle(to, None, message, Some(&mut reply)) {
             failed.warn_of_fault(to);
-            failed.failure
-        })?;
+            return Err(failed.failure);
+        }
+
         if let Some((key, hash)) = new_key {
             let stored =
                 Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
@@ -174,12 +186,11 @@ impl<'a> Engine<'a> {
 
     fn deliver_queued(&mut self, count: u64) {
         for _ in 0..count {
-            let next = if self.state.head.has_too_many_dead_letters() {
-                None
-            } else {
-                self.state.head.dequeue()
-            };
-            let Some(envelope) = next else { return };
+            if self.state.head.has_too_many_dead_letters() {
+                return;
+            }
+            let Some(envelope) = self.state.head.dequeue() else { return };
+
             if self.state.head.queue.len() == 0 && Bug::DoubleDelivery.is_planted() {
                 #[cfg(feature = "inject")]
                 inject::delivers(&envelope.message, false);
@@ -199,8 +210,10 @@ impl<'a> Engine<'a> {
         // It was checked when it was stored or restored. A dead letter on this replica alone would be worse.
         let decoded =
             decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
+
         if let Err(failed) = self.handle(to, from.as_ref(), decoded, None) {
-            let (id, reason) = (self.state.head.failed, failed.reason());
+            let id = self.state.head.failed;
+            let reason = failed.reason();
             let reason = shortened(&reason);
             tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
             self.state.head.add_dead_letter(envelope, reason);
@@ -217,6 +230,7 @@ impl<'a> Engine<'a> {
     ) -> Result<(), Failed> {
         self.state.head.handled += 1;
         self.buffers.outputs.clear();
+
         let handled = self.run_handler(to, from, message, reply);
         #[cfg(feature = "inject")]
         inject::handled(
@@ -227,6 +241,7 @@ impl<'a> Engine<'a> {
             self.state.head.history.head(),
             None,
         );
+
         self.state.digest = mix(self.state.digest ^ to.stable_hash()) ^ u64::from(handled.is_ok());
         match handled {
             Ok(()) => self.commit_outputs(to),
@@ -244,15 +259,17 @@ impl<'a> Engine<'a> {
         reply: Option<&mut Format1Reply>,
     ) -> Result<(), Failed> {
         let Self { state, buffers: Buffers { outputs, record: bytes }, commit, find } = self;
-        let (mut record, is_request) = (state.store.get(actor), reply.is_some());
-        let (before, seed) = (Timers::of(&record), (commit.seed ^ mix(state.head.handled)).into());
+        let mut record = state.store.get(actor);
+        let before = Timers::of(&record);
+        let is_request = reply.is_some();
+
         let call = Call {
             commit,
             actor,
             sender,
             limits: &state.head.limits,
             find: Some(*find),
-            seed,
+            seed: (commit.seed ^ mix(state.head.handled)).into(),
             writer: None,
             has_format_6: false,
             are_turns_held: false,
@@ -260,8 +277,10 @@ impl<'a> Engine<'a> {
             timer: None,
             outputs,
         };
-        (find(&actor.type_name)?.handle_format_1)(call, &mut record, message, reply)?;
+        let actor_type = find(&actor.type_name)?;
+        (actor_type.handle_format_1)(call, &mut record, message, reply)?;
         check_capacity(&state.head, &outputs.list, is_request)?;
+
         if outputs.deletes {
             drop(record);
             Arc::make_mut(&mut state.store).remove(actor, before);
@@ -274,9 +293,12 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
+    /// Moves a handler's outputs into the state, and adds each to the digest that replicas compare.
     fn commit_outputs(&mut self, actor: &ActorId) {
-        let (state, outputs) = (&mut *self.state, &mut self.buffers.outputs);
+        let state = &mut *self.state;
+        let outputs = &mut self.buffers.outputs;
         state.digest = mix(state.digest) ^ u64::from(outputs.deletes);
+
         for output in outputs.list.drain(..) {
             let digest = match output {
                 Output::Send(to, message) => {
@@ -296,11 +318,8 @@ impl<'a> Engine<'a> {
                 }
                 Output::Event(event) => {
                     let position = state.head.history.next_position();
-                    state.events.push(
-                        position,
-                        Event::new(actor.clone(), event, self.commit.timestamp),
-                        state.head.limits.event_bytes_max,
-                    );
+                    let event = Event::new(actor.clone(), event, self.commit.timestamp);
+                    state.events.push(position, event, state.head.limits.event_bytes_max);
                     2
                 }
                 Output::CancelTimer(_) => 3,
@@ -329,6 +348,7 @@ fn check_capacity(
             return Err(Failure::overloaded("queue_max"));
         }
     }
+
     if head.effects.pending.len() >= head.limits.effects_max * factor
         && outputs.iter().any(|output| matches!(output, Output::Effect(..)))
     {

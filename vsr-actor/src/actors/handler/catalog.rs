@@ -40,16 +40,18 @@ pub(in crate::actors) struct Catalog {
 impl Catalog {
     pub(in crate::actors) fn add(&mut self, actor_type: &ActorType, version: u32) {
         self.version = version;
-        self.migrated.extend((!actor_type.is_workflow).then_some(actor_type.name));
+        if !actor_type.is_workflow {
+            self.migrated.push(actor_type.name);
+        }
 
         let declared = (actor_type.reads)();
         if !declared.indexes.is_empty() || actor_type.retention.is_some() {
             let edition =
                 version ^ actor_type.retention.map_or(0, |retention| retention.fingerprint());
-            let indexes = declared.indexes.iter().map(|it| it.definition.clone()).collect();
-            self.definitions
-                .types
-                .insert(actor_type.name.into(), TypeDefinition { edition, indexes });
+            let indexes = declared.indexes.iter().map(|index| index.definition.clone()).collect();
+            let definition = TypeDefinition { edition, indexes };
+            self.definitions.types.insert(actor_type.name.into(), definition);
+
             let mut bytes = Vec::new();
             append(&self.definitions.types, &mut bytes);
             self.definitions.fingerprint = vsr_core::checksum(&bytes);
@@ -78,8 +80,10 @@ impl Catalog {
         active: u32,
     ) -> Definitions {
         let mut types = self.definitions.types.clone();
-        for name in self.migrated.iter().filter(|_| migration.to > 0) {
-            types.entry((*name).into()).or_default().indexes.extend(migration.as_indexes());
+        if migration.to > 0 {
+            for &name in &self.migrated {
+                types.entry(name.into()).or_default().indexes.extend(migration.as_indexes());
+            }
         }
         Definitions { fingerprint: self.fingerprint(active), types }
     }
@@ -88,6 +92,7 @@ impl Catalog {
         self.types.get(type_name).map_or(&[], |declared| &declared.indexes)
     }
 
+    /// Returns the names of the updates of each type that has any.
     pub(in crate::actors) fn updates(&self) -> BTreeMap<String, Vec<String>> {
         let names =
             |declared: &Declared| declared.updates.keys().map(|name| name.to_string()).collect();
@@ -95,6 +100,7 @@ impl Catalog {
         types.map(|(name, declared)| (name.to_string(), names(declared))).collect()
     }
 
+    /// Returns the names of the queries of each type that has a query or an index.
     pub(in crate::actors) fn queries(&self) -> BTreeMap<String, Vec<String>> {
         let names =
             |declared: &Declared| declared.queries.keys().map(|name| name.to_string()).collect();

@@ -53,8 +53,12 @@ use std::{
 ///             }
 ///             Message::Ball => {
 ///                 cx.cancel_timer("patience");
-///                 let sender: Option<&ActorId> = cx.sender().filter(|it| it.type_name() == Player::NAME);
-///                 if let Some(other) = sender.filter(|it| it.key() != cx.key() && cx.random() % 10 > 0) {
+///                 let sender: Option<&ActorId> = cx.sender();
+///                 if let Some(other) = sender
+///                     && other.type_name() == Player::NAME
+///                     && other.key() != cx.key()
+///                     && cx.random() % 10 > 0
+///                 {
 ///                     cx.send::<Player>(other.key(), Message::Ball);
 ///                 }
 ///             }
@@ -161,10 +165,9 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.emit(|call| {
             call.writer.ok_or_else(|| Failure::needs_format_2("asking another actor"))?;
             check_key(key.as_ref())?;
-            let (ask, message) = (
-                AskHeader::Ask(call.encode_message::<A>(&then)?),
-                call.encode_message::<B>(&message)?,
-            );
+
+            let ask = AskHeader::Ask(call.encode_message::<A>(&then)?);
+            let message = call.encode_message::<B>(&message)?;
             Ok(Output::Send(ActorId::of::<B>(key.as_ref()), ask.with(&message)))
         });
     }
@@ -176,10 +179,11 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// message fails instead, and becomes a dead letter.
     #[must_use]
     pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
-        let answer = self
-            .answer
-            .clone()
-            .filter(|_| self.sender().is_some_and(|it| it.type_name == B::NAME))?;
+        if self.sender()?.type_name != B::NAME {
+            return None;
+        }
+
+        let answer = self.answer.clone()?;
         let binary = self.call.writer.unwrap_or_default();
         Some(answer.and_then(|reply| match decode_written(&reply, self.answered_by, binary) {
             Ok((reply, _)) => Ok(reply),
@@ -236,12 +240,8 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// # Panics
     /// If `period` is zero.
     pub fn set_interval(&mut self, name: impl AsRef<str>, period: Duration, message: A::Message) {
-        self.set_interval_at(
-            name,
-            self.now() + Duration::from_nanos(nanoseconds(period)),
-            period,
-            message,
-        );
+        let first = self.now() + Duration::from_nanos(nanoseconds(period));
+        self.set_interval_at(name, first, period, message);
     }
 
     /// Like [`set_interval`](Self::set_interval), with the first round at the time `first`.
@@ -349,17 +349,19 @@ impl Call<'_> {
         crate::util::random::mix(self.seed.get())
     }
 
+    /// Adds an output. The first failure is kept, and fails the message once the handler returns.
     pub(in crate::actors) fn emit(
         &mut self,
         output: impl FnOnce(&mut Self) -> Result<Output, Failure>,
     ) {
-        if self.outputs.failure.is_none() {
-            let has_room =
-                at_most("outputs_max", self.outputs.list.len() as u64 + 1, self.limits.outputs_max);
-            match has_room.and_then(|()| output(self)) {
-                Ok(output) => self.outputs.list.push(output),
-                Err(failure) => self.outputs.failure = Some(failure),
-            }
+        if self.outputs.failure.is_some() {
+            return;
+        }
+
+        let count = self.outputs.list.len() as u64 + 1;
+        match at_most("outputs_max", count, self.limits.outputs_max).and_then(|()| output(self)) {
+            Ok(output) => self.outputs.list.push(output),
+            Err(failure) => self.outputs.failure = Some(failure),
         }
     }
 
@@ -380,10 +382,9 @@ impl Call<'_> {
         message: &[u8],
     ) -> Result<(), Failure> {
         let Some(find) = self.find else { return Ok(()) };
-        check_active(
-            (find(&to.type_name)?.decode_message)(message)?.introduced_in,
-            self.commit.version,
-        )
+        let receiver = find(&to.type_name)?;
+        let decoded = (receiver.decode_message)(message)?;
+        check_active(decoded.introduced_in, self.commit.version)
     }
 
     fn encode_value<T: Serialize + DeserializeOwned>(
@@ -391,16 +392,18 @@ impl Call<'_> {
         value: &T,
     ) -> Result<Encoded, Failure> {
         self.encode(value, |bytes| {
-            decode::<T>(bytes).map(drop).map_err(|it| Failure::unencodable::<T>(it.why))
+            decode::<T>(bytes).map(drop).map_err(|error| Failure::unencodable::<T>(error.why))
         })
     }
 
     /// Checks the message against the type that the group has under the receiver's name, because that type
     /// will decode it.
     fn encode_message<B: Actor>(&mut self, message: &B::Message) -> Result<Encoded, Failure> {
-        let listed = self.find.map(|find| find(B::NAME)).transpose()?;
-        let (decode, active) =
-            (listed.map_or(decode_message::<B> as _, |it| it.decode_message), self.commit.version);
+        let decode = match self.find {
+            Some(find) => find(B::NAME)?.decode_message,
+            None => decode_message::<B>,
+        };
+        let active = self.commit.version;
         self.encode(message, |bytes| check_active(decode(bytes)?.introduced_in, active))
     }
 
@@ -412,13 +415,16 @@ impl Call<'_> {
         if self.writer.is_none() {
             return encode_output(self, value, check);
         }
+
         let bytes = &mut self.outputs.bytes;
         encode_checked(value, bytes)?;
         at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
         if self.writer > Some(self.commit.version) {
             mark_zeros(bytes, rewrite::<T>);
         }
-        check(bytes).map(|()| Encoded(bytes.as_slice().into()))
+
+        check(bytes)?;
+        Ok(Encoded(bytes.as_slice().into()))
     }
 }
 

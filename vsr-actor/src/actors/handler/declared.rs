@@ -83,10 +83,12 @@ impl<A: Actor> Reads<A> {
     /// # Panics
     /// If another index has the same name.
     pub fn index<I: Index<Actor = A>>(mut self) -> Self {
-        let (id, indexes) = (id_of(A::NAME, I::NAME), &mut self.0.indexes);
-        let Err(at) = indexes.binary_search_by_key(&id, |it| it.definition.id) else {
+        let id = id_of(A::NAME, I::NAME);
+        let indexes = &mut self.0.indexes;
+        let Err(at) = indexes.binary_search_by_key(&id, |index| index.definition.id) else {
             panic!("two indexes of {:?} are named {:?}: change one `NAME`", A::NAME, I::NAME)
         };
+
         let definition =
             Definition { id, name: I::NAME.into(), revision: I::REVISION, key: I::Key::parts() };
         indexes.insert(at, DeclaredIndex { definition, keys: keys::<I> });
@@ -114,7 +116,7 @@ impl<A: Actor> Reads<A> {
     /// Returns whether the index `I` is declared.
     #[must_use]
     pub fn has_index<I: Index<Actor = A>>(&self) -> bool {
-        self.0.indexes.iter().any(|it| it.definition.name == I::NAME)
+        self.0.indexes.iter().any(|index| index.definition.name == I::NAME)
     }
 
     /// Returns whether the query `Q` is declared.
@@ -135,7 +137,7 @@ impl<A: Actor> Default for Reads<A> {
 
 impl<A> fmt::Debug for Reads<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let indexes = self.0.indexes.iter().map(|it| &it.definition.name);
+        let indexes = self.0.indexes.iter().map(|index| &index.definition.name);
         f.debug_list().entries(indexes).entries(self.0.queries.keys()).finish()
     }
 }
@@ -161,6 +163,7 @@ impl DeclaredIndex {
         Class { code: Code::Index, name: self.definition.id }
     }
 
+    /// Appends an actor's entries, or one that marks the actor as failed.
     pub(in crate::actors) fn list(
         &self,
         actor: &ActorId,
@@ -168,9 +171,7 @@ impl DeclaredIndex {
         into: &mut Vec<u8>,
     ) {
         match state.map_err(Failed::reason).and_then(|state| self.sorted_keys(actor, state)) {
-            Ok(keys) => {
-                keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into))
-            }
+            Ok(keys) => self.list_keys(&keys, into),
             Err(reason) => {
                 let index = &self.definition.name;
                 tracing::error!(target: "vsr::actors", %actor, %index, reason, "an actor cannot be indexed");
@@ -187,8 +188,15 @@ impl DeclaredIndex {
         into: &mut Vec<u8>,
     ) -> Option<()> {
         let keys = self.sorted_keys(actor, state).ok()?;
-        keys.iter().for_each(|key| put_entry(self.definition.id, LISTED, key, into));
+        self.list_keys(&keys, into);
         Some(())
+    }
+
+    #[inline]
+    fn list_keys(&self, keys: &[Vec<u8>], into: &mut Vec<u8>) {
+        for key in keys {
+            put_entry(self.definition.id, LISTED, key, into);
+        }
     }
 
     pub(in crate::actors) fn list_as_failed(&self, into: &mut Vec<u8>) {
@@ -225,8 +233,9 @@ pub(in crate::actors) type RunQuery =
     fn(&ActorId, &ActorRecord<'_>, Versions, &[u8]) -> Result<Encoded, Failed>;
 
 fn keys<I: Index>(key: &str, actor: &dyn Any) -> Vec<Vec<u8>> {
-    let keys =
-        I::keys(key, actor.downcast_ref().expect("the actor's own type has declared the index"));
+    let actor = actor.downcast_ref().expect("the actor's own type has declared the index");
+    let keys = I::keys(key, actor);
+
     let encoded = |key: I::Key| {
         let mut bytes = Vec::with_capacity(32);
         key.encode(&mut bytes);
@@ -244,9 +253,11 @@ fn run_query<A: ActorQuery<Q>, Q: DeserializeOwned>(
     let query = decode(query).map_err(|error| Failure::InvalidRead {
         reason: format!("the query {:?} takes another argument: {}", A::QUERY, error.why),
     })?;
-    let actor = match record.exists() {
-        true => guarded(sites::of_load(id, record), || read(record, versions))?,
-        false => A::default(),
+
+    let actor = if record.exists() {
+        guarded(sites::of_load(id, record), || read(record, versions))?
+    } else {
+        A::default()
     };
     Ok(encoded_checked(&actor.query(query))?)
 }

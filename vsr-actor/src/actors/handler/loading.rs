@@ -51,7 +51,7 @@ pub(in crate::actors) fn load<A: Actor>(
     // A type can also lose a value that it reads, as by narrowing a number.
     let other_may_return = versions.binary != versions.active || record.writer() > versions.binary;
     let is_foreign =
-        record.carried_from.is_some() || other_may_return && record.writer() != versions.binary;
+        record.carried_from.is_some() || (other_may_return && record.writer() != versions.binary);
 
     let known = if ignored != Ignored::Nothing || is_foreign {
         known_part(&actor, record.state)?
@@ -65,6 +65,7 @@ pub(in crate::actors) fn load<A: Actor>(
     Ok((bring_up_to_date(actor, ignored, record, versions)?, difference))
 }
 
+/// Decides whether the unknown part of a stored actor is refused, dropped or carried along.
 fn compare<A: Actor>(
     known: Vec<u8>,
     ignored: Ignored,
@@ -77,19 +78,25 @@ fn compare<A: Actor>(
     let is_known = |from: &u32| writer < *from && *from <= binary;
     let source =
         record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer);
-    let changed = || (writer > binary).then(|| changed_field(record.state, &known)).flatten();
-    let lost = lost_part(record.state, &known, ignored, rewrite::<A>).or_else(changed);
+
+    let mut lost = lost_part(record.state, &known, ignored, rewrite::<A>);
+    if lost.is_none() && writer > binary {
+        lost = changed_field(record.state, &known);
+    }
     if lost.is_some() && writer <= binary {
         unknown.clone_from(&lost);
     }
 
-    match lost {
-        Some(field) if source >= binary => Err(Failure::unknown_field::<A>(&field, source)),
-        lost if source < binary && binary == active => {
-            Ok(Difference { known: None, lost, source, ignored })
-        }
-        lost => Ok(Difference { known: Some(known), lost, source, ignored }),
+    if source >= binary
+        && let Some(field) = &lost
+    {
+        return Err(Failure::unknown_field::<A>(field, source));
     }
+
+    // Once this version is active, the older one that knows the fields cannot return.
+    let may_drop = source < binary && binary == active;
+    let known = if may_drop { None } else { Some(known) };
+    Ok(Difference { known, lost, source, ignored })
 }
 
 #[inline]
@@ -109,11 +116,8 @@ fn bring_up_to_date<A: Actor>(
     if ignored != Ignored::Nothing
         && let Some(field) = lost_part(record.state, &known, ignored, rewrite::<A>)
     {
-        return Err(not_migrated::<A>(
-            record,
-            versions,
-            &format!("would lose its field `{field}`"),
-        ));
+        let problem = format!("would lose its field `{field}`");
+        return Err(not_migrated::<A>(record, versions, &problem));
     }
 
     let actor = upgraded(actor, record.version, versions.active);
@@ -154,21 +158,28 @@ impl Difference {
                 Ok(())
             }
             Some(_) => Ok(()),
-            None => {
-                // The old name of a field with an alias has a place, and is rightly dropped.
-                let has_no_place = || {
-                    self.ignored == Ignored::Something
-                        && with_unknown_fields(bytes, record.state, known, false, &|_| true)
-                            .is_none()
-                };
-                let empty = || {
-                    unknown_field(record.state, known)
-                        .filter(|_| self.source > binary || has_no_place())
-                };
-                let field = self.lost.clone().or_else(empty);
-                field.map_or(Ok(()), |field| Err(Failure::unknown_field::<A>(&field, self.source)))
-            }
+            None => match self.field_to_keep(bytes, record.state, known, binary) {
+                Some(field) => Err(Failure::unknown_field::<A>(&field, self.source)),
+                None => Ok(()),
+            },
         }
+    }
+
+    /// Returns a field that must not be dropped, once carrying from `old` to `new` has failed.
+    fn field_to_keep(&self, new: &[u8], old: &[u8], known: &[u8], binary: u32) -> Option<String> {
+        if self.lost.is_some() {
+            return self.lost.clone();
+        }
+
+        let empty_field = unknown_field(old, known)?;
+        if self.source > binary {
+            return Some(empty_field);
+        }
+
+        // The old name of a field with an alias has a place, and is rightly dropped.
+        let has_no_place = self.ignored == Ignored::Something
+            && with_unknown_fields(new, old, known, false, &|_| true).is_none();
+        has_no_place.then_some(empty_field)
     }
 }
 

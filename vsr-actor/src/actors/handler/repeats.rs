@@ -3,12 +3,16 @@
 //! The key is stored with a fingerprint of the message as the primary has decoded it. Bytes would not do,
 //! because sets and maps have no fixed order, and a later binary adds fields.
 
-use crate::actors::model::{
-    Failure,
-    summary::{Rules, Summary},
-    value::{decode, encode},
+use crate::{
+    actors::model::{
+        Failure,
+        summary::{Rules, Summary},
+        value::{decode, encode},
+    },
+    util::random::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
+use std::cell::RefCell;
 
 /// At most this many added fields are recognised. Every combination of them is tried.
 const ADDED_FIELDS_MAX: usize = 8;
@@ -30,13 +34,19 @@ impl Fingerprint {
         let summary = |any_order| {
             Summary::with(message, Rules { is_exact: true, any_order, ignored, seen: None })
         };
-        let (ordered, unordered) = (summary(false)?, summary(true)?);
-        let mix = crate::util::random::mix;
+        let ordered = summary(false)?;
+        let unordered = summary(true)?;
+
         Ok(Self {
             content: mix(ordered.hash) as u32,
             any_order: mix(unordered.hash) as u16,
             names: ordered.names,
         })
+    }
+
+    fn of_encoded<M: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Self> {
+        let message: M = decode(bytes).ok()?;
+        Self::of(&message, &[]).ok()
     }
 
     fn pack(self) -> u64 {
@@ -52,6 +62,7 @@ impl Fingerprint {
     }
 }
 
+/// Returns the fingerprint of a message, and whether it repeats the one with the fingerprint `first`.
 pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     bytes: &[u8],
     first: Option<u64>,
@@ -59,31 +70,45 @@ pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     let message: M = decode(bytes).map_err(|error| Failure::unencodable::<M>(error.why))?;
     let own = Fingerprint::of(&message, &[])?;
     let Some(first) = first.map(Fingerprint::unpack) else { return Ok((own.pack(), false)) };
-    let decoded = |bytes: &[u8]| Fingerprint::of(&decode::<M>(bytes).ok()?, &[]).ok();
+
     // serde hides a set inside a tagged or flattened enum, but its order changes with each decoding.
-    let shuffles = || (0..SHUFFLE_ATTEMPTS).any(|_| decoded(bytes) != Some(own));
-    let matches = |it: Fingerprint| {
-        it.content == first.content || it.any_order == first.any_order && shuffles()
+    let shuffles =
+        || (0..SHUFFLE_ATTEMPTS).any(|_| Fingerprint::of_encoded::<M>(bytes) != Some(own));
+    let matches = |candidate: Fingerprint| {
+        candidate.content == first.content || (candidate.any_order == first.any_order && shuffles())
     };
     if matches(own) || own.names == first.names {
         return Ok((own.pack(), matches(own)));
     }
 
     // The type has gained fields since. Empty ones do not count, but a default such as a variant does.
-    let (seen, mut encoded) = (std::cell::RefCell::default(), Vec::new());
-    Summary::with(&message, Rules { is_exact: true, seen: Some(&seen), ..Rules::default() })?;
-    encode(&message, &mut encoded)?;
-    let has_default = |field: &u64| {
-        decoded(&without_field(&encoded, *field)).is_some_and(|it| it.any_order == own.any_order)
-    };
-    let defaults: Vec<_> =
-        seen.into_inner().into_iter().filter(has_default).take(ADDED_FIELDS_MAX).collect();
+    let defaults = fields_with_defaults(&message, own)?;
     let is_repeat = (1..1_usize << defaults.len()).any(|subset| {
-        let chosen = defaults.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
-        Fingerprint::of(&message, &chosen.map(|(_, field)| *field).collect::<Vec<_>>())
-            .is_ok_and(matches)
+        // Each bit of `subset` stands for one field.
+        let chosen = defaults.iter().enumerate().filter(|(index, _)| (subset >> index) & 1 == 1);
+        let ignored: Vec<_> = chosen.map(|(_, field)| *field).collect();
+        Fingerprint::of(&message, &ignored).is_ok_and(matches)
     });
     Ok((own.pack(), is_repeat))
+}
+
+/// Returns the checksums of the names of fields that have their default values. Without such a
+/// field, the message still decodes to its `own` fingerprint.
+fn fields_with_defaults<M: Serialize + DeserializeOwned>(
+    message: &M,
+    own: Fingerprint,
+) -> Result<Vec<u64>, Failure> {
+    let seen = RefCell::default();
+    Summary::with(message, Rules { is_exact: true, seen: Some(&seen), ..Rules::default() })?;
+
+    let mut encoded = Vec::new();
+    encode(message, &mut encoded)?;
+
+    let has_default = |field: &u64| {
+        Fingerprint::of_encoded::<M>(&without_field(&encoded, *field))
+            .is_some_and(|reduced| reduced.any_order == own.any_order)
+    };
+    Ok(seen.into_inner().into_iter().filter(has_default).take(ADDED_FIELDS_MAX).collect())
 }
 
 /// Changes the name with this checksum in an encoded value, so that the type uses the field's default.

@@ -42,12 +42,13 @@ fn run<A: Actor>(
 ) -> Result<(), Failed> {
     let versions = delivery.versions;
     let (header, message) = decode_message::<A>(&delivery, call.outputs)?;
+
     // An actor that cannot be loaded is blamed once, and not for each of its messages.
-    let (mut actor, difference) = match record.exists() {
-        true => guarded(sites::of_load(call.actor, record), || {
-            load::<A>(record, versions, &mut call.outputs.dropped_field)
-        })?,
-        false => (A::default(), Difference::default()),
+    let (mut actor, difference) = if record.exists() {
+        let site = sites::of_load(call.actor, record);
+        guarded(site, || load::<A>(record, versions, &mut call.outputs.dropped_field))?
+    } else {
+        (A::default(), Difference::default())
     };
 
     let mut cx = ActorContext::new(call);
@@ -56,9 +57,11 @@ fn run<A: Actor>(
         Source::Caller(..) => cx.is_request = true,
         Source::Stored(writer) => cx.answered_by = writer,
     }
-    let content_before = matches!(header, Some(AskHeader::AskIfChanged { .. }))
-        .then(|| content_hash(&actor))
-        .flatten();
+    let content_before = match header {
+        Some(AskHeader::AskIfChanged { .. }) => content_hash(&actor),
+        _ => None,
+    };
+
     let replied = actor.handle_commit(&mut cx, message);
     #[cfg(feature = "inject")]
     crate::actors::inject::may_panic();
@@ -70,9 +73,9 @@ fn run<A: Actor>(
 
     match &mut delivery.source {
         Source::Caller(_, reply) => {
-            match call.outputs.reply.as_ref().filter(|_| A::IS_WORKFLOW) {
-                Some(own) => own[..].clone_into(reply),
-                None => encode_checked(&replied, reply)?,
+            match &call.outputs.reply {
+                Some(encoded) if A::IS_WORKFLOW => encoded[..].clone_into(reply),
+                _ => encode_checked(&replied, reply)?,
             }
             at_most("state_bytes_max", reply.len() as u64, call.limits.state_bytes_max)?;
         }
@@ -122,8 +125,11 @@ fn decode_call<A: Actor>(
         decode_unmarked(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
     check_active(A::introduced_in(&message).max(A::SINCE), versions.active)?;
 
-    let is_older =
-        caller == Caller::Older || caller == Caller::Current && versions.binary > versions.active;
+    let is_older = match caller {
+        Caller::Older => true,
+        Caller::Current => versions.binary > versions.active,
+        Caller::Newer => false,
+    };
     if !is_older && let Some(field) = lost_in(&message, bytes, ignored)? {
         let implemented = if A::IS_WORKFLOW { "Workflow" } else { "Actor" };
         return Err(Failure::unencodable::<A::Message>(format!(
@@ -150,12 +156,8 @@ fn answer<A: Actor>(
         mark_zeros(bytes, rewrite::<A::Reply>);
     }
 
-    let answer = AskHeader::answer(
-        Ok(Encoded(bytes[..].into())),
-        asked_by,
-        versions.binary,
-        call.has_format_6,
-    );
+    let reply = Encoded(bytes[..].into());
+    let answer = AskHeader::answer(Ok(reply), asked_by, versions.binary, call.has_format_6);
     call.outputs.list.push(Output::Send(asker.clone(), answer.with(then)));
     Ok(())
 }
@@ -166,9 +168,12 @@ fn store<A: Actor>(
     actor: A,
     difference: &Difference,
     record: &mut ActorRecord<'_>,
-    Call { outputs, timer, commit, actor: id, limits, .. }: Call<'_>,
-    &Delivery { versions, indexes, .. }: &Delivery<'_>,
+    call: Call<'_>,
+    delivery: &Delivery<'_>,
 ) -> Result<(), Failure> {
+    let Call { outputs, timer, commit, actor: id, limits, .. } = call;
+    let Delivery { versions, indexes, .. } = *delivery;
+
     let size_before = record.bytes();
     let copy = encode_stored(actor, &mut outputs.bytes)?;
     difference.carry::<A>(&mut outputs.bytes, record, versions.binary)?;

@@ -101,12 +101,12 @@ tuples!(A B C D E F G H I J K L);
 
 pub(in crate::actors) fn find<T: ActorTypes>(name: &str) -> Result<&'static ActorType, Failure> {
     let unknown = || Failure::UnknownType { name: name.chars().take(100).collect() };
-    T::find_by(&mut |it| it.name == name).ok_or_else(unknown)
+    T::find_by(&mut |actor_type| actor_type.name == name).ok_or_else(unknown)
 }
 
 pub(in crate::actors) fn for_each<T: ActorTypes>(mut visit: impl FnMut(&ActorType)) {
-    T::find_by(&mut |it| {
-        visit(it);
+    T::find_by(&mut |actor_type| {
+        visit(actor_type);
         false
     });
 }

@@ -43,7 +43,7 @@ pub(in crate::actors) fn encode_output<T: Serialize>(
     let bytes = &mut call.outputs.bytes;
     encode(value, bytes)?;
     check(bytes)?;
-    check_size(value, bytes.len(), 0, ("message_bytes_max", call.limits.message_bytes_max))?;
+    check_size(value, bytes.len(), 0, "message_bytes_max", call.limits.message_bytes_max)?;
     Ok(Encoded(bytes.as_slice().into()))
 }
 
@@ -52,7 +52,8 @@ pub(super) fn check_size<T: Serialize>(
     value: &T,
     bytes: usize,
     more: u64,
-    (limit, max): (&str, u64),
+    limit: &str,
+    max: u64,
 ) -> Result<(), Failure> {
     if Bug::LimitEncodedBytes.is_planted() {
         return at_most(limit, bytes as u64 + more, max);

@@ -28,7 +28,9 @@ pub(in crate::actors) fn handle<A: Actor>(
 ) -> Result<(), Failed> {
     let message = message.into_inner::<A>();
     let stored = record.exists().then(|| stored::<A>(record));
-    let (version, limits) = (call.commit.version, call.limits);
+    let version = call.commit.version;
+    let limits = call.limits;
+
     let handled = caught(|| {
         let mut actor =
             stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
@@ -36,8 +38,11 @@ pub(in crate::actors) fn handle<A: Actor>(
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
         crate::actors::inject::may_panic();
+
         let outputs = cx.call.outputs;
-        outputs.failure.take().map_or(Ok(()), Err)?;
+        if let Some(failure) = outputs.failure.take() {
+            return Err(failure);
+        }
         if let Some(reply) = reply {
             encode(&replied, &mut reply.bytes)?;
             reply.summary = Summary::of(&replied)?;
@@ -46,11 +51,14 @@ pub(in crate::actors) fn handle<A: Actor>(
         if outputs.deletes {
             return Ok(());
         }
+
         record.change_timers(&outputs.list);
         at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
+
         encode_checked(&actor, &mut outputs.bytes)?;
+        // In format 1, the note of a timer is the size of its message.
         let timers = record.timers.iter().map(|timer| timer.note + timer.name.len() as u64).sum();
-        check_size(&actor, outputs.bytes.len(), timers, ("state_bytes_max", limits.state_bytes_max))
+        check_size(&actor, outputs.bytes.len(), timers, "state_bytes_max", limits.state_bytes_max)
     });
     Ok(handled.map_err(Failed::panicked)??)
 }
