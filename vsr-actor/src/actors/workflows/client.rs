@@ -79,6 +79,7 @@ impl<W: Workflow> WorkflowRef<W> {
                 WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
                 _ => {}
             }
+
             let mut watch = self.0.watch(position);
             while let Some(watched) = watch.next().await.transpose()? {
                 if let Watched::Event { event, .. } = watched {
@@ -114,11 +115,8 @@ impl ActorSystem {
         name: &str,
         after: Option<&str>,
     ) -> Result<Vec<WorkflowInfo>, ActorError> {
-        match self
-            .connection
-            .read(Read::Workflows { type_name: name.into(), after: after.map(Into::into) })
-            .await?
-        {
+        let read = Read::Workflows { type_name: name.into(), after: after.map(Into::into) };
+        match self.connection.read(read).await? {
             ReadAnswer::Workflows(page) => Ok(page),
             _ => Err(wrong_answer()),
         }
@@ -142,15 +140,9 @@ impl ActorSystem {
             timeline.add_attempts(|id| {
                 effects.get(effects.binary_search_by_key(&id, |effect| effect.id).ok()?)
             });
-            let Some(next) = timeline
-                .entries
-                .iter()
-                .filter_map(|entry| entry.effect)
-                .filter(|id| *id > last)
-                .min()
-            else {
-                break;
-            };
+
+            let in_flight = timeline.entries.iter().filter_map(|entry| entry.effect);
+            let Some(next) = in_flight.filter(|id| *id > last).min() else { break };
             effects = self.effects(Some(next.previous())).await?;
         }
         Ok(Some(timeline))
@@ -201,7 +193,8 @@ impl ActorSystem {
         };
 
         let call = Command::Call { to, idempotency: None };
-        Ok(decode(&self.connection.execute(call, Bytes::from_owner(encoded(&message).0)).await?)?)
+        let reply = self.connection.execute(call, Bytes::from_owner(encoded(&message).0)).await?;
+        Ok(decode(&reply)?)
     }
 }
 

@@ -128,11 +128,10 @@ impl<W: Workflow> WorkflowContext<W> {
         F: Future<Output = Result<T, EffectError>> + Send + 'static,
     {
         let encoded = encoded_checked(&input);
-        let mut ticket = self.prepare_step::<T>(
-            name,
-            content_hash(&input),
-            erased(move |attempt| code(input, attempt)),
-        );
+        let hash = content_hash(&input);
+        let code = erased(move |attempt| code(input, attempt));
+        let mut ticket = self.prepare_step::<T>(name, hash, code);
+
         let command = match encoded {
             Ok(encoded) => {
                 ticket.input =
@@ -172,6 +171,7 @@ impl<W: Workflow> WorkflowContext<W> {
         let to = ActorId::of::<Run<C>>(key.as_ref());
         let mut ticket = self.prepare_message(Kind::Child, &to, None);
         ticket.stand_in = stand_in::<C::Output>;
+
         let waiter = Waiter { run: self.workflow.origin.run, id: ticket.id };
         let start = match self.workflow.seed {
             Some(seed) => {
@@ -238,6 +238,7 @@ impl<W: Workflow> WorkflowContext<W> {
             !is_undoing,
             "an undo action has called `commit`: only the workflow's function may"
         );
+
         // The actions may own operations, so they must outlive the lock.
         let actions = self.workflow().lock().commit();
         drop(actions);
@@ -253,6 +254,7 @@ impl<W: Workflow> WorkflowContext<W> {
             !is_undoing,
             "an undo action has registered another: register both before the failure"
         );
+
         self.workflow().lock().register(UndoCode {
             run: Box::new(move |workflow, value| {
                 let running = action.clone()(Self::new(workflow), value);
@@ -318,10 +320,9 @@ impl<W: WorkflowState> WorkflowContext<W> {
         let name = SmolStr::new_static("until a condition holds");
         let ticket =
             workflow.lock_for_code().prepare(Signature { kind: Kind::Sleep, name, hash: None });
-        let wait =
-            Pending::start(workflow, &ticket, Command::Sleep(milliseconds(timeout)), |value, _| {
-                !value.is_empty()
-            });
+        let command = Command::Sleep(milliseconds(timeout));
+        // A timeout has no value.
+        let wait = Pending::start(workflow, &ticket, command, |value, _| !value.is_empty());
 
         let binary = workflow.origin.deployed;
         workflow.await_condition(
@@ -350,7 +351,8 @@ where
 
 fn stand_in<T: Serialize + DeserializeOwned>() -> Option<Encoded> {
     // No sample can be made of a type that takes anything, such as a JSON value.
-    encoded_checked(&codec::sample::<T>().or_else(|| encoded(&()).decode().ok())?).ok()
+    let sample = codec::sample::<T>().or_else(|| encoded(&()).decode().ok())?;
+    encoded_checked(&sample).ok()
 }
 
 /// Returns whether a value is an `Err`, or `None` if it is no `Result`. The type has no bound that would tell.

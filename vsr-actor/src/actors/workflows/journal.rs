@@ -140,8 +140,8 @@ impl Label {
 
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (undo, space) =
-            (if self.is_undo { "undo: " } else { "" }, if self.name.is_empty() { "" } else { " " });
+        let undo = if self.is_undo { "undo: " } else { "" };
+        let space = if self.name.is_empty() { "" } else { " " };
         write!(f, "{undo}{}{space}{}", self.kind.name(), self.name)
     }
 }
@@ -153,9 +153,16 @@ pub(super) fn no_value() -> Encoded {
 /// Iterates over the entries with their times. It ends after an error.
 pub(super) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<(u64, Entry), String>> {
     iter::from_fn(move || {
-        let rest = Some(std::mem::take(&mut bytes)).filter(|rest| !rest.is_empty())?;
+        if bytes.is_empty() {
+            return None;
+        }
+
+        let rest = std::mem::take(&mut bytes);
         Some(match bincode::serde::decode_from_slice(rest, bincode::config::standard()) {
-            Ok((entry, length)) => Ok((entry, bytes = &rest[length..]).0),
+            Ok((entry, length)) => {
+                bytes = &rest[length..];
+                Ok(entry)
+            }
             Err(error) => Err(format!("this binary cannot read the journal ({error}): upgrade it")),
         })
     })

@@ -1,6 +1,6 @@
 //! The messages and effects of a workflow's actor.
 //!
-//! A workflow of format 1 uses none of the optional fields and later variants, because `7e24123` may have to read them.
+//! A workflow of format 1 uses none of the optional fields and later variants, because 0.1.3 may have to read them.
 
 use super::{
     Workflow, WorkflowError,
@@ -131,6 +131,13 @@ pub(super) type TurnLimits = [u64; 3];
 /// Lets a step's job take the next turn. It has an offset, and the journal from there on.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub(super) struct NextTurn(pub(super) u64, pub(super) Encoded, pub(super) TurnLimits);
+
+impl NextTurn {
+    pub(super) fn journal_length(&self) -> u64 {
+        let Self(from, entries, _) = self;
+        from + entries.len() as u64
+    }
+}
 
 /// Stands for the number of an operation if the turn itself is blocked.
 pub(super) const TURN_ID: u32 = u32::MAX;

@@ -55,11 +55,10 @@ impl<W: Workflow> Run<W> {
             Entry::Start { input, .. } => Some(input),
             _ => None,
         })?;
-        Some(
-            input
-                .decode()
-                .unwrap_or_else(|error| panic!("the stored input has another type: {error}")),
-        )
+        match input.decode() {
+            Ok(input) => Some(input),
+            Err(error) => panic!("the stored input has another type: {error}"),
+        }
     }
 
     /// Returns the replicated time of the start, or `None` if the workflow was never started.
@@ -117,12 +116,8 @@ impl<W: Workflow> Reads<Run<W>> {
 }
 
 fn declared_update<W: Workflow>(name: &str) -> Result<DeclaredUpdate, Failure> {
-    W::reads()
-        .0
-        .updates
-        .get(name)
-        .copied()
-        .ok_or_else(|| Failure::UnknownUpdate { name: name.into() })
+    let declared = W::reads().0.updates.get(name).copied();
+    declared.ok_or_else(|| Failure::UnknownUpdate { name: name.into() })
 }
 
 /// An update is compared as its own type, because equal values can have different bytes.
@@ -157,6 +152,39 @@ fn start_for<W: Workflow>(input: &Encoded, parent: Parent) -> Result<Encoded, Fa
     encoded_checked(&WorkflowMessage::<W>::StartFor(input, parent))
 }
 
+/// Encodes the application's values, so that the journal writer need not be generic.
+fn input_of<W: Workflow>(
+    message: WorkflowMessage<W>,
+    cx: &mut ActorContext<Run<W>>,
+) -> Result<Input, Failure> {
+    Ok(match message {
+        WorkflowMessage::Start(input) => Input::Start(encoded_checked(&input)?, Starter::Caller),
+        WorkflowMessage::Signal(signal) => Input::Signal(encoded_checked(&signal)?),
+        WorkflowMessage::Cancel => Input::Cancel,
+        WorkflowMessage::Retry => Input::Retry,
+        WorkflowMessage::Delete => Input::Delete,
+        WorkflowMessage::Abandon => Input::Abandon,
+        WorkflowMessage::SignalWithStart(input, signal) => {
+            Input::SignalWithStart(encoded_checked(&input)?, encoded_checked(&signal)?)
+        }
+        WorkflowMessage::Update(name, update) => {
+            Input::Update(name.clone(), declared_update::<W>(&name)?, update)
+        }
+        WorkflowMessage::Refresh => Input::Refresh,
+        WorkflowMessage::Resolve(note) => Input::Resolve(note),
+
+        // A caller could forge an outcome with the remaining messages.
+        _ if cx.is_request => return Err(Failure::InternalMessage),
+        WorkflowMessage::StartChild(input, parent) => {
+            Input::Start(encoded_checked(&input)?, Starter::Format1(parent))
+        }
+        WorkflowMessage::StartFor(input, parent) => {
+            Input::Start(encoded_checked(&input)?, Starter::Parent(parent))
+        }
+        WorkflowMessage::Internal(Internal(control)) => Input::Control(control, cx.answer.take()),
+    })
+}
+
 impl<W: Workflow> Actor for Run<W> {
     const NAME: &str = W::NAME;
     const SINCE: u32 = W::SINCE;
@@ -169,37 +197,8 @@ impl<W: Workflow> Actor for Run<W> {
     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: WorkflowMessage<W>) -> bool {
         cx.call.outputs.is_retried =
             cx.is_request && matches!(message, WorkflowMessage::Retry | WorkflowMessage::Delete);
-        let input = || {
-            Ok(match message {
-                WorkflowMessage::Start(input) => {
-                    Input::Start(encoded_checked(&input)?, Starter::Caller)
-                }
-                WorkflowMessage::Signal(signal) => Input::Signal(encoded_checked(&signal)?),
-                WorkflowMessage::Cancel => Input::Cancel,
-                WorkflowMessage::Retry => Input::Retry,
-                WorkflowMessage::Delete => Input::Delete,
-                WorkflowMessage::Abandon => Input::Abandon,
-                WorkflowMessage::SignalWithStart(input, signal) => {
-                    Input::SignalWithStart(encoded_checked(&input)?, encoded_checked(&signal)?)
-                }
-                WorkflowMessage::Update(name, update) => {
-                    Input::Update(name.clone(), declared_update::<W>(&name)?, update)
-                }
-                WorkflowMessage::Refresh => Input::Refresh,
-                WorkflowMessage::Resolve(note) => Input::Resolve(note),
-                _ if cx.is_request => return Err(Failure::InternalMessage),
-                WorkflowMessage::StartChild(input, parent) => {
-                    Input::Start(encoded_checked(&input)?, Starter::Format1(parent))
-                }
-                WorkflowMessage::StartFor(input, parent) => {
-                    Input::Start(encoded_checked(&input)?, Starter::Parent(parent))
-                }
-                WorkflowMessage::Internal(Internal(control)) => {
-                    Input::Control(control, cx.answer.take())
-                }
-            })
-        };
-        let input = input();
+
+        let input = input_of(message, cx);
         let rules = Rules {
             retention: retention::<W>(),
             has_unique_keys: W::UNIQUE_KEYS,

@@ -63,18 +63,31 @@ pub(in crate::actors) struct Replays {
 
 #[derive(Default)]
 struct Cache {
-    /// Each has the number of its last use, and its size.
-    by_run: HashMap<u64, (u64, usize, SharedReplay)>,
+    by_run: HashMap<u64, CachedReplay>,
+    /// The runs, by the number of their last use.
     by_use: BTreeMap<u64, u64>,
     bytes: usize,
 }
 
+struct CachedReplay {
+    last_use: u64,
+    bytes: usize,
+    replay: SharedReplay,
+}
+
 impl Cache {
-    fn remove(&mut self, run: u64) -> Option<(usize, SharedReplay)> {
-        let (used, bytes, replay) = self.by_run.remove(&run)?;
-        self.by_use.remove(&used);
-        self.bytes -= bytes;
-        Some((bytes, replay))
+    fn insert(&mut self, run: u64, bytes: usize, replay: SharedReplay) {
+        let last_use = self.by_use.last_key_value().map_or(0, |(latest, _)| latest + 1);
+        self.by_use.insert(last_use, run);
+        self.by_run.insert(run, CachedReplay { last_use, bytes, replay });
+        self.bytes += bytes;
+    }
+
+    fn remove(&mut self, run: u64) -> Option<CachedReplay> {
+        let cached = self.by_run.remove(&run)?;
+        self.by_use.remove(&cached.last_use);
+        self.bytes -= cached.bytes;
+        Some(cached)
     }
 }
 
@@ -87,27 +100,35 @@ impl Replays {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn forget(&self, run: u64) {
+        self.lock().remove(run);
+    }
+
+    /// Returns the cached replay of a run, or a new one. `length` is the size of its journal.
     fn get(&self, code: &Code, actor: &ActorId, run: u64, length: usize) -> SharedReplay {
         // Declared first, so that the application's destructors run after the lock is released.
-        let (mut evicted, mut cache) = (Vec::new(), self.lock());
+        let mut evicted = Vec::new();
+        let mut cache = self.lock();
         #[cfg(feature = "inject")]
         if super::simulated::EVICTS.get() {
             evicted.push(cache.remove(run));
         }
-        let (bytes, replay) = cache
-            .remove(run)
-            .unwrap_or_else(|| (0, Arc::new(Replay::new(code, self.deployed, actor, run).into())));
-        while let Some((_, &oldest)) =
-            cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES)
+
+        let mut bytes = FUTURE_BYTES + JOURNAL_FACTOR * length;
+        let replay = match cache.remove(run) {
+            Some(cached) => {
+                bytes = bytes.max(cached.bytes);
+                cached.replay
+            }
+            None => Arc::new(Replay::new(code, self.deployed, actor, run).into()),
+        };
+
+        while cache.bytes > CACHE_BYTES
+            && let Some((_, &oldest)) = cache.by_use.first_key_value()
         {
             evicted.push(cache.remove(oldest));
         }
-
-        let used = cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1);
-        let bytes = bytes.max(FUTURE_BYTES + JOURNAL_FACTOR * length);
-        cache.by_use.insert(used, run);
-        cache.by_run.insert(run, (used, bytes, replay.clone()));
-        cache.bytes += bytes;
+        cache.insert(run, bytes, replay.clone());
         replay
     }
 }
@@ -126,26 +147,20 @@ impl WorkflowFunction {
         actor: &ActorId,
         turn: Turn,
     ) -> Result<Option<Control>, Unfinished> {
-        let replay = shared.replays.get(
-            &self.code,
-            actor,
-            turn.run,
-            turn.from as usize + turn.entries.len(),
-        );
-        let mut replay = replay.lock().await;
-        let Some(fed) =
-            follow(shared, actor, turn.run, &mut replay, (turn.from, &turn.entries)).await?
-        else {
-            return Ok(None);
-        };
+        let length = turn.from as usize + turn.entries.len();
+        let cached = shared.replays.get(&self.code, actor, turn.run, length);
+        let mut replay = cached.lock().await;
+        let fed = follow(shared, actor, turn.run, &mut replay, turn.from, &turn.entries).await?;
+        let Some(fed) = fed else { return Ok(None) };
 
         let decision = fed.and_then(|()| run_code(actor, || Ok(replay.decision(&turn))));
         if decision.as_ref().map_or(true, Decision::ends) {
-            shared.replays.lock().remove(turn.run);
+            shared.replays.forget(turn.run);
         }
         Ok(Some(turn.decided(decision)))
     }
 
+    /// Makes one attempt at a step. Returns `None` if the workflow no longer has that step.
     async fn step(
         &self,
         shared: &Shared,
@@ -161,16 +176,14 @@ impl WorkflowFunction {
             return Ok(Some(Control::Blocked(operation, Obstacle::NoEffect(NO_SECOND_RUN.into()))));
         }
 
-        let length = step
-            .next
-            .as_ref()
-            .map_or(0, |NextTurn(from, entries, _)| *from as usize + entries.len());
+        // Only the workflow's future has the step's closure, so the replay must reach the step.
+        let length = step.next.as_ref().map_or(0, |next| next.journal_length() as usize);
         let cached = shared.replays.get(&self.code, &effect.actor, operation.run, length);
         let mut replay = cached.lock().await;
         let fed = match &step.next {
             // These entries may be outdated, so they only continue a future that is in memory.
             Some(NextTurn(from, entries, _)) if replay.length() > 0 => {
-                follow(shared, &effect.actor, operation.run, &mut replay, (*from, entries)).await?
+                follow(shared, &effect.actor, operation.run, &mut replay, *from, entries).await?
             }
             _ if replay.step(operation.id, name).is_some() => Some(Ok(())),
             _ => catch_up(shared, &effect.actor, operation.run, &mut replay).await?,
@@ -178,23 +191,23 @@ impl WorkflowFunction {
         if let Some(Err(reason)) = fed {
             return Ok(Some(self.stuck_at(&step, job, &reason)));
         }
+
         let Some(code) = replay.step(operation.id, name) else { return Ok(None) };
         drop(replay);
         // A slow step must not keep the future from being evicted.
         let if_still_cached = Arc::downgrade(&cached);
         drop(cached);
 
-        let error = effect
-            .progress
-            .last_error
-            .as_ref()
-            .map(|error| error.chars().take(ERROR_CHARS).collect());
+        let last_error = effect.progress.last_error.as_ref();
+        let error = last_error.map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
-        let outcome =
-            code(Attempt { key: step.key.clone(), ..attempt }).await.or_else(|error| {
-                let rejection = Retry::rejection_in(&*error).filter(|_| step.is_format_2);
-                rejection.map(Err).ok_or(Unfinished::Failed(error))
-            })?;
+        let outcome = match code(Attempt { key: step.key.clone(), ..attempt }).await {
+            Ok(outcome) => outcome,
+            Err(error) => match Retry::rejection_in(&*error) {
+                Some(rejection) if step.is_format_2 => Err(rejection),
+                _ => return Err(Unfinished::Failed(error)),
+            },
+        };
 
         let done = step.done(outcome, attempts);
         if let Control::Done(_, Ok(value), _) = &done
@@ -209,7 +222,7 @@ impl WorkflowFunction {
 
     fn stuck_at(&self, step: &Step, job: &Job, reason: &str) -> Control {
         let is_untried =
-            step.is_format_2 && (self.at_most_once || !step.is_repeat && job.is_untried);
+            step.is_format_2 && (self.at_most_once || (!step.is_repeat && job.is_untried));
         let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
         stuck(step.operation, shortened(reason).into())
     }
@@ -224,20 +237,24 @@ fn take_next_turn(
     value: &Encoded,
     replay: &Weak<tokio::sync::Mutex<Replay>>,
 ) -> Option<Control> {
-    let &NextTurn(from, ref entries, limits) =
-        step.next.as_ref().filter(|_| value.len() <= AHEAD_BYTES_MAX)?;
-    let length = from + entries.len() as u64;
-    let replay = replay.upgrade()?;
-    let mut replay = replay
-        .try_lock()
-        .ok()
-        .filter(|replay| replay.length() as u64 == length && !replay.has_guessed_wrong)?;
+    let next = step.next.as_ref()?;
+    if value.len() > AHEAD_BYTES_MAX {
+        return None;
+    }
+
+    let length = next.journal_length();
+    let cached = replay.upgrade()?;
+    let mut replay = cached.try_lock().ok()?;
+    if replay.length() as u64 != length || replay.has_guessed_wrong {
+        return None;
+    }
 
     // The step has succeeded, even if the code now hangs.
     _ = job.step_result.set(value.clone());
 
     let Waiter { run, id } = step.operation;
     let time = shared.clock.now() / MILLISECOND;
+    let &NextTurn(from, ref entries, limits) = next;
     let [batch, places, bytes_max] = limits;
     let turn = Turn {
         run,
@@ -250,6 +267,7 @@ fn take_next_turn(
         is_format_2: true,
         lacks_room: false,
     };
+
     let decision = run_code(&job.effect.actor, || {
         replay.guess(id, value.clone(), time)?;
         Ok(replay.decision(&turn))
@@ -259,7 +277,7 @@ fn take_next_turn(
         return None;
     }
     if decision.as_ref().map_or(true, Decision::ends) {
-        shared.replays.lock().remove(run);
+        shared.replays.forget(run);
     }
 
     let ahead = Lookahead(length, time, limits);
@@ -288,7 +306,8 @@ async fn follow(
     actor: &ActorId,
     run: u64,
     replay: &mut Replay,
-    (from, entries): (u64, &[u8]),
+    from: u64,
+    entries: &[u8],
 ) -> Result<Option<Result<(), String>>, Unfinished> {
     match run_code(actor, || replay.follow(from as usize, entries)) {
         Ok(false) => catch_up(shared, actor, run, replay).await,
@@ -303,19 +322,23 @@ async fn catch_up(
     run: u64,
     replay: &mut Replay,
 ) -> Result<Option<Result<(), String>>, Unfinished> {
-    let read = async {
-        let ReadAnswer::Actor(stored, _) =
-            shared.connection.read(Read::Actor(actor.clone())).await?
-        else {
-            return Err(wrong_answer());
-        };
-        Ok::<_, ActorError>(stored.map(|it| it.state.decode::<Stored>()).transpose()?)
-    };
-    let stored = read.await.map_err(|error| {
+    let stored = read_stored(shared, actor).await.map_err(|error| {
         Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error)))
     })?;
-    let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
-    Ok(stored.map(|stored| run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
+    let Some(stored) = stored else { return Ok(None) };
+    if stored.progress.run != run || !stored.progress.is_unfinished() {
+        return Ok(None);
+    }
+
+    Ok(Some(run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
+}
+
+async fn read_stored(shared: &Shared, actor: &ActorId) -> Result<Option<Stored>, ActorError> {
+    match shared.connection.read(Read::Actor(actor.clone())).await? {
+        ReadAnswer::Actor(Some(found), _) => Ok(Some(found.state.decode()?)),
+        ReadAnswer::Actor(None, _) => Ok(None),
+        _ => Err(wrong_answer()),
+    }
 }
 
 impl Turn {
@@ -332,20 +355,18 @@ impl Step {
     /// A result that cannot be stored blocks the step, or in format 1 becomes its error.
     pub(super) fn done(&self, outcome: Outcome, attempts: Attempts) -> Control {
         let size = outcome.as_ref().map_or(0, |value| value.len() as u64);
-        let obstacle = match (at_most("message_bytes_max", size, self.bytes_max), outcome) {
-            (Err(_), _) if self.is_format_2 => Obstacle::LargeResult(size),
-            (_, Err(WorkflowError::Refused(failure))) if self.is_format_2 => {
-                Obstacle::Unencodable(shortened(&failure.to_string()).into())
+        let fits = at_most("message_bytes_max", size, self.bytes_max);
+
+        if self.is_format_2 {
+            if fits.is_err() {
+                return Control::Blocked(self.operation, Obstacle::LargeResult(size));
             }
-            (fits, outcome) => {
-                return Control::Done(
-                    self.operation,
-                    fits.map_err(Into::into).and(outcome),
-                    attempts,
-                );
+            if let Err(WorkflowError::Refused(failure)) = &outcome {
+                let reason = shortened(&failure.to_string()).into();
+                return Control::Blocked(self.operation, Obstacle::Unencodable(reason));
             }
-        };
-        Control::Blocked(self.operation, obstacle)
+        }
+        Control::Done(self.operation, fits.map_err(Into::into).and(outcome), attempts)
     }
 }
 
@@ -355,11 +376,10 @@ pub(super) fn given_up(
     GaveUp { reason }: GaveUp,
 ) -> Result<Control, ActorError> {
     if effect.name() == TURN {
-        return Ok(effect
-            .effect
-            .decode::<Turn>()?
-            .decided(Err(format!("its turn was given up: {reason}"))));
+        let turn: Turn = effect.effect.decode()?;
+        return Ok(turn.decided(Err(format!("its turn was given up: {reason}"))));
     }
+
     let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
     let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
     Ok(effect.effect.decode::<Step>()?.done(Err(error), Attempts { count, error: None }))
@@ -391,9 +411,8 @@ impl Function for WorkflowFunction {
     fn give_up(&self, effect: &PendingEffect, _: u32, gave_up: GaveUp) -> function::Outcome {
         let runs_once =
             self.at_most_once && effect.effect.decode::<Step>().is_ok_and(|step| step.is_format_2);
-        given_up(effect, gave_up)
-            .map(|control| Some(bytes_of(marked(control, runs_once))))
-            .map_err(|error| error.to_string())
+        let control = given_up(effect, gave_up).map_err(|error| error.to_string())?;
+        Ok(Some(bytes_of(marked(control, runs_once))))
     }
 
     fn is_of_library(&self) -> bool {
@@ -404,16 +423,15 @@ impl Function for WorkflowFunction {
         let value = job.step_result.get()?.clone();
         let step: Step = job.effect.effect.decode().ok()?;
         // A lost thread keeps the future locked.
-        shared.replays.lock().remove(step.operation.run);
+        shared.replays.forget(step.operation.run);
         Some(bytes_of(step.done(Ok(value), Attempts::FIRST)))
     }
 
     fn withdrawn(&self, effect: &PendingEffect) -> Option<Bytes> {
-        let step = effect
-            .effect
-            .decode::<Step>()
-            .ok()
-            .filter(|step| step.is_format_2 && !step.is_repeat)?;
+        let step: Step = effect.effect.decode().ok()?;
+        if !step.is_format_2 || step.is_repeat {
+            return None;
+        }
         Some(bytes_of(step.done(Err(WorkflowError::Cancelled), Attempts::default())))
     }
 
@@ -426,7 +444,7 @@ impl Function for WorkflowFunction {
             (step.operation.run, self.stuck_at(&step, job, reason))
         };
         // The lost thread keeps the future locked.
-        shared.replays.lock().remove(run);
+        shared.replays.forget(run);
         Some(bytes_of(control))
     }
 
@@ -468,16 +486,13 @@ mod tests {
 
     #[test]
     fn the_future_that_was_used_longest_ago_makes_room() {
-        let (replays, code) = (Replays::new(0), Code::new(async |_: Untyped, _| Ok(())));
-        let get = |run| {
-            replays.get(
-                &code,
-                &ActorId::of::<Run<Untyped>>(""),
-                run,
-                CACHE_BYTES / JOURNAL_FACTOR / 10,
-            )
-        };
-        let (used, unused) = (get(0), get(1));
+        let replays = Replays::new(0);
+        let code = Code::new(async |_: Untyped, _| Ok(()));
+        let actor = ActorId::of::<Run<Untyped>>("");
+        let get = |run| replays.get(&code, &actor, run, CACHE_BYTES / JOURNAL_FACTOR / 10);
+
+        let used = get(0);
+        let unused = get(1);
         for run in 2..100 {
             get(run);
             assert!(Arc::ptr_eq(&get(0), &used) && replays.lock().by_run.len() <= 11);

@@ -27,7 +27,10 @@ pub fn evict_workflows(evicts: bool) {
 }
 
 /// The function of one type of workflow, and the version of its binary.
-pub struct WorkflowCode(Code, u32);
+pub struct WorkflowCode {
+    code: Code,
+    deployed: u32,
+}
 
 impl WorkflowCode {
     pub fn new<W: Workflow, F>(
@@ -37,7 +40,7 @@ impl WorkflowCode {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        Self(Code::new(code), deployed)
+        Self { code: Code::new(code), deployed }
     }
 
     /// Returns the message for a turn, or for a step with this output. The second value says why the code is stuck.
@@ -47,11 +50,10 @@ impl WorkflowCode {
         effect: &PendingEffect,
         output: impl FnOnce(&str) -> Result<Encoded, String>,
     ) -> (Option<Encoded>, Option<String>) {
-        let Some(stored) = stored(view, &effect.actor).filter(|it| it.progress.is_unfinished())
-        else {
-            return (None, None);
-        };
-        let replay = Replay::of(&self.0, self.1, &effect.actor, &stored);
+        let stored = stored(view, &effect.actor).filter(|stored| stored.progress.is_unfinished());
+        let Some(stored) = stored else { return (None, None) };
+
+        let replay = Replay::of(&self.code, self.deployed, &effect.actor, &stored);
         let stuck = replay.as_ref().err().cloned();
         let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay)
         {
@@ -78,25 +80,27 @@ fn stored(View(state): View<'_>, actor: &ActorId) -> Option<Stored> {
 impl View<'_> {
     /// Returns all workflows with their statuses.
     pub fn workflows(self) -> Vec<(ActorId, WorkflowStatus)> {
-        let of_type = |name: &smol_str::SmolStr| {
-            let (keys, type_name) =
-                (self.0.actor_keys(name.clone(), None, usize::MAX).expect(), name.clone());
-            keys.into_iter().map(move |key| ActorId { key, type_name: type_name.clone() })
-        };
-        let with_status =
-            |actor| stored(self, &actor)?.progress.status().map(|status| (actor, status));
-        self.0.head.workflows.keys().flat_map(of_type).filter_map(with_status).collect()
+        let View(state) = self;
+        let mut workflows = Vec::new();
+        for type_name in state.head.workflows.keys() {
+            for key in state.actor_keys(type_name.clone(), None, usize::MAX).expect() {
+                let actor = ActorId { key, type_name: type_name.clone() };
+                if let Some(stored) = stored(self, &actor)
+                    && let Some(status) = stored.progress.status()
+                {
+                    workflows.push((actor, status));
+                }
+            }
+        }
+        workflows
     }
 }
 
 impl Input {
     /// Returns an operator's cancellation of a workflow, or else a retry.
     pub fn for_workflow(to: ActorId, cancels: bool) -> Self {
-        let message = encoded(&if cancels {
-            WorkflowMessage::<Untyped>::Cancel
-        } else {
-            WorkflowMessage::Retry
-        });
-        Self::Call { to, message, idempotency: None }
+        let message: WorkflowMessage<Untyped> =
+            if cancels { WorkflowMessage::Cancel } else { WorkflowMessage::Retry };
+        Self::Call { to, message: encoded(&message), idempotency: None }
     }
 }

@@ -19,8 +19,8 @@ pub(super) struct StateChange {
 
 impl StateChange {
     pub(super) fn between(before: &StoredState, after: StoredState) -> Self {
-        let [old, new] = [before, &after]
-            .map(|state| BTreeMap::from_iter(map_entries(&state.value).unwrap_or_default()));
+        let old = BTreeMap::from_iter(map_entries(&before.value).unwrap_or_default());
+        let new = BTreeMap::from_iter(map_entries(&after.value).unwrap_or_default());
         let changed: BTreeSet<_> =
             old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect();
 
@@ -50,8 +50,8 @@ impl StateChange {
         let mut fields = map_entries(&current.value)?;
         let mut different = Vec::new();
         for (name, value) in &mut fields {
-            if let Some(earlier) =
-                earlier.get(name).copied().flatten().filter(|earlier| earlier != value)
+            if let Some(&Some(earlier)) = earlier.get(name)
+                && earlier != *value
             {
                 *value = earlier;
                 different.push(*name);
@@ -59,8 +59,9 @@ impl StateChange {
         }
 
         let name = different.first()?;
-        (content(&self.with_fields(&fields))? != content(current)?)
-            .then(|| decode(name).unwrap_or_default())
+        // Equal values can have different bytes, so only the content decides.
+        let has_conflict = content(&self.with_fields(&fields))? != content(current)?;
+        has_conflict.then(|| decode(name).unwrap_or_default())
     }
 
     /// Returns the state after the change, with the other fields as `current` has them, as far as that `is_valid`.
@@ -74,6 +75,7 @@ impl StateChange {
         else {
             return self.after;
         };
+
         let changed: BTreeSet<_> = self.replaced.iter().map(|(name, _)| &name[..]).collect();
         let mut kept: BTreeMap<_, _> =
             current.into_iter().filter(|(name, _)| !changed.contains(name)).collect();
@@ -94,7 +96,9 @@ impl StateChange {
                 fields.pop();
             }
         }
-        Some(self.with_fields(&fields)).filter(is_valid).unwrap_or(self.after)
+
+        let merged = self.with_fields(&fields);
+        if is_valid(&merged) { merged } else { self.after }
     }
 
     fn with_fields(&self, fields: &[(&[u8], &[u8])]) -> StoredState {

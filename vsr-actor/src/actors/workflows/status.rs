@@ -93,10 +93,9 @@ impl WorkflowInfo {
     }
 
     fn in_record(key: &str, record: Option<Encoded>) -> Result<Option<Self>, Failure> {
-        Ok(record
-            .map(|it| Stored::in_record(&it))
-            .transpose()?
-            .and_then(|stored| Self::of(key, &stored)))
+        let Some(record) = record else { return Ok(None) };
+        let stored = Stored::in_record(&record)?;
+        Ok(Self::of(key, &stored))
     }
 }
 

@@ -174,7 +174,10 @@ impl Retention {
             (Some((ended_at, _)), _) => (*ended_at, self.result),
             (None, ended_at) => (ended_at?, self.key),
         };
-        let time = (ended_at + 1).checked_add(kept_for.as_millis().try_into().ok()?)?;
+
+        let kept_for = u64::try_from(kept_for.as_millis()).ok()?;
+        let time = (ended_at + 1).checked_add(kept_for)?;
+        // A time beyond the end of the clock never comes.
         time.checked_mul(MILLISECOND).map(|_| time)
     }
 }

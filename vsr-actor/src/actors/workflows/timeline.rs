@@ -2,7 +2,7 @@
 
 use super::{
     WorkflowError, WorkflowInfo,
-    journal::{Details, Entry, Kind, Label, MILLISECOND, entries, step_key},
+    journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
     messages::encoded,
     stored::{PendingOperation, Stored},
     timeline_entry::TimelineEntry,
@@ -38,32 +38,11 @@ impl Timeline {
         if let Some(ended_at) = info.ended_at {
             reader.end(ended_at);
         }
-
-        for (id, open) in &stored.progress.open {
-            let Some(line) = reader.line_of(*id) else { continue };
-            line.ended_at = None;
-            match open {
-                PendingOperation::Timer(due) => line.due = due.checked_mul(MILLISECOND),
-                PendingOperation::Step { effect, name, number, .. } => {
-                    line.effect = *effect;
-                    line.key = Some(step_key(
-                        stored.safeguards.seed.unwrap_or(stored.progress.run),
-                        name,
-                        *number,
-                    ));
-                }
-                PendingOperation::Child(child) => line.child = Some(child.clone()),
-                _ => {}
-            }
-        }
+        reader.add_pending(stored);
 
         let owner = stored.safeguards.parent.as_ref();
-        let others = stored
-            .progress
-            .parents
-            .iter()
-            .map(|(parent, _)| parent)
-            .filter(|parent| Some(*parent) != owner);
+        let waiting = stored.progress.parents.iter().map(|(parent, _)| parent);
+        let others = waiting.filter(|parent| Some(*parent) != owner);
         let parents = owner.into_iter().chain(others).cloned().collect();
 
         let mut timeline = Self { info, input: reader.input, entries: reader.lines, parents };
@@ -114,9 +93,13 @@ struct Reader {
     seed: Option<u64>,
 }
 
+/// Returns `None` for an entry that has no value, or whose value was not kept.
+fn shown(value: Encoded) -> Option<Encoded> {
+    (!value.is_empty()).then_some(value)
+}
+
 impl Reader {
     fn read(&mut self, time: u64, entry: Entry) {
-        let shown = |value: Encoded| Some(value).filter(|value| !value.is_empty());
         match entry {
             Entry::Seed(_) | Entry::Repeatable(..) | Entry::ChildCommitted(_) => {}
             Entry::Start { input, .. } => self.input = shown(input),
@@ -141,20 +124,41 @@ impl Reader {
                     line.is_dropped = !line.has_effect && line.text.ends_with(Kind::Sleep.name());
                 }
             }
-            Entry::Done(id, outcome, attempts) => {
-                let is_withdrawn = outcome == Err(WorkflowError::Cancelled);
-                let Some(line) = self.line_of(id) else { return };
-                line.ended_at = Some(time);
-                line.attempts = attempts.count;
-                line.has_failed = outcome.is_err();
-                line.error = outcome.as_ref().err().map(ToString::to_string).or(attempts.error);
-                line.value = outcome.ok().and_then(shown);
-                if let Some((Kind::Step, index)) = self.unfinished.remove(&id)
-                    && is_withdrawn
-                {
-                    self.lines[index].error =
-                        Some("it was withdrawn before its first attempt".into());
+            Entry::Done(id, outcome, attempts) => self.finish(time, id, outcome, attempts),
+        }
+    }
+
+    fn finish(&mut self, time: u64, id: u32, outcome: Outcome, attempts: Attempts) {
+        let Some((kind, index)) = self.unfinished.remove(&id) else { return };
+        let line = &mut self.lines[index];
+        line.ended_at = Some(time);
+        line.attempts = attempts.count;
+        line.has_failed = outcome.is_err();
+
+        line.error = match &outcome {
+            Err(WorkflowError::Cancelled) if kind == Kind::Step => {
+                Some("it was withdrawn before its first attempt".into())
+            }
+            Err(error) => Some(error.to_string()),
+            Ok(_) => attempts.error,
+        };
+        line.value = outcome.ok().and_then(shown);
+    }
+
+    /// Adds what the journal does not say about the operations in flight.
+    fn add_pending(&mut self, stored: &Stored) {
+        let seed = stored.safeguards.seed.unwrap_or(stored.progress.run);
+        for (id, open) in &stored.progress.open {
+            let Some(line) = self.line_of(*id) else { continue };
+            line.ended_at = None;
+            match open {
+                PendingOperation::Timer(due) => line.due = due.checked_mul(MILLISECOND),
+                PendingOperation::Step { effect, name, number, .. } => {
+                    line.effect = *effect;
+                    line.key = Some(step_key(seed, name, *number));
                 }
+                PendingOperation::Child(child) => line.child = Some(child.clone()),
+                _ => {}
             }
         }
     }

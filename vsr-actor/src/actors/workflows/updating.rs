@@ -51,10 +51,9 @@ impl<W: WorkflowState> WorkflowRef<W> {
         drop(update);
 
         let actor = &self.0;
-        let verdict = actor
-            .system
-            .send_update(&actor.id, (W::UPDATE, value), actor.idempotency_key.as_deref())
-            .await?;
+        let idempotency_key = actor.idempotency_key.as_deref();
+        let verdict =
+            actor.system.send_update(&actor.id, W::UPDATE, value, idempotency_key).await?;
         Ok(typed_verdict::<W, U>(verdict)?)
     }
 }
@@ -79,17 +78,21 @@ impl ActorSystem {
         // An actor type may have a message with the same name.
         let to = ActorId { key: key.into(), type_name: name.into() };
         self.connection.read(Read::Workflow(to.clone())).await?;
-        self.send_update(&to, (update_name, Encoded(value.into())), idempotency_key).await
+        self.send_update(&to, update_name, Encoded(value.into()), idempotency_key).await
     }
 
     async fn send_update(
         &self,
         to: &ActorId,
-        (name, value): (&str, Encoded),
+        name: &str,
+        value: Encoded,
         idempotency_key: Option<&str>,
     ) -> Result<Verdict, ActorError> {
         check_key(to.key())?;
-        idempotency_key.map(check_idempotency_key).transpose()?;
+        if let Some(key) = idempotency_key {
+            check_idempotency_key(key)?;
+        }
+
         let idempotency = idempotency_key
             .map(|key| Idempotency { key: key.into(), hash: vsr_core::checksum(&value) });
         let update = WorkflowMessage::Update(name.into(), value);

@@ -75,19 +75,17 @@ impl JournalWriter<'_, '_> {
     ) -> Result<(), Failure> {
         let is_running = run == self.progress.run && self.progress.end.is_none();
         let is_open = is_running && (id == TURN_ID || self.open(id).is_some());
-        match obstacle {
-            Obstacle::UndoneChild(_) if !is_open => {
-                return Err(self.unnoticed_child("its work was undone"));
-            }
-            _ if is_open
-                && obstacle.is_of_child()
-                && self.progress.is_cancelled
-                && !self.safeguards.is_undoing =>
-            {
-                self.leave_child(id);
-            }
-            _ if is_open => self.block(id, obstacle),
-            _ => {}
+        if !is_open {
+            return match obstacle {
+                Obstacle::UndoneChild(_) => Err(self.unnoticed_child("its work was undone")),
+                _ => Ok(()),
+            };
+        }
+
+        if obstacle.is_of_child() && self.progress.is_cancelled && !self.safeguards.is_undoing {
+            self.leave_child(id);
+        } else {
+            self.block(id, obstacle);
         }
         Ok(())
     }

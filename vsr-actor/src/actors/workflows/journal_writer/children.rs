@@ -51,26 +51,26 @@ impl JournalWriter<'_, '_> {
         match (accepted.and(self.check_parent(&sender)), starter) {
             (Err(Failure::TooLarge { .. }), Starter::Parent(parent)) => {
                 let start = (self.rules.start_for)(input, parent)?;
-                self.turn_away((sender, waiter), Obstacle::CrowdedChild(start));
+                self.turn_away(sender, waiter, Obstacle::CrowdedChild(start));
             }
             (Err(failure), Starter::Parent(_)) => {
                 self.send(sender, Control::NotStarted(waiter, failure))
             }
-            (Err(failure), _) => self.tell((sender, waiter), Err(failure.into())),
+            (Err(failure), _) => self.tell(sender, waiter, Err(failure.into())),
             (Ok(()), Starter::Parent(parent)) if is_undone && !parent.accepts_undone => {
                 let start =
                     (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
-                self.turn_away((sender, waiter), Obstacle::UndoneChild(start));
+                self.turn_away(sender, waiter, Obstacle::UndoneChild(start));
             }
             (Ok(()), _) => match self.progress.end.clone() {
-                Some((_, outcome)) => self.tell((sender, waiter), outcome),
+                Some((_, outcome)) => self.tell(sender, waiter, outcome),
                 None => self.progress.parents.push((sender, waiter)),
             },
         }
         Ok(())
     }
 
-    fn turn_away(&mut self, (parent, waiter): (ActorId, Waiter), obstacle: Obstacle) {
+    fn turn_away(&mut self, parent: ActorId, waiter: Waiter, obstacle: Obstacle) {
         self.safeguards.turned_away.insert(waiter.run);
         self.send(parent, Control::Blocked(waiter, obstacle));
     }
@@ -82,11 +82,9 @@ impl JournalWriter<'_, '_> {
         if parent == self.call.actor && self.is_format_2() {
             return Err(Failure::OwnChild);
         }
-        at_most(
-            "the number of parents",
-            self.progress.parents.len() as u64 + 1,
-            self.within_outputs(PARENTS_MAX),
-        )
+
+        let parents = self.progress.parents.len() as u64 + 1;
+        at_most("the number of parents", parents, self.within_outputs(PARENTS_MAX))
     }
 
     /// A parent no longer wants the result. That cancels the child once its owner and all who wait have said so.
@@ -94,6 +92,7 @@ impl JournalWriter<'_, '_> {
         self.safeguards.turned_away.remove(&parent.run);
         let parents = &mut self.progress.parents;
         let Some(index) = parents.iter().position(|(_, waiter)| *waiter == parent) else { return };
+
         let Safeguards { released_by, owner, is_committed, seed, .. } = &mut *self.safeguards;
         if seed.is_some() {
             released_by.insert(parent.run);
@@ -108,8 +107,8 @@ impl JournalWriter<'_, '_> {
             if *owner != Some(parent.run) {
                 released_by.remove(&parent.run);
             }
-            let detached = parents.remove(index);
-            self.tell(detached, Err(WorkflowError::Cancelled));
+            let (detached, waiter) = parents.remove(index);
+            self.tell(detached, waiter, Err(WorkflowError::Cancelled));
         }
     }
 
@@ -119,18 +118,19 @@ impl JournalWriter<'_, '_> {
         }
         self.safeguards.undone_by = Some(parent);
 
-        let later = self
-            .safeguards
-            .children
-            .len()
-            .saturating_sub(self.within_outputs(PARENTS_MAX) as usize);
-        let itself = (later > 0).then(|| self.call.actor.clone());
-        for receiver in self.safeguards.children.split_off(later).into_iter().chain(itself) {
-            self.send(receiver, Control::Undone { by: parent });
+        // One message has few outputs, so the workflow reminds itself of the remaining children.
+        let batch = self.within_outputs(PARENTS_MAX) as usize;
+        let remaining = self.safeguards.children.len().saturating_sub(batch);
+        for child in self.safeguards.children.split_off(remaining) {
+            self.send(child, Control::Undone { by: parent });
+        }
+        if remaining > 0 {
+            self.send(self.call.actor.clone(), Control::Undone { by: parent });
         }
     }
 
-    pub(super) fn tell(&mut self, (parent, waiter): (ActorId, Waiter), outcome: Outcome) {
+    /// Sends a parent the outcome that it waits for.
+    pub(super) fn tell(&mut self, parent: ActorId, waiter: Waiter, outcome: Outcome) {
         let control = match outcome {
             Err(error) if self.safeguards.has_final_work => {
                 Control::FailedAfterCommit(waiter, error)

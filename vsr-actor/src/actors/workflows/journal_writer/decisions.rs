@@ -32,6 +32,7 @@ impl JournalWriter<'_, '_> {
         if !mem::take(&mut self.progress.is_in_turn) || self.progress.end.is_some() {
             return;
         }
+
         let is_outdated =
             decision.as_ref().is_ok_and(|decision| decision.seen < self.safeguards.must_see);
         if is_outdated || !self.safeguards.blocked.is_empty() {
@@ -66,16 +67,20 @@ impl JournalWriter<'_, '_> {
             }
         }
 
+        self.start_operations(&mut decision)
+    }
+
+    /// Records and starts the operations in their order, up to the first that cannot start.
+    fn start_operations(&mut self, decision: &mut Decision) -> Result<(), String> {
         let awaits_replies = !(decision.ends() && self.is_format_2());
         let mut details = mem::take(&mut decision.details).into_iter().peekable();
         let last_start =
             decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
+
         for (label, command) in mem::take(&mut decision.starts) {
             let details = details.next_if(|(id, _)| *id == label.id).map(|(_, details)| details);
-            let input_bytes = details
-                .as_ref()
-                .and_then(|details| details.input.as_ref())
-                .map_or(0, |input| input.len());
+            let input = details.as_ref().and_then(|details| details.input.as_ref());
+            let input_bytes = input.map_or(0, |input| input.len());
             if !self.has_room_for(&label, input_bytes) {
                 return self.run_out_of_room(&label, decision.accepts_refusal);
             }
@@ -94,9 +99,8 @@ impl JournalWriter<'_, '_> {
 
             self.note_issued(&label, details, input_bytes);
             let id = label.id;
-            if let Some(outcome) =
-                self.issue(label, command, &decision, awaits_replies, last_start == Some(id))
-            {
+            let is_last = last_start == Some(id);
+            if let Some(outcome) = self.issue(label, command, decision, awaits_replies, is_last) {
                 self.feed(&Entry::Done(id, outcome, Attempts::default()));
             }
         }
@@ -137,13 +141,12 @@ impl JournalWriter<'_, '_> {
     }
 
     fn checked(&self, command: Command) -> Command {
-        match &command {
-            Command::Send(to, message) => self
-                .call
-                .check_message(to, message)
-                .map_or_else(Command::Refused, |()| command.clone()),
-            _ => command,
+        if let Command::Send(to, message) = &command
+            && let Err(failure) = self.call.check_message(to, message)
+        {
+            return Command::Refused(failure);
         }
+        command
     }
 
     fn note_issued(&mut self, label: &Label, details: Option<Details>, input_bytes: usize) {
@@ -171,15 +174,10 @@ impl JournalWriter<'_, '_> {
                 return self.issue_message(&label, to, message, awaits_replies);
             }
             Command::Step(number) => {
-                self.progress.open.push((
-                    id,
-                    PendingOperation::Step {
-                        name: label.name,
-                        number,
-                        effect: None,
-                        is_stopped: false,
-                    },
-                ));
+                let name = label.name;
+                let step = PendingOperation::Step { name, number, effect: None, is_stopped: false };
+                self.progress.open.push((id, step));
+
                 let next = if is_last { self.offer_next_turn(id) } else { None };
                 self.request_step_with(id, next);
             }
@@ -216,11 +214,8 @@ impl JournalWriter<'_, '_> {
         let message = match label.kind {
             Kind::Call if self.safeguards.is_undoing => {
                 let changed = Control::Replied(waiter).into_message();
-                AskHeader::AskIfChanged {
-                    changed,
-                    unchanged: Control::RepliedUnchanged(waiter).into_message(),
-                }
-                .with(&message)
+                let unchanged = Control::RepliedUnchanged(waiter).into_message();
+                AskHeader::AskIfChanged { changed, unchanged }.with(&message)
             }
             // Without a question, a failure becomes a dead letter and not an unread answer.
             Kind::Call if awaits_reply => {
@@ -286,14 +281,12 @@ impl JournalWriter<'_, '_> {
             }
             Some(PendingOperation::Child(child)) => {
                 let child = child.clone();
-                self.send(
-                    child,
-                    if needs_result {
-                        Control::CancelOwnChild(waiter)
-                    } else {
-                        Control::CancelChild(waiter)
-                    },
-                );
+                let cancellation = if needs_result {
+                    Control::CancelOwnChild(waiter)
+                } else {
+                    Control::CancelChild(waiter)
+                };
+                self.send(child, cancellation);
             }
             Some(PendingOperation::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
             _ => return,

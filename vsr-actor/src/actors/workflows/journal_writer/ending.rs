@@ -35,8 +35,8 @@ impl JournalWriter<'_, '_> {
                 self.call.emit(|_| Ok(Output::CancelEffect(effect)));
             }
         }
-        for parent in take(&mut self.progress.parents) {
-            self.tell(parent, outcome.clone());
+        for (parent, waiter) in take(&mut self.progress.parents) {
+            self.tell(parent, waiter, outcome.clone());
         }
 
         let event = (self.rules.event)(&outcome);
@@ -68,6 +68,7 @@ impl JournalWriter<'_, '_> {
     pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError, leftovers: &Leftovers) {
         self.safeguards.leftovers = self.is_format_2().then(|| Box::new(leftovers.clone()));
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, %error, "a workflow waits for an operator");
+
         // The code has stopped these timers, and waits for the journal to confirm that.
         let timers = take(&mut self.progress.open);
         self.end(Err(error));
@@ -78,11 +79,10 @@ impl JournalWriter<'_, '_> {
     /// Ends a workflow whose undo has failed, with the error that it was undoing. Returns `false` for any other.
     pub(super) fn resolve(&mut self, note: &str) -> Result<bool, Failure> {
         at_most("the size of a note", note.len() as u64, NOTE_BYTES_MAX)?;
-        let (Some(WorkflowStatus::UndoFailed), Some((_, Err(failure)))) =
-            (self.progress.status(), &self.progress.end)
-        else {
+        if self.progress.status() != Some(WorkflowStatus::UndoFailed) {
             return Ok(false);
-        };
+        }
+        let Some((_, Err(failure))) = &self.progress.end else { return Ok(false) };
         if !self.call.has_format_6 {
             return Err(Failure::NeedsFormat6 { feature: "resolving a workflow".into() });
         }
@@ -103,8 +103,9 @@ impl JournalWriter<'_, '_> {
             self.end(Err("an operator has deleted the workflow".into()));
         }
         // The next workflow with this key is new work, so its steps need other keys.
-        self.safeguards.deletions +=
-            u64::from(self.rules.has_unique_keys && self.call.has_format_6);
+        if self.rules.has_unique_keys && self.call.has_format_6 {
+            self.safeguards.deletions += 1;
+        }
         self.forget();
     }
 
@@ -114,9 +115,12 @@ impl JournalWriter<'_, '_> {
             self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
         let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
         let fingerprint = self.progress.input_fingerprint;
+
         // The receivers would take a new charge for the one that was refunded.
         let is_undone = self.safeguards.is_undoing || self.safeguards.undone_by.is_some();
-        self.safeguards.deletions += u64::from(self.rules.has_unique_keys && is_undone);
+        if self.rules.has_unique_keys && is_undone {
+            self.safeguards.deletions += 1;
+        }
         self.forget();
 
         if keeps_key {

@@ -80,8 +80,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         let before = progress.status();
         let now = call.commit.timestamp / MILLISECOND;
         let input = call.writer.ok_or_else(|| Failure::needs_format_2("a workflow")).and(input);
+
         let mut journal_writer = Self { progress, safeguards, journal, call, rules, now };
-        let handled = input.and_then(|input| journal_writer.take(input));
+        let handled = input.and_then(|input| journal_writer.dispatch(input));
         journal_writer.schedule();
 
         let after = journal_writer.progress.status();
@@ -89,13 +90,14 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         outputs.status = (before != after).then_some((before, after));
         outputs.trace = journal_writer.safeguards.trace.or(outputs.trace);
         outputs.limits_own_size = journal_writer.safeguards.seed.is_some() && before.is_some();
+
         handled.unwrap_or_else(|failure| {
             outputs.failure = Some(failure);
             false
         })
     }
 
-    fn take(&mut self, input: Input) -> Result<bool, Failure> {
+    fn dispatch(&mut self, input: Input) -> Result<bool, Failure> {
         let has_only_key = self.safeguards.key_kept_since.is_some();
         match input {
             Input::Start(input, starter) => self.start(&input, starter),
@@ -119,7 +121,11 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Input::Refresh => Ok(self.refresh()),
             Input::Resolve(note) => self.resolve(&note),
             Input::Cancel => Ok(self.cancel()),
-            Input::Abandon => Ok(self.cancel() | self.give_up_blocked_steps()),
+            Input::Abandon => {
+                let has_cancelled = self.cancel();
+                let has_given_up = self.give_up_blocked_steps();
+                Ok(has_cancelled || has_given_up)
+            }
             Input::Retry => Ok(self.retry()),
         }
     }
@@ -130,8 +136,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
     fn start(&mut self, input: &Encoded, starter: Starter) -> Result<bool, Failure> {
         let is_new = self.progress.run == 0 && self.safeguards.key_kept_since.is_none();
-        let (fingerprint, is_repeat) =
-            (self.rules.compare)(input, (!is_new).then_some(self.progress.input_fingerprint))?;
+        let first_fingerprint = (!is_new).then_some(self.progress.input_fingerprint);
+        let (fingerprint, is_repeat) = (self.rules.compare)(input, first_fingerprint)?;
         if is_new {
             self.begin(input.clone(), fingerprint, starter);
         }
@@ -167,6 +173,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             self.safeguards.state = (self.rules.has_updates)().then(Default::default);
             self.append_uncounted(&Entry::Seed(seed), 0);
         }
+
         self.feed(&Entry::Start { input, version, time: self.now });
     }
 
@@ -207,6 +214,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     }
 
     fn control(&mut self, control: Control, answer: Option<Answer>) -> Result<(), Failure> {
+        // A late message may be meant for an earlier workflow with the same key.
         let own = self.progress.run;
         match control {
             Control::Decided { run, turn, decision }

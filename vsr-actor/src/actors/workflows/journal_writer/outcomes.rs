@@ -48,7 +48,10 @@ impl JournalWriter<'_, '_> {
             }
             (Some(PendingOperation::Child(child)), outcome) => {
                 let child = child.clone();
-                self.safeguards.children.extend(self.safeguards.owner.map(|_| child));
+                // Only a workflow with a parent can be told that its work is undone.
+                if self.safeguards.owner.is_some() {
+                    self.safeguards.children.push(child);
+                }
                 self.keep_for_good(id, outcome, attempts);
             }
             (_, outcome) => self.keep_for_good(id, outcome, attempts),

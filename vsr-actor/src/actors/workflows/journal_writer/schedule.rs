@@ -23,8 +23,10 @@ impl JournalWriter<'_, '_> {
         self.progress.wake_at = None;
         self.end_due_timers();
 
-        let retry_at = self.progress.stuck.as_mut().map(|stuck| &mut stuck.retry_at);
-        if retry_at.is_some_and(|time| time.take_if(|time| *time <= self.now).is_some()) {
+        if let Some(stuck) = &mut self.progress.stuck
+            && stuck.retry_at.is_some_and(|time| time <= self.now)
+        {
+            stuck.retry_at = None;
             self.progress.needs_turn = true;
             self.unblock(false);
         }
@@ -47,11 +49,18 @@ impl JournalWriter<'_, '_> {
             self.call.outputs.deletes = true;
             return;
         }
-        let is_free = !self.progress.is_in_turn && self.safeguards.blocked.is_empty();
-        if is_free && mem::take(&mut self.progress.needs_turn) && self.progress.end.is_none() {
-            self.request_turn();
-        }
 
+        let is_free = !self.progress.is_in_turn && self.safeguards.blocked.is_empty();
+        if is_free && self.progress.needs_turn {
+            self.progress.needs_turn = false;
+            if self.progress.end.is_none() {
+                self.request_turn();
+            }
+        }
+        self.set_timer();
+    }
+
+    fn set_timer(&mut self) {
         let retry_at = self.progress.stuck.as_ref().and_then(|stuck| stuck.retry_at);
         let timers = self.timers().map(|(due, _)| due);
         let wake_at = timers.chain(retry_at).chain(self.expires_at()).min();
@@ -81,6 +90,7 @@ impl JournalWriter<'_, '_> {
             seen if length - seen <= NEW_BYTES => seen,
             _ => length,
         };
+
         self.progress.turn += 1;
         self.progress.turn_length = length as u64;
         self.progress.is_in_turn = true;

@@ -20,8 +20,13 @@ impl JournalWriter<'_, '_> {
             Some(Err(_)) if self.progress.is_cancelled => {}
             Some(Err(failure)) => return Err(format!("its state cannot be recorded: {failure}")),
             // After a deploy, the code may not have used its state yet.
-            None => self.safeguards.state.iter_mut().for_each(|state| *state = Default::default()),
+            None => {
+                if let Some(state) = &mut self.safeguards.state {
+                    *state = Default::default();
+                }
+            }
         }
+
         self.safeguards.has_returned = decision.has_returned;
         self.safeguards.cause = decision.cause.take();
         Ok(())

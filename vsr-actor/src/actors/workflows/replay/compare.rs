@@ -17,6 +17,15 @@ const ADVICE: &str = "roll back, and guard the change with `cx.version()`. If th
 #[derive(Default)]
 pub(super) struct ChangedMessages(Vec<(u32, Option<u64>)>);
 
+/// The outcomes of equal messages. `None` is one in flight, and `Some(None)` an error.
+#[derive(Default)]
+struct Replies<'a> {
+    /// The outcomes that these messages have in the journal.
+    recorded: Vec<Option<Option<&'a [u8]>>>,
+    /// The outcomes that today's code has received for them.
+    received: Vec<Option<Option<&'a [u8]>>>,
+}
+
 /// Matches an entry with the next operation that the code has created. `details` is `None` in format 1.
 pub(super) fn issue(
     operations: &mut Operations,
@@ -42,6 +51,19 @@ pub(super) fn issue(
     }
     if recorded.kind.is_message() && start.details.hash != details.hash {
         changed.0.push((id, details.hash));
+    }
+    Ok(())
+}
+
+/// Matches an entry with a stop that the code has asked for.
+pub(super) fn stop(operations: &mut Operations, id: u32) -> Result<(), String> {
+    if !operations.stops.remove(&id) {
+        return Err(format!("operation {id} was dropped, but the code now keeps it"));
+    }
+
+    // A step or a child stays open until its `Done`.
+    if operations.open.get(&id).is_some_and(|operation| operation.label.kind.is_timer()) {
+        operations.open.remove(&id);
     }
     Ok(())
 }
@@ -73,23 +95,21 @@ impl ChangedMessages {
             return Ok(());
         }
 
-        // The outcomes that each message has in the journal, and those that the code has received for it.
-        let mut messages = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+        let mut messages = BTreeMap::<_, Replies<'_>>::new();
         for (id, hash) in &self.0 {
             let record = &operations.history[id];
             let outcome = record.outcome.as_ref().map(|outcome| outcome.as_deref().ok());
             let sent = Signature { hash: *hash, ..record.signature.clone() };
-            messages.entry((record.is_undo, sent)).or_default().0.push(outcome);
-            messages.entry((record.is_undo, record.signature.clone())).or_default().1.push(outcome);
+            let current = record.signature.clone();
+            messages.entry((record.is_undo, sent)).or_default().recorded.push(outcome);
+            messages.entry((record.is_undo, current)).or_default().received.push(outcome);
         }
 
-        for record in
-            operations.starts.iter().filter_map(|start| operations.history.get(&start.label.id))
-        {
+        for start in &operations.starts {
+            let Some(record) = operations.history.get(&start.label.id) else { continue };
             let signature = &record.signature;
-            if messages
-                .get(&(record.is_undo, signature.clone()))
-                .is_some_and(|(sent, known)| sent.len() > known.len())
+            if let Some(replies) = messages.get(&(record.is_undo, signature.clone()))
+                && replies.recorded.len() > replies.received.len()
             {
                 return Err(format!(
                     "{signature} would repeat a message that was sent in the place of another: {ADVICE}"
@@ -97,10 +117,12 @@ impl ChangedMessages {
             }
         }
 
-        let moved =
-            messages.iter().find(|(_, (sent, known))| !sent.is_empty() && !known.is_empty());
-        let is_reordered = messages.values().all(|(sent, known)| sent.len() == known.len());
-        let is_harmless = messages.values().all(|(sent, known)| sent == known);
+        let moved = messages
+            .iter()
+            .find(|(_, replies)| !replies.recorded.is_empty() && !replies.received.is_empty());
+        let is_reordered =
+            messages.values().all(|replies| replies.recorded.len() == replies.received.len());
+        let is_harmless = messages.values().all(|replies| replies.recorded == replies.received);
         match moved {
             Some(((_, signature), _))
                 if !is_harmless && (is_reordered || operations.is_undoing()) =>
@@ -120,6 +142,7 @@ impl ChangedMessages {
                     .into(),
             );
         }
+
         for (id, _) in &self.0 {
             let signature = &operations.history[id].signature;
             warnings.insert(format!(
@@ -127,6 +150,7 @@ impl ChangedMessages {
                  the undo actions fit the old one"
             ));
         }
+
         for ((_, signature), count) in &operations.counts {
             if *count > 1 && signature.kind == Kind::Step && signature.hash.is_none() {
                 warnings.insert(format!(

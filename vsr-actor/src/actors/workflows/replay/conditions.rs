@@ -40,13 +40,16 @@ impl LoadedWorkflow {
 
         let mut operations = self.lock();
         operations.state_type = Some(state_type);
+        // A closure that returns `()` counts only as a write.
         operations.state_reads += u64::from(size_of::<T>() > 0);
+
         let moment = operations.moment;
         if operations.trial_until.is_some_and(|until| moment >= until)
             && after.value != before.value
         {
             operations.before_writes.push((moment, before));
         }
+
         operations.state = Some(after);
         operations.has_new_state = true;
         output
@@ -75,6 +78,7 @@ impl LoadedWorkflow {
                  the change with `cx.version()`"
             ));
         }
+
         self.apply(change);
         Ok(())
     }
@@ -82,7 +86,8 @@ impl LoadedWorkflow {
     fn typed_state(&self) -> Option<(StoredState, StateType)> {
         let state_type = self.lock().state_type.or(self.origin.code.state_type)?;
         let written = self.lock().state.clone().filter(|state| !state.value.is_empty());
-        Some((written.or_else(|| (state_type.initial)(self.origin.deployed))?, state_type))
+        let state = written.or_else(|| (state_type.initial)(self.origin.deployed))?;
+        Some((state, state_type))
     }
 
     /// Returns what a trial has written from this moment on, and forgets that.
@@ -96,8 +101,8 @@ impl LoadedWorkflow {
             before
         };
 
-        let [old, new] =
-            [&before, &after].map(|state| (state_type.content)(state, self.origin.deployed));
+        let old = (state_type.content)(&before, self.origin.deployed);
+        let new = (state_type.content)(&after, self.origin.deployed);
         (old != new).then(|| StateChange::between(&before, after))
     }
 

@@ -27,9 +27,8 @@ struct Reaction {
 impl Replay {
     /// Returns the next of the starts and stops that the journal lacks. They stay here until it has them.
     pub(in crate::actors::workflows) fn decision(&self, turn: &Turn) -> Decision {
-        let Some(operations) = self.started.as_ref().map(|(workflow, _)| workflow.lock()) else {
-            return Decision::default();
-        };
+        let Some(workflow) = self.workflow() else { return Decision::default() };
+        let operations = workflow.lock();
 
         let mut decision = Decision::default();
         add_starts(&mut decision, &operations, turn);
@@ -41,6 +40,7 @@ impl Replay {
         decision.seen = self.length() as u64;
         decision.is_committed = operations.is_committed;
         decision.has_final_work = operations.has_final_work;
+
         let is_tied_child = |id: &u32| {
             operations
                 .history
@@ -48,6 +48,7 @@ impl Replay {
                 .is_some_and(|record| record.child.is_some() && record.has_tied_action)
         };
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
+
         if decision.starts.last().is_some_and(|(label, _)| label.kind == Kind::End) {
             decision.leftovers = self.leftovers(&operations);
         }
@@ -63,7 +64,7 @@ impl Replay {
         let is_cancelled = operations.is_cancelled && !matches!(operations.returned, Some(Ok(_)));
         drop(operations);
         decision.accepts_refusal =
-            is_cancelled || turn.lacks_room && is_running && self.handles_full_journal();
+            is_cancelled || (turn.lacks_room && is_running && self.handles_full_journal());
         decision
     }
 
@@ -77,24 +78,7 @@ impl Replay {
         let signals_skipped =
             (0..signals_read).filter(|index| is_unread(&self.signals[*index])).collect();
 
-        let has_succeeded = matches!(operations.returned, Some(Ok(_)));
-        let unawaited = operations
-            .history
-            .iter()
-            .filter(|(_, record)| has_succeeded && record.first_polled_at.is_none());
-        let refused: Vec<_> = unawaited
-            .filter_map(|(id, record)| match &record.outcome {
-                Some(Err(WorkflowError::Refused(failure))) => {
-                    Some(format!("{}: {failure}", record.signature))
-                }
-                None if operations.withheld.contains_key(id) => {
-                    Some(format!("{}: {}", record.signature, WorkflowError::Cancelled))
-                }
-                _ => None,
-            })
-            .collect();
-        let refused = refused.first().map(|first| format!("{first} ({} in all)", refused.len()));
-        Leftovers { signals_read, signals_skipped, refused }
+        Leftovers { signals_read, signals_skipped, refused: unnoticed_refusals(operations) }
     }
 
     /// Returns whether the code winds down on purpose when the journal is full. Other code would take the limit for a
@@ -124,11 +108,39 @@ impl Replay {
         // Withheld messages are sent after all.
         let refusals = operations.refusals.saturating_sub(operations.withheld.len() as u32);
         let has_noticed = operations.refusal_seen_at > 0;
-        has_noticed.then(|| Reaction {
-            returned: operations.returned.clone().map(|returned| returned.map_err(own_words)),
-            refusals,
-        })
+        if !has_noticed {
+            return None;
+        }
+
+        let returned = operations.returned.clone().map(|returned| returned.map_err(own_words));
+        Some(Reaction { returned, refusals })
     }
+}
+
+/// Describes the refused operations that a successful function has never awaited.
+fn unnoticed_refusals(operations: &Operations) -> Option<String> {
+    if !matches!(operations.returned, Some(Ok(_))) {
+        return None;
+    }
+
+    let mut refused = Vec::new();
+    for (id, record) in &operations.history {
+        if record.first_polled_at.is_some() {
+            continue;
+        }
+        match &record.outcome {
+            Some(Err(WorkflowError::Refused(failure))) => {
+                refused.push(format!("{}: {failure}", record.signature));
+            }
+            None if operations.withheld.contains_key(id) => {
+                refused.push(format!("{}: {}", record.signature, WorkflowError::Cancelled));
+            }
+            _ => {}
+        }
+    }
+
+    let first = refused.first()?;
+    Some(format!("{first} ({} in all)", refused.len()))
 }
 
 fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
@@ -144,18 +156,16 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
 
         let size = match command {
             Command::Send(_, value) | Command::End(Ok(value)) => value.len(),
-            _ => details
-                .input
-                .as_ref()
-                .filter(|_| !operations.is_format_1)
-                .map_or(0, |input| input.len()),
+            _ if operations.is_format_1 => 0,
+            _ => details.input.as_ref().map_or(0, |input| input.len()),
         } as u64;
         let fits = at_most("message_bytes_max", size, turn.bytes_max);
-        bytes += COMMAND_BYTES
-            + 2 * label.name.len() as u64
-            + if fits.is_ok() { size } else { COMMAND_BYTES };
-        decision.has_more = decision.starts.len() as u64 == turn.batch
-            || bytes > turn.bytes_max && !decision.starts.is_empty();
+        let value_bytes = if fits.is_ok() { size } else { COMMAND_BYTES };
+        bytes += COMMAND_BYTES + 2 * label.name.len() as u64 + value_bytes;
+
+        // The first start is taken at any size, or the workflow could never get past it.
+        let is_too_large = bytes > turn.bytes_max && !decision.starts.is_empty();
+        decision.has_more = decision.starts.len() as u64 == turn.batch || is_too_large;
         if decision.has_more {
             return;
         }
@@ -163,9 +173,8 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
         if !operations.is_format_1 && fits.is_ok() && *details != Default::default() {
             decision.details.push((label.id, details.clone()));
         }
-        decision
-            .starts
-            .push((label.clone(), fits.map_or_else(Command::Refused, |()| command.clone())));
+        let command = fits.map_or_else(Command::Refused, |()| command.clone());
+        decision.starts.push((label.clone(), command));
     }
 }
 

@@ -45,6 +45,7 @@ pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
         findings: Findings::default(),
         fruitless: BTreeMap::new(),
     };
+
     let (polled, unpolled): (Dropped, Dropped) =
         dropped.into_iter().partition(|(_, record)| record.first_polled_at.is_some());
     search.complete_behind_failures(&unpolled);
@@ -85,7 +86,11 @@ impl Operations {
                 !in_advance.contains(id)
                     && self.history.get(id).is_some_and(|earlier| !earlier.has_tied_action)
             };
-            if !action.follows.filter(lacks_action).is_some_and(|id| afterwards.insert(id)) {
+            let belongs_to_previous = match action.follows {
+                Some(id) if lacks_action(&id) => afterwards.insert(id),
+                _ => false,
+            };
+            if !belongs_to_previous {
                 in_advance.extend(next_operation(&self.history, action).map(|(id, _)| *id));
             }
         }
@@ -120,11 +125,7 @@ impl Search<'_> {
 
         let mut unheard = Vec::new();
         for (moment, mut left) in by_moment.into_iter().rev() {
-            left.retain(|(_, record)| {
-                self.fruitless
-                    .get(&record.signature)
-                    .is_none_or(|trials| *trials < Some(FRUITLESS_MAX))
-            });
+            left.retain(|(_, record)| self.is_worth_a_trial(&record.signature));
             // One outcome can end the other branches, which then need a trial of their own.
             while !left.is_empty() && self.complete_in_one_trial(moment, &mut left) {}
             unheard.append(&mut left);
@@ -132,23 +133,37 @@ impl Search<'_> {
         unheard
     }
 
+    fn is_worth_a_trial(&self, signature: &Signature) -> bool {
+        match self.fruitless.get(signature) {
+            Some(Some(trials)) => *trials < FRUITLESS_MAX,
+            _ => true,
+        }
+    }
+
     /// Removes the operations whose outcomes the code takes, and returns whether there were any.
     fn complete_in_one_trial(&mut self, moment: Moment, dropped: &mut Dropped) -> bool {
         let mut trial = Replay::trial(&self.workflow.origin, moment);
         let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
+
         let before = dropped.len();
         dropped.retain(|(id, record)| {
             let known_actions = copy.lock().undo_actions.len();
             let is_taken = success(record).is_some_and(|outcome| trial.offer(*id, outcome));
             let is_fruitless = copy.lock().undo_actions.len() == known_actions;
-            self.collect(&copy, known_actions, (*id, record), moment + 1);
+            self.collect(&copy, known_actions, *id, record, moment + 1);
 
             let trials = self.fruitless.entry(record.signature.clone()).or_insert(Some(0));
-            *trials = trials
-                .filter(|_| is_fruitless)
-                .map(|count| count + usize::from(is_taken && before == 1));
+            if !is_fruitless {
+                *trials = None;
+            } else if let Some(count) = trials
+                && is_taken
+                && before == 1
+            {
+                *count += 1;
+            }
             !is_taken
         });
+
         self.inherit(trial, &copy);
         dropped.len() < before
     }
@@ -178,7 +193,7 @@ impl Search<'_> {
                 }
                 each_has_action &= copy.lock().undo_actions.len() > known_actions;
                 if unpolled.iter().any(|(missed, _)| missed == id) {
-                    self.collect(&copy, known_actions, (*id, record), moment);
+                    self.collect(&copy, known_actions, *id, record, moment);
                 }
             }
 
@@ -195,11 +210,12 @@ impl Search<'_> {
     fn complete_at_first_poll(&mut self, id: u32, record: &Record) {
         let moment = record.dropped_at.unwrap_or_default();
         let mut trial = Replay::trial(&self.workflow.origin, moment);
-        trial.planted = success(record).map(|outcome| (id, outcome));
-        let Some(Ok(copy)) = trial.planted.is_some().then(|| trial.play_all()) else { return };
+        let Some(outcome) = success(record) else { return };
+        trial.planted = Some((id, outcome));
+        let Ok(copy) = trial.play_all() else { return };
 
         let known_actions = copy.lock().actions_before_planted;
-        self.collect(&copy, known_actions, (id, record), moment);
+        self.collect(&copy, known_actions, id, record, moment);
         self.inherit(trial, &copy);
     }
 
@@ -208,13 +224,15 @@ impl Search<'_> {
         &mut self,
         copy: &Arc<LoadedWorkflow>,
         known_actions: usize,
-        (id, record): (u32, &Record),
+        id: u32,
+        record: &Record,
         since: Moment,
     ) {
         let mut operations = copy.lock();
         if operations.committed_before > id {
             self.findings.missed_commit.get_or_insert(record.signature.clone());
         }
+
         let known_actions = known_actions.min(operations.undo_actions.len());
         let actions = operations.undo_actions.split_off(known_actions);
         let next = actions
@@ -232,7 +250,7 @@ impl Search<'_> {
         for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
             action.missed_writes.clone_from(&writes);
             action.first_operation = first_operation(copy, &mut action);
-            self.add(action, (id, record), since, next.clone());
+            self.add(action, id, record, since, next.clone());
         }
     }
 
@@ -240,7 +258,8 @@ impl Search<'_> {
     fn add(
         &mut self,
         mut action: UndoAction,
-        (id, record): (u32, &Record),
+        id: u32,
+        record: &Record,
         since: Moment,
         next: Option<Signature>,
     ) {
@@ -277,6 +296,7 @@ impl Search<'_> {
         });
     }
 
+    /// Ends a trial, and redirects the contexts in its undo actions to the real workflow.
     fn inherit(&self, trial: Replay, copy: &LoadedWorkflow) {
         drop(trial);
         _ = copy.heir.set(self.workflow.clone());
@@ -287,10 +307,12 @@ impl Search<'_> {
 fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Option<Signature> {
     let first_id = copy.lock().next_id;
     let state = copy.lock().state.clone();
+
     copy.lock().poller = Some(thread::current().id());
     _ = caught(|| {
         (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
     });
+
     copy.lock().state = state;
     copy.lock().before_writes.clear();
     copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())

@@ -78,12 +78,14 @@ pub(super) struct Record {
 impl Record {
     /// Returns the text of an actor's `Err` reply.
     pub(super) fn refusal(&self) -> Option<String> {
-        let reply =
-            self.outcome.as_ref()?.as_ref().ok().filter(|_| self.signature.kind == Kind::Call)?;
-        let mut error = reply.strip_prefix(ERR_PREFIX)?;
-        Some(
-            rmpv::decode::read_value(&mut error).map(|error| error.to_string()).unwrap_or_default(),
-        )
+        if self.signature.kind != Kind::Call {
+            return None;
+        }
+        let Some(Ok(reply)) = &self.outcome else { return None };
+
+        let mut bytes = reply.strip_prefix(ERR_PREFIX)?;
+        let error = rmpv::decode::read_value(&mut bytes);
+        Some(error.map(|error| error.to_string()).unwrap_or_default())
     }
 
     /// Whether it is a step that may or may not have reached its receiver.

@@ -47,6 +47,7 @@ pub(super) fn without_substitute(
     let mut operations: Vec<_> =
         history.values().filter(|record| !record.is_undo && record.has_succeeded()).collect();
     let mut actions: Vec<_> = actions.iter().collect();
+
     // Each substitute counts for one missed action.
     missed.retain(|missed| {
         let is_same_operation = |record: &&Record| {
@@ -61,7 +62,9 @@ pub(super) fn without_substitute(
 }
 
 fn remove_first<T>(items: &mut Vec<T>, is_chosen: impl Fn(&T) -> bool) -> bool {
-    items.iter().position(is_chosen).map(|index| items.remove(index)).is_some()
+    let Some(index) = items.iter().position(is_chosen) else { return false };
+    items.remove(index);
+    true
 }
 
 impl MissedAction {
@@ -85,6 +88,7 @@ impl MissedAction {
         if cause.signature != self.operation {
             return is_same_work && (is_fallback || follows_drop && self.has_gone_on);
         }
+
         let next = next_operation(history, action)
             .map(|(_, next)| &next.signature)
             .filter(|next| !next.has_name_of(&self.operation));

@@ -21,7 +21,7 @@ pub(super) use undo::FOLLOWED;
 
 use super::{
     Workflow, WorkflowContext, WorkflowError,
-    journal::{Attempts, Details, Entry, Kind, Outcome, entries},
+    journal::{Attempts, Details, Entry, Kind, Outcome, entries, no_value},
     pending::decoded,
     reason::Replaying,
     state::StateType,
@@ -118,14 +118,20 @@ impl Wake for Woken {
     }
 }
 
+/// The part of a replay that exists once it has read the journal's start.
+struct Started {
+    workflow: Arc<LoadedWorkflow>,
+    future: Boxed<()>,
+}
+
 /// A workflow's future, and how far it has followed the journal. It can be dropped and made again at any time.
 pub(super) struct Replay {
     origin: Arc<Origin>,
     seed: Option<u64>,
     started_at: u64,
-    started: Option<(Arc<LoadedWorkflow>, Boxed<()>)>,
+    started: Option<Started>,
     woken: Arc<Woken>,
-    /// Those of the next operation.
+    /// The details that the journal has recorded for the next operation.
     details: Details,
     changed: ChangedMessages,
     signals: Vec<Arrival>,
@@ -180,7 +186,13 @@ impl Replay {
         stored: &Stored,
     ) -> Result<Self, String> {
         let mut replay = Self::new(code, deployed, actor, stored.progress.run);
-        replay.feed(&stored.journal).map(|()| replay)
+        replay.feed(&stored.journal)?;
+        Ok(replay)
+    }
+
+    /// Returns `None` before the journal's start.
+    fn workflow(&self) -> Option<&Arc<LoadedWorkflow>> {
+        self.started.as_ref().map(|started| &started.workflow)
     }
 
     /// Returns how many bytes of the journal were fed.
@@ -191,8 +203,8 @@ impl Replay {
     /// Continues with the next bytes of the journal. After an error, the replay is at its beginning again.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.origin.journal().extend_from_slice(bytes);
-        let fed = self.play(bytes).and_then(|()| match &self.started {
-            Some((workflow, _)) => self.changed.check(&workflow.lock()),
+        let fed = self.play(bytes).and_then(|()| match self.workflow() {
+            Some(workflow) => self.changed.check(&workflow.lock()),
             None => Ok(()),
         });
         if fed.is_err() {
@@ -208,30 +220,28 @@ impl Replay {
 
     /// Shows the code the result of a step, as the journal will probably have it. `time` is in milliseconds.
     pub(super) fn guess(&mut self, step: u32, value: Encoded, time: u64) -> Result<(), String> {
-        let mut entry = Vec::with_capacity(value.len() + 24);
-        append(
-            &(time.saturating_sub(self.started_at), Entry::Done(step, Ok(value), Attempts::FIRST)),
-            &mut entry,
-        );
+        let since_start = time.saturating_sub(self.started_at);
+        let mut bytes = Vec::with_capacity(value.len() + 24);
+        append(&(since_start, Entry::Done(step, Ok(value), Attempts::FIRST)), &mut bytes);
+
         self.guessed_from = Some(self.length());
-        self.feed(&entry)
+        self.feed(&bytes)
     }
 
     /// Whether the code has read the time of the last entry.
     pub(super) fn has_read_time(&self) -> bool {
-        let operations = self.started.as_ref().map(|(workflow, _)| workflow.lock());
-        operations.is_some_and(|operations| operations.time_read_at == Some(operations.arrival))
+        let Some(workflow) = self.workflow() else { return false };
+        let operations = workflow.lock();
+        operations.time_read_at == Some(operations.arrival)
     }
 
     /// Catches up with the stored journal, of which `entries` start at the offset `from`. Returns `false` if it needs
     /// earlier entries for that.
     pub(super) fn follow(&mut self, from: usize, entries: &[u8]) -> Result<bool, String> {
         if let Some(guessed_from) = self.guessed_from {
-            let Some(stored) =
-                guessed_from.checked_sub(from).map(|at| entries.get(at..).unwrap_or_default())
-            else {
-                return Ok(false);
-            };
+            let Some(offset) = guessed_from.checked_sub(from) else { return Ok(false) };
+            let stored = entries.get(offset..).unwrap_or_default();
+
             self.guessed_from = None;
             if !stored.starts_with(&self.origin.journal()[guessed_from..]) {
                 self.start_over();
@@ -240,13 +250,14 @@ impl Replay {
         }
 
         let Some(seen) = self.length().checked_sub(from) else { return Ok(false) };
-        self.feed(entries.get(seen..).unwrap_or_default()).map(|()| true)
+        self.feed(entries.get(seen..).unwrap_or_default())?;
+        Ok(true)
     }
 
     fn play_all(&mut self) -> Result<Arc<LoadedWorkflow>, String> {
         let journal = self.origin.journal().clone();
         self.play(&journal)?;
-        Ok(self.started.as_ref().ok_or(NO_START)?.0.clone())
+        Ok(self.workflow().ok_or(NO_START)?.clone())
     }
 
     fn play(&mut self, bytes: &[u8]) -> Result<(), String> {
@@ -269,23 +280,24 @@ impl Replay {
                 if let Entry::Done(id, ..) = &entry
                     && let Some(signal) = late_signals.remove(id)
                 {
-                    self.take(time, Entry::Signal(signal))?;
+                    self.play_entry(time, Entry::Signal(signal))?;
                 }
-                self.take(time, entry)?;
+                self.play_entry(time, entry)?;
             }
             Ok(())
         });
         played.unwrap_or_else(|panic| Err(format!("panic: {panic}")))
     }
 
-    fn take(&mut self, time: u64, entry: Entry) -> Result<(), String> {
-        let Some(workflow) = self.started.as_ref().map(|(workflow, _)| workflow.clone()) else {
+    fn play_entry(&mut self, time: u64, entry: Entry) -> Result<(), String> {
+        let Some(workflow) = self.workflow().cloned() else {
             return self.begin(entry);
         };
         let mut operations = workflow.lock();
         if self.trial_until.is_some_and(|until| operations.moment >= until) {
             return Ok(());
         }
+        // The future was at rest after the last entry, so the wake has come from elsewhere.
         if self.woken.0.load(SeqCst) {
             return Err(NOT_DURABLE.into());
         }
@@ -301,23 +313,16 @@ impl Replay {
                 let details = self.seed.map(|_| mem::take(&mut self.details));
                 compare::issue(&mut operations, &label, details, &mut self.changed)?;
             }
-            Entry::Stopped(id) if operations.stops.remove(&id) => {
-                if operations.open.get(&id).is_some_and(|operation| operation.label.kind.is_timer())
-                {
-                    operations.open.remove(&id);
+            Entry::Stopped(id) => compare::stop(&mut operations, id)?,
+            Entry::ChildCommitted(id) => {
+                if let Some(record) = operations.history.get_mut(&id) {
+                    record.has_committed = true;
                 }
             }
-            Entry::Stopped(id) => {
-                return Err(format!("operation {id} was dropped, but the code now keeps it"));
-            }
-            Entry::ChildCommitted(id) => {
-                _ = operations.history.entry(id).and_modify(|record| record.has_committed = true)
-            }
             Entry::Repeatable(id, is_repeatable) => {
-                operations
-                    .history
-                    .entry(id)
-                    .and_modify(|record| record.is_repeatable = is_repeatable);
+                if let Some(record) = operations.history.get_mut(&id) {
+                    record.is_repeatable = is_repeatable;
+                }
             }
             Entry::Done(..)
             | Entry::Signal(_)
@@ -355,7 +360,7 @@ impl Replay {
             tokio::task::unconstrained(run(workflow.clone(), input, self.trial_until.is_some()));
 
         self.started_at = time;
-        self.started = Some((workflow, Box::pin(future)));
+        self.started = Some(Started { workflow, future: Box::pin(future) });
         self.woken.0.store(true, SeqCst);
         self.poll()
     }
@@ -383,13 +388,16 @@ impl Replay {
         if let Some(waker) = waker {
             waker.wake();
         }
+
         self.poll()
     }
 
     fn done(&mut self, workflow: &LoadedWorkflow, id: u32, outcome: Outcome) -> Result<(), String> {
         let mut operations = workflow.lock();
         operations.stops.remove(&id);
-        operations.history.entry(id).and_modify(|record| record.outcome = Some(outcome.clone()));
+        if let Some(record) = operations.history.get_mut(&id) {
+            record.outcome = Some(outcome.clone());
+        }
         let ended = operations.open.remove(&id);
         drop(operations);
 
@@ -445,13 +453,13 @@ impl Replay {
             workflow.lock().complete(operation.label.id, Err(error.clone()));
             self.poll()?;
         }
+
         self.poll()
     }
 
     /// Shows a trial one outcome, and returns whether its code has taken it.
     fn offer(&mut self, id: u32, outcome: Outcome) -> bool {
-        let Some((workflow, _)) = &self.started else { return false };
-        let workflow = workflow.clone();
+        let Some(workflow) = self.workflow().cloned() else { return false };
         workflow.lock().outcomes.insert(id, 0, outcome);
         let waker = workflow.lock().outcomes.show(id);
         if let Some(waker) = waker {
@@ -465,7 +473,7 @@ impl Replay {
 
     /// Polls the future, and shows it outcomes, until it has seen all that it waits for.
     fn poll(&mut self) -> Result<(), String> {
-        let Some((workflow, future)) = &mut self.started else { return Ok(()) };
+        let Some(Started { workflow, future }) = &mut self.started else { return Ok(()) };
         let _replaying = Replaying::begin(workflow.origin.deployed > workflow.version);
         let waker = Waker::from(self.woken.clone());
         workflow.lock().poller = Some(thread::current().id());
@@ -485,36 +493,39 @@ impl Replay {
                 .trial_until
                 .is_some_and(|until| operations.moment >= until || operations.returned.is_some());
             let next = if is_trial_over { None } else { operations.show_next() };
-            if next.is_none() && operations.has_new_state && !is_trial_over {
+
+            if let Some(next) = next {
+                drop(operations);
+                next.wake();
+            } else if operations.has_new_state && !is_trial_over {
                 drop(operations);
                 workflow.check_conditions();
-                continue;
-            }
-            let Some(next) = next else {
+            } else {
+                // Nothing is left to show, so a later entry must be able to wake the code.
                 operations.poller = None;
                 let waits_durably = is_trial_over
                     || operations.outcomes.are_awaited()
                     || operations.idle_waker.is_some();
                 return if waits_durably { Ok(()) } else { Err(NOT_DURABLE.into()) };
-            };
-            drop(operations);
-            next.wake();
+            }
         }
         Err(NEVER_RESTS.into())
     }
 
     /// Returns the closure of a step in flight. A wrong guess may have led to another one, so there is none behind a guess.
     pub(super) fn step(&self, id: u32, name: &str) -> Option<StepCode> {
-        let operations = self.started.as_ref().filter(|_| self.guessed_from.is_none())?.0.lock();
+        if self.guessed_from.is_some() {
+            return None;
+        }
+
+        let operations = self.workflow()?.lock();
         operations.open.get(&id).filter(|operation| operation.label.name == name)?.code.clone()
     }
 
     /// Returns what this replay cannot prove, although it matches its journal.
     pub(super) fn warnings(&self) -> BTreeSet<String> {
-        self.started
-            .as_ref()
-            .map(|(workflow, _)| self.changed.warnings(&workflow.lock()))
-            .unwrap_or_default()
+        let Some(workflow) = self.workflow() else { return BTreeSet::new() };
+        self.changed.warnings(&workflow.lock())
     }
 }
 
@@ -522,7 +533,8 @@ impl Replay {
 async fn run(workflow: Arc<LoadedWorkflow>, input: Encoded, is_trial: bool) {
     let returned = (workflow.origin.code.start)(input, workflow.clone()).await;
     workflow.lock().returned =
-        Some(returned.clone().map(|output| output.unwrap_or_else(|_| super::journal::no_value())));
+        Some(returned.clone().map(|output| output.unwrap_or_else(|_| no_value())));
+
     if !is_trial {
         undo::finish(&workflow, returned).await;
     }
@@ -531,7 +543,7 @@ async fn run(workflow: Arc<LoadedWorkflow>, input: Encoded, is_trial: bool) {
 
 impl Drop for Replay {
     fn drop(&mut self) {
-        let Some((workflow, future)) = self.started.take() else { return };
+        let Some(Started { workflow, future }) = self.started.take() else { return };
         // The application's destructors may use the context.
         workflow.lock().poller = Some(thread::current().id());
         _ = caught(|| drop(future));

@@ -197,7 +197,8 @@ impl Operations {
             return self.random_numbers;
         };
         run.random_numbers += 1;
-        (*action as u64 + 1) << 32 | run.random_numbers
+        let scope = *action as u64 + 1;
+        (scope << 32) | run.random_numbers
     }
 
     /// Returns the error of all new operations outside of undo actions.
@@ -207,10 +208,13 @@ impl Operations {
 
     /// Numbers the next operation. [`start`](Self::start) must follow.
     pub(in crate::actors::workflows) fn prepare(&mut self, mut signature: Signature) -> Ticket {
-        signature.hash.take_if(|_| self.is_format_1);
+        if self.is_format_1 {
+            signature.hash = None;
+        }
         let refusal =
             self.refusal().filter(|_| !self.is_undoing() && !signature.kind.is_bookkeeping());
         self.refusals += u32::from(refusal.is_some());
+
         let mut ticket = Ticket {
             id: self.next_id,
             number: 0,
@@ -251,8 +255,11 @@ impl Operations {
             Some(_) => 1,
         };
         let count = self.counts.entry((scope, signature.clone())).or_default();
-        let number = scope << 32 | mem::replace(count, *count + 1);
-        signature.hash.map_or(number, |hash| mix(mix(hash) ^ number) | 1 << 63)
+        let number = (scope << 32) | *count;
+        *count += 1;
+
+        // The top bit keeps hashed numbers apart from counted ones.
+        signature.hash.map_or(number, |hash| mix(mix(hash) ^ number) | (1 << 63))
     }
 
     /// Creates an operation. The caller keeps the ticket, because dropping its closure may drop other operations.
@@ -277,9 +284,10 @@ impl Operations {
             };
             self.remember(ticket, child, value_type);
         }
-        if let Some(outcome) = ticket.done_before.as_ref().and_then(|record| record.outcome.clone())
-        {
-            return self.outcomes.insert(id, self.arrival, outcome);
+
+        // A retried undo action must not double its work.
+        if let Some(Record { outcome: Some(outcome), .. }) = &ticket.done_before {
+            return self.outcomes.insert(id, self.arrival, outcome.clone());
         }
 
         let label = Label { id, kind, name, is_undo: self.is_undoing() && !kind.is_bookkeeping() };
@@ -339,6 +347,7 @@ impl Operations {
         if !self.is_format_1 {
             self.note(Kind::Commit, Command::Commit);
         }
+
         self.committed_before = self.next_id;
         self.send_withheld(|_, _| true);
         mem::take(&mut self.undo_actions)
@@ -422,9 +431,13 @@ impl Operations {
 
     /// Keeps an outcome for the code. An operation that is open in the journal is stopped.
     pub(super) fn complete(&mut self, id: u32, outcome: Outcome) {
-        if self.open.get_mut(&id).is_some_and(|operation| !mem::take(&mut operation.is_wanted)) {
-            return;
+        if let Some(operation) = self.open.get_mut(&id) {
+            if !operation.is_wanted {
+                return;
+            }
+            operation.is_wanted = false;
         }
+
         self.stop(id);
         let arrival = self.assigned_signals.get(&id).copied().unwrap_or(self.arrival);
         self.outcomes.insert(id, arrival, outcome);
@@ -441,14 +454,27 @@ impl Operations {
         }
 
         let outcome = self.outcomes.take(id, waker)?;
+        self.note_taken(id, &outcome);
+        Some(outcome)
+    }
+
+    /// Begins the next moment, because the code has taken this outcome.
+    fn note_taken(&mut self, id: u32, outcome: &Outcome) {
         self.moment += 1;
         self.last_taken = Some(id);
-        self.history.entry(id).and_modify(|record| record.taken_at = Some(self.moment));
-        if let (Some(arrival), Some((_, run)), Ok(signal)) =
-            (self.assigned_signals.remove(&id), &mut self.undoing, &outcome)
+        if let Some(record) = self.history.get_mut(&id) {
+            record.taken_at = Some(self.moment);
+        }
+
+        // A retry of the undo action must read the same signal again.
+        let signal_arrival = self.assigned_signals.remove(&id);
+        if let Some(arrival) = signal_arrival
+            && let Some((_, run)) = &mut self.undoing
+            && let Ok(signal) = outcome
         {
             run.signals.insert(arrival, signal.clone());
         }
+
         self.withheld.remove(&id);
         let is_refusal = |error: &WorkflowError| {
             matches!(error, WorkflowError::Cancelled | WorkflowError::JournalFull)
@@ -457,17 +483,19 @@ impl Operations {
         if outcome.as_ref().is_err_and(is_refusal) {
             self.refusal_seen_at = self.moment;
         }
-        Some(outcome)
     }
 
     /// The code has dropped an operation before it has seen its outcome.
     pub(in crate::actors::workflows) fn abandon(&mut self, id: u32) {
         self.refused.remove(&id);
-        if let (Some(Ok(signal)), Some(arrival)) =
-            (self.outcomes.remove(id), self.assigned_signals.remove(&id))
+        let outcome = self.outcomes.remove(id);
+        // A signal goes back into the queue, so that dropping a wait loses none.
+        if let Some(arrival) = self.assigned_signals.remove(&id)
+            && let Some(Ok(signal)) = outcome
         {
             self.signals.insert(arrival, signal);
         }
+
         if let Some(record) = self.history.get_mut(&id) {
             record.dropped_at = Some(self.moment);
             // The code has learned of the refusal from another branch, and gives this one up because of it.
@@ -486,11 +514,10 @@ impl Operations {
     }
 
     fn stop(&mut self, id: u32) {
-        if self
-            .open
-            .get_mut(&id)
-            .is_some_and(|operation| !mem::replace(&mut operation.is_stopped, true))
+        if let Some(operation) = self.open.get_mut(&id)
+            && !operation.is_stopped
         {
+            operation.is_stopped = true;
             self.stops.insert(id);
         }
     }
@@ -560,6 +587,13 @@ pub(in crate::actors::workflows) struct UndoCode {
     pub(in crate::actors::workflows) tied_to: Option<u32>,
 }
 
+/// The workflow's state around the runs of one undo action.
+pub(super) struct ActionStates {
+    pub(super) before_first_run: StoredState,
+    pub(super) after_last_run: StoredState,
+}
+
+/// A registered undo action, and what its runs have done so far.
 pub(in crate::actors::workflows) struct UndoAction {
     pub(super) code: UndoCode,
     /// Part of the keys of its steps.
@@ -573,8 +607,8 @@ pub(in crate::actors::workflows) struct UndoAction {
     pub(super) first_operation: Option<Signature>,
     /// What its branch would have written to the state, had that not been dropped.
     pub(super) missed_writes: Option<StateChange>,
-    /// The state that it starts with, and the one that its last run has left. It is `None` before its first run.
-    pub(super) states: Option<[StoredState; 2]>,
+    /// `None` before its first run.
+    pub(super) states: Option<ActionStates>,
     pub(super) has_read_state: bool,
     pub(super) earlier_run: EarlierRun,
     pub(super) failure: Option<WorkflowError>,

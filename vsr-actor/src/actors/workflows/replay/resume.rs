@@ -57,6 +57,7 @@ fn risk_of(repeated: &Record, records: &[Record]) -> Option<String> {
             "a retry runs {signature} again, which may have reached its receiver"
         ));
     }
+
     let later = success_after(repeated, records).filter(|_| !repeated.has_succeeded())?;
     Some(format!(
         "a retry runs {signature} again, although the action has gone on with {}",
@@ -69,9 +70,9 @@ impl EarlierRun {
     pub(super) fn followed_by(mut self, records: &[Record]) -> Self {
         // If an exact retry has failed at the same place, it may have used a token or a deadline that has expired.
         let first_failure = records.iter().position(|record| !record.has_succeeded());
-        let has_stalled = self.is_exact
-            && first_failure
-                == self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
+        let earlier_failure =
+            self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
+        let has_stalled = self.is_exact && first_failure == earlier_failure;
         let last_binding = records.iter().rposition(is_binding).filter(|_| !has_stalled);
         self.times.truncate(last_binding.map_or(0, |index| records[index].times_read));
 
@@ -79,6 +80,7 @@ impl EarlierRun {
         // only other results can make the action succeed.
         let last_failure = records.iter().rposition(|record| !record.has_succeeded());
         let fixed = last_failure.and(last_binding).unwrap_or(0);
+
         // The code may have got over an earlier failure with other work, such as a voucher in the place of a refund. So
         // that failure is tried again only if the action fails without that, too.
         let before_last_failure = &records[..last_failure.unwrap_or(0)];
@@ -139,10 +141,10 @@ impl EarlierRun {
         let is_on_same_path = self.operations[..index]
             .iter()
             .all(|earlier| earlier.is_kept || earlier.record.has_succeeded());
+
         let other = &self.operations[index].record.signature;
-        (is_on_same_path
-            && other.has_name_of(signature)
-            && other.hash.is_some() == signature.hash.is_some())
-        .then_some(index)
+        let is_alike =
+            other.has_name_of(signature) && other.hash.is_some() == signature.hash.is_some();
+        (is_on_same_path && is_alike).then_some(index)
     }
 }

@@ -4,7 +4,7 @@ use super::{
     dropped,
     history::{Record, Signature},
     missed::{MissedAction, without_substitute},
-    operations::{LoadedWorkflow, Operations, UndoAction, UndoCode},
+    operations::{ActionStates, LoadedWorkflow, Operations, UndoAction, UndoCode},
     resume::EarlierRun,
 };
 use crate::actors::{
@@ -67,6 +67,7 @@ impl Operations {
                 })
             })
         };
+
         let records = self.history.range(self.committed_before..).map(|(_, record)| record);
         let undone = records.filter(|record| {
             record.child.is_some()
@@ -75,11 +76,10 @@ impl Operations {
                 && (record.has_tied_action || may_undo(record))
         });
         let children: Vec<_> = undone.filter_map(|record| record.child.clone()).collect();
+
         for child in children {
-            self.note(
-                Kind::Notice,
-                Command::Send(child, Control::Undone { by: run }.into_message()),
-            );
+            let notice = Control::Undone { by: run }.into_message();
+            self.note(Kind::Notice, Command::Send(child, notice));
         }
     }
 }
@@ -141,8 +141,13 @@ impl Undoing<'_> {
         actions.retain(|action| self.workflow.lock().needs(action));
 
         if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
-            self.ask_operator(format!("nothing is undone yet, because {doubt}. Retry the workflow to undo it anyway, or delete it to keep its work")).await;
+            self.ask_operator(format!(
+                "nothing is undone yet, because {doubt}. \
+                 Retry the workflow to undo it anyway, or delete it to keep its work"
+            ))
+            .await;
         }
+
         let dropped = doubtful
             .first()
             .map(|missed| missed.operation.clone())
@@ -160,6 +165,11 @@ impl Undoing<'_> {
         }
 
         let left = without_substitute(self.workflow, doubtful, &actions);
+        self.ask_about_missed(left).await;
+    }
+
+    /// Lets an operator decide about the missed actions that may or may not be needed.
+    async fn ask_about_missed(&self, left: Vec<MissedAction>) {
         let (unknown, left): (Vec<_>, Vec<_>) =
             left.into_iter().partition(|missed| missed.is_unknown);
         if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
@@ -170,6 +180,7 @@ impl Undoing<'_> {
             ))
             .await;
         }
+
         if let Some(MissedAction { operation, .. }) = left.first() {
             self.ask_operator(format!(
                 "{operation} has succeeded after the code dropped it, so its undo action was never registered ({} in all). \
@@ -177,11 +188,9 @@ impl Undoing<'_> {
                 left.len()
             ))
             .await;
-            self.run_until_done(
-                &mut Vec::from_iter(left.into_iter().map(|missed| missed.action)),
-                None,
-            )
-            .await;
+
+            let mut actions: Vec<_> = left.into_iter().map(|missed| missed.action).collect();
+            self.run_until_done(&mut actions, None).await;
         }
     }
 
@@ -219,11 +228,11 @@ impl Undoing<'_> {
         self.run_remaining(actions).await;
 
         while let Some(failure) = work_left(actions, dropped.as_ref()) {
-            let risky = actions
+            let risk = actions
                 .iter()
-                .find_map(|action| action.failure.as_ref().and(action.earlier_run.risk.as_ref()))
-                .cloned();
-            match risky {
+                .filter(|action| action.failure.is_some())
+                .find_map(|action| action.earlier_run.risk.clone());
+            match risk {
                 Some(risk) => self.ask_operator(format!("{risk}: {failure}")).await,
                 None => {
                     _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure))).await
@@ -257,12 +266,12 @@ impl Undoing<'_> {
         if operations.is_format_1 {
             return;
         }
+
         let records: Vec<_> =
             operations.history.range(first_id..).map(|(_, record)| record.clone()).collect();
-        action.failure = action
-            .failure
-            .take()
-            .or_else(|| overlooked_failure(&records, action.code.value_type, is_err));
+        if action.failure.is_none() {
+            action.failure = overlooked_failure(&records, action.code.value_type, is_err);
+        }
         action.first_operation = records.first().map(|record| record.signature.clone());
         if let Some((_, earlier_run)) = &mut operations.undoing {
             action.earlier_run = mem::take(earlier_run).followed_by(&records);
@@ -281,10 +290,12 @@ impl Undoing<'_> {
         }
         let shared = self.workflow.lock().state.clone();
         // Without a state there is nothing to go back to, and callers must not get one.
-        let earlier =
-            action.states.take().filter(|[first, _]| shared.is_some() || !first.value.is_empty());
-        if let Some([first, _]) = &earlier {
-            self.workflow.lock().state = Some(first.clone());
+        let earlier = action
+            .states
+            .take()
+            .filter(|states| shared.is_some() || !states.before_first_run.value.is_empty());
+        if let Some(states) = &earlier {
+            self.workflow.lock().state = Some(states.before_first_run.clone());
         }
 
         let reads = self.workflow.lock().state_reads;
@@ -292,15 +303,15 @@ impl Undoing<'_> {
         action.has_read_state = self.workflow.lock().state_reads > reads;
 
         let left = self.workflow.lock().state.clone().unwrap_or_default();
-        let first = match earlier {
-            Some([first, last]) => {
+        let before_first_run = match earlier {
+            Some(states) => {
                 self.workflow.lock().state = shared;
-                self.workflow.apply(StateChange::between(&last, left.clone()));
-                first
+                self.workflow.apply(StateChange::between(&states.after_last_run, left.clone()));
+                states.before_first_run
             }
             None => shared.unwrap_or_default(),
         };
-        action.states = Some([first, left]);
+        action.states = Some(ActionStates { before_first_run, after_last_run: left });
         result
     }
 
@@ -338,6 +349,7 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
         failure.to_string().chars().take(SHARED_CHARS / failures.len().min(10)).collect()
     };
     let waiting = actions.iter().filter(|action| action.states.is_none()).count();
+
     let mut text = match failures[..] {
         [] => return None,
         [only] if dropped.is_none() && waiting == 0 => only.to_string(),
@@ -348,6 +360,7 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
             failures.iter().map(brief).collect::<Vec<_>>().join("; ")
         ),
     };
+
     if waiting > 0 {
         text += &format!(
             ". The remaining actions ({waiting}) have not run, because that one reads the state"

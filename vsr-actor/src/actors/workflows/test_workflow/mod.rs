@@ -6,7 +6,7 @@ use super::{
     FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
     WorkflowState, WorkflowUpdate,
     journal::{Attempts, Label, MILLISECOND, Outcome, no_value},
-    messages::{Control, LibraryMessage, Parent, Step, Turn},
+    messages::{Control, LibraryMessage, Parent, Step, Turn, Waiter},
     replay::{Code, Replay},
     state::typed_verdict,
 };
@@ -264,15 +264,20 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     fn run(&mut self) -> &mut Self {
-        while let Some((from, message)) =
-            self.next_effect().map(|it| (None, it.into_message())).or_else(|| self.next_message())
-        {
+        while let Some(Delivery { from, message }) = self.next_delivery() {
             if !message.is_empty() {
                 expect(self.actor.deliver(from.as_ref(), &message));
             }
             self.cancel_if_due();
         }
         self
+    }
+
+    fn next_delivery(&mut self) -> Option<Delivery> {
+        match self.next_effect() {
+            Some(control) => Some(Delivery { from: None, message: control.into_message() }),
+            None => self.next_message(),
+        }
     }
 
     /// Ends the turn, or else the oldest step that can end, and returns its message.
@@ -300,6 +305,7 @@ impl<W: Workflow> TestWorkflow<W> {
             (Some(mock), _) => mock(attempt),
             (None, _) => Err("its actor has cancelled it".into()),
         };
+
         let attempts = Attempts {
             count: self.steps.contains_key(requested.name.as_str()).into(),
             error: None,
@@ -322,13 +328,7 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
-    fn next_message(&mut self) -> Option<(Option<ActorId>, Encoded)> {
-        let cancelled_child = |message: &Encoded| match message.decode() {
-            Ok(LibraryMessage::Internal(
-                Control::CancelChild(parent) | Control::CancelOwnChild(parent),
-            )) => Some(parent),
-            _ => None,
-        };
+    fn next_message(&mut self) -> Option<Delivery> {
         let has_mock =
             |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
         let can_end = |(to, message): &(ActorId, Encoded)| {
@@ -337,17 +337,45 @@ impl<W: Workflow> TestWorkflow<W> {
         let index = self.actor.sent.iter().position(can_end)?;
         let (to, message) = self.actor.sent.remove(index);
 
-        let cancelled = cancelled_child(&message).map(|parent| {
-            Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default())
-        });
-        let control = cancelled
-            .or_else(|| self.failure_for(&message))
-            .or_else(|| self.children.get_mut(to.type_name())?(to.key(), message.clone()));
-        let answer = control.map(Control::into_message).or_else(|| {
-            let reply = self.calls.get_mut(to.type_name())?(to.key(), message.clone());
-            Some(AskHeader::Answer(Ok(reply)).with(AskHeader::split(&message).0?.then(true)?))
-        });
-        Some((Some(to), answer.unwrap_or_else(no_value)))
+        let answer = self.answer(&to, &message).unwrap_or_else(no_value);
+        Some(Delivery { from: Some(to), message: answer })
+    }
+
+    /// Returns `None` for a message that expects no answer.
+    fn answer(&mut self, to: &ActorId, message: &Encoded) -> Option<Encoded> {
+        if let Some(parent) = cancelled_child(message) {
+            let done = Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default());
+            return Some(done.into_message());
+        }
+        if let Some(failure) = self.failure_for(message) {
+            return Some(failure.into_message());
+        }
+        if let Some(mock) = self.children.get_mut(to.type_name())
+            && let Some(done) = mock(to.key(), message.clone())
+        {
+            return Some(done.into_message());
+        }
+
+        let mock = self.calls.get_mut(to.type_name())?;
+        let reply = mock(to.key(), message.clone());
+        let (question, _) = AskHeader::split(message);
+        Some(AskHeader::Answer(Ok(reply)).with(question?.then(true)?))
+    }
+}
+
+/// A message for the workflow's actor.
+struct Delivery {
+    /// `None` for the result of an effect.
+    from: Option<ActorId>,
+    message: Encoded,
+}
+
+/// Returns the parent's operation if this message cancels a child.
+fn cancelled_child(message: &Encoded) -> Option<Waiter> {
+    let LibraryMessage::Internal(control) = message.decode().ok()? else { return None };
+    match control {
+        Control::CancelChild(parent) | Control::CancelOwnChild(parent) => Some(parent),
+        _ => None,
     }
 }
 
