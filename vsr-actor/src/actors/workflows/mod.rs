@@ -59,6 +59,7 @@ mod messages;
 mod pending;
 mod reason;
 mod replay;
+mod reports;
 mod run;
 mod runner;
 mod state;

@@ -6,7 +6,7 @@ use super::{
     journal::Attempts,
     messages::{Control, Step, Turn, Untyped, encoded},
     replay::{Code, Replay},
-    runner::given_up,
+    reports::given_up,
     stored::Stored,
 };
 use crate::actors::{

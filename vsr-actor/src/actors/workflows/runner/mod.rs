@@ -1,17 +1,19 @@
 //! Runs the turns and the steps of workflows, as effects.
 
+mod cache;
+mod catching_up;
+mod lookahead;
+
 use super::{
     WorkflowError,
-    journal::{Attempts, MILLISECOND, Outcome},
+    journal::Attempts,
     maintenance::parking_message,
-    messages::{Control, Decision, Lookahead, NextTurn, Obstacle, Step, Turn, Waiter},
+    messages::{Control, Decision, NextTurn, Obstacle, Step, Turn},
     replay::{Code, Replay},
-    stored::Stored,
+    reports::{given_up, marked},
 };
 use crate::{
-    ErrorChain,
     actors::{
-        client::connection::wrong_answer,
         effects::{
             Attempt, Retry,
             function::{self, Function, Unfinished},
@@ -19,22 +21,17 @@ use crate::{
             shared::Shared,
         },
         handler::sites,
-        model::{ActorError, ActorId, Encoded, GaveUp, limits::at_most, workflow::TURN},
-        state::{
-            effects::{EffectStatus, PendingEffect},
-            resident::shortened,
-        },
-        wire::read::{Read, ReadAnswer},
+        model::{ActorId, GaveUp, workflow::TURN},
+        state::{effects::PendingEffect, resident::shortened},
     },
     guard,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use foldhash::HashMap;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::Ordering::Relaxed},
-};
+use cache::{Cache, SharedReplay};
+use catching_up::{catch_up, follow};
+use lookahead::take_next_turn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed};
 
 /// The memory for the futures of one runner. Each counts as `FUTURE_BYTES`, and a multiple of its journal.
 const CACHE_BYTES: usize = 64 << 20;
@@ -44,51 +41,16 @@ const JOURNAL_FACTOR: usize = 4;
 /// The characters that a journal keeps of the error of an attempt that was repeated.
 const ERROR_CHARS: usize = 150;
 
-/// A larger result gets a message of its own, because a decision can fill one.
-const AHEAD_BYTES_MAX: usize = 2048;
-
 const NO_SECOND_RUN: &str = "it may run only once, and may have had its attempt. Ask its receiver, and then cancel \
     the workflow to give the step up, or delete the workflow";
 
 pub(super) const NO_CODE: &str = "it has no code: register that with `Effects::workflow`";
-
-type SharedReplay = Arc<tokio::sync::Mutex<Replay>>;
 
 /// The futures that were used last. Any other is made again from its journal.
 pub(in crate::actors) struct Replays {
     cache: Mutex<Cache>,
     /// The version of this binary.
     deployed: u32,
-}
-
-#[derive(Default)]
-struct Cache {
-    by_run: HashMap<u64, CachedReplay>,
-    /// The runs, by the number of their last use.
-    by_use: BTreeMap<u64, u64>,
-    bytes: usize,
-}
-
-struct CachedReplay {
-    last_use: u64,
-    bytes: usize,
-    replay: SharedReplay,
-}
-
-impl Cache {
-    fn insert(&mut self, run: u64, bytes: usize, replay: SharedReplay) {
-        let last_use = self.by_use.last_key_value().map_or(0, |(latest, _)| latest + 1);
-        self.by_use.insert(last_use, run);
-        self.by_run.insert(run, CachedReplay { last_use, bytes, replay });
-        self.bytes += bytes;
-    }
-
-    fn remove(&mut self, run: u64) -> Option<CachedReplay> {
-        let cached = self.by_run.remove(&run)?;
-        self.by_use.remove(&cached.last_use);
-        self.bytes -= cached.bytes;
-        Some(cached)
-    }
 }
 
 impl Replays {
@@ -228,161 +190,10 @@ impl WorkflowFunction {
     }
 }
 
-/// Shows the code a step's result before that is committed, which saves the commit of a turn. After any obstacle, it leaves
-/// the work to an ordinary turn.
-fn take_next_turn(
-    shared: &Shared,
-    job: &Job,
-    step: &Step,
-    value: &Encoded,
-    replay: &Weak<tokio::sync::Mutex<Replay>>,
-) -> Option<Control> {
-    let next = step.next.as_ref()?;
-    if value.len() > AHEAD_BYTES_MAX {
-        return None;
-    }
-
-    let length = next.journal_length();
-    let cached = replay.upgrade()?;
-    let mut replay = cached.try_lock().ok()?;
-    if replay.length() as u64 != length || replay.has_guessed_wrong {
-        return None;
-    }
-
-    // The step has succeeded, even if the code now hangs.
-    _ = job.step_result.set(value.clone());
-
-    let Waiter { run, id } = step.operation;
-    let time = shared.clock.now() / MILLISECOND;
-    let &NextTurn(from, ref entries, limits) = next;
-    let [batch, places, bytes_max] = limits;
-    let turn = Turn {
-        run,
-        turn: 0,
-        from,
-        entries: entries.clone(),
-        batch,
-        places,
-        bytes_max,
-        is_format_2: true,
-        lacks_room: false,
-    };
-
-    let decision = run_code(&job.effect.actor, || {
-        replay.guess(id, value.clone(), time)?;
-        Ok(replay.decision(&turn))
-    });
-    // The estimate lags, and `cx.now()` must not come before the end of the step.
-    if replay.has_read_time() {
-        return None;
-    }
-    if decision.as_ref().map_or(true, Decision::ends) {
-        shared.replays.forget(run);
-    }
-
-    let ahead = Lookahead(length, time, limits);
-    Some(Control::DoneAhead(step.operation, value.clone(), ahead, Box::new(decision.ok()?)))
-}
-
 /// Runs a workflow's own code. A fault makes that workflow stuck.
 fn run_code<T>(actor: &ActorId, code: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     guard::run(sites::of_actor(guard::Code::Workflow, actor), code)
         .map_err(|fault| fault.to_string())?
-}
-
-/// Tells the workflow if the step that has ended may not run again.
-fn marked(control: Control, runs_once: bool) -> Control {
-    match control {
-        Control::Done(operation, outcome, attempts) if runs_once => {
-            Control::DoneOnce(operation, outcome, attempts)
-        }
-        control => control,
-    }
-}
-
-/// Feeds the entries that an effect carries, or else the stored journal. Returns `None` if the workflow has ended.
-async fn follow(
-    shared: &Shared,
-    actor: &ActorId,
-    run: u64,
-    replay: &mut Replay,
-    from: u64,
-    entries: &[u8],
-) -> Result<Option<Result<(), String>>, Unfinished> {
-    match run_code(actor, || replay.follow(from as usize, entries)) {
-        Ok(false) => catch_up(shared, actor, run, replay).await,
-        fed => Ok(Some(fed.map(drop))),
-    }
-}
-
-/// Feeds the rest of the stored journal. Returns `None` if the workflow has ended.
-async fn catch_up(
-    shared: &Shared,
-    actor: &ActorId,
-    run: u64,
-    replay: &mut Replay,
-) -> Result<Option<Result<(), String>>, Unfinished> {
-    let stored = read_stored(shared, actor).await.map_err(|error| {
-        Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error)))
-    })?;
-    let Some(stored) = stored else { return Ok(None) };
-    if stored.progress.run != run || !stored.progress.is_unfinished() {
-        return Ok(None);
-    }
-
-    Ok(Some(run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
-}
-
-async fn read_stored(shared: &Shared, actor: &ActorId) -> Result<Option<Stored>, ActorError> {
-    match shared.connection.read(Read::Actor(actor.clone())).await? {
-        ReadAnswer::Actor(Some(found), _) => Ok(Some(found.state.decode()?)),
-        ReadAnswer::Actor(None, _) => Ok(None),
-        _ => Err(wrong_answer()),
-    }
-}
-
-impl Turn {
-    pub(super) fn decided(&self, decision: Result<Decision, String>) -> Control {
-        Control::Decided {
-            run: self.run,
-            turn: self.turn,
-            decision: decision.map(Box::new).map_err(|reason| shortened(&reason).into()),
-        }
-    }
-}
-
-impl Step {
-    /// A result that cannot be stored blocks the step, or in format 1 becomes its error.
-    pub(super) fn done(&self, outcome: Outcome, attempts: Attempts) -> Control {
-        let size = outcome.as_ref().map_or(0, |value| value.len() as u64);
-        let fits = at_most("message_bytes_max", size, self.bytes_max);
-
-        if self.is_format_2 {
-            if fits.is_err() {
-                return Control::Blocked(self.operation, Obstacle::LargeResult(size));
-            }
-            if let Err(WorkflowError::Refused(failure)) = &outcome {
-                let reason = shortened(&failure.to_string()).into();
-                return Control::Blocked(self.operation, Obstacle::Unencodable(reason));
-            }
-        }
-        Control::Done(self.operation, fits.map_err(Into::into).and(outcome), attempts)
-    }
-}
-
-/// Returns the message for an effect of a workflow that is not tried again.
-pub(super) fn given_up(
-    effect: &PendingEffect,
-    GaveUp { reason }: GaveUp,
-) -> Result<Control, ActorError> {
-    if effect.name() == TURN {
-        let turn: Turn = effect.effect.decode()?;
-        return Ok(turn.decided(Err(format!("its turn was given up: {reason}"))));
-    }
-
-    let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
-    let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
-    Ok(effect.effect.decode::<Step>()?.done(Err(error), Attempts { count, error: None }))
 }
 
 fn bytes_of(control: Control) -> Bytes {
