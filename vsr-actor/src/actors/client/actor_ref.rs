@@ -112,8 +112,9 @@ impl<A: Actor> ActorRef<A> {
     /// # Errors
     /// Those of [`state`](Self::state).
     pub async fn wait_until(&self, mut condition: impl FnMut(&A) -> bool) -> Result<A, ActorError> {
-        let (mut commits, mut pause) =
-            (Commits::new(self.system.connection.clone()), READ_INTERVAL);
+        let mut commits = Commits::new(self.system.connection.clone());
+        let mut pause = READ_INTERVAL;
+
         loop {
             if let Some(state) = Some(self.state().await?.0).filter(&mut condition) {
                 return Ok(state);

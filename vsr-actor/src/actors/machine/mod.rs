@@ -77,9 +77,11 @@ pub struct Actors<T, const VERSION: u32 = 0> {
 /// If two types have the same name, or if a type's [`SINCE`](Actor::SINCE) is above `VERSION`.
 impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
     fn default() -> Self {
-        let (mut names, mut catalog) = (BTreeSet::new(), Catalog::default());
+        let mut names = BTreeSet::new();
+        let mut catalog = Catalog::default();
         for_each::<T>(|actor_type| {
-            let (name, since) = (actor_type.name, actor_type.since);
+            let name = actor_type.name;
+            let since = actor_type.since;
             assert!(names.insert(name), "two actor types are named {name:?}: change one `NAME`");
             assert!(
                 since <= VERSION,
@@ -87,6 +89,7 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
             );
             catalog.add(actor_type, VERSION);
         });
+
         Self {
             state: State::default(),
             catalog: Arc::new(catalog),
@@ -125,6 +128,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
 
     /// Iterates over the keys and copies of all actors of one type. For actors on disk, it reads all keys first.
     pub fn iter<A: Actor>(&self) -> impl Iterator<Item = (&str, A)> {
+        // The caller borrows the keys, so those from the disk need a place that outlives this call.
         let lists = self.state.below.as_ref().map(|_| {
             self.listed.get_or_init(|| {
                 let mut lists = BTreeMap::new();
@@ -137,10 +141,12 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             .and_then(|lists| lists.get(A::NAME))
             .into_iter()
             .flat_map(move |list| list.get_or_init(read));
+
         let in_memory =
             self.state.store.types.get(A::NAME).filter(|_| lists.is_none()).into_iter().flatten();
         let copy = |record: &[u8]| load(&ActorRecord::of(record), self.state.head.version);
         let in_memory = in_memory.map(move |(key, slot)| (key.as_str(), copy(&slot.record)));
+
         in_memory.chain(stored.filter_map(|key| Some((key.as_str(), self.get(key)?))))
     }
 
@@ -155,9 +161,14 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Iterates over the pending effects of one type, each with its actor's key and its status.
     pub fn effects<E: Effect>(&self) -> impl Iterator<Item = (&str, E, &EffectStatus)> {
         let effects = self.state.head.effects.iter();
-        effects.filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME).map(
-            |it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status),
-        )
+        effects
+            .filter(|pending| {
+                pending.name == E::NAME && pending.actor.type_name == <E::Actor>::NAME
+            })
+            .map(|pending| {
+                let effect = pending.effect.decode().expect("the group has this type");
+                (pending.actor.key(), effect, &pending.status)
+            })
     }
 
     /// Returns the numbers of actors, messages, timers and effects.
@@ -184,7 +195,11 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             has_format_6: self.state.head.has_format_6,
             ..Stats::of(&self.state)
         };
+
+        // That index is internal.
         stats.indexes.retain(|index| index.name != NEEDS_OPERATOR);
+
+        // A type without actors is listed too, so that its gauges return to zero.
         for_each::<T>(|actor_type| {
             stats.actors.entry(actor_type.name.into()).or_default();
             if actor_type.is_workflow {

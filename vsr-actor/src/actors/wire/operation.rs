@@ -147,7 +147,7 @@ impl<T: ActorTypes> Payload for ActorOperation<T> {
 
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
         let (command, message) =
-            split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
+            split_request(&body[part.clone()]).map_err(|error| invalid::<Self>(error.why))?;
         let message = body.slice(part.end - message.len()..part.end);
         let Command::Call { to, .. } = &command else {
             return CheckedCommand::new(command, message, find::<T>)
