@@ -6,14 +6,9 @@ use super::{
     watch::Watch,
 };
 use crate::actors::{
-    model::{
-        Actor, ActorError, ActorId, Position, Publish,
-        command::{Command, Idempotency},
-        limits::{check_idempotency_key, check_key},
-        summary::Summary,
-        value::{decode, encode_checked},
-    },
+    model::{Actor, ActorError, ActorId, Position, Publish, value::decode},
     state::events::Filter,
+    wire::operation::encode_call,
 };
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, time::Duration};
@@ -73,21 +68,12 @@ impl<A: Actor> ActorRef<A> {
     /// [`Failed`](ActorError::Failed) if the message had no effect, and [`Request`](ActorError::Request) if
     /// the group did not answer.
     pub async fn request(&self, message: A::Message) -> Result<A::Reply, ActorError> {
-        let mut bytes = Vec::with_capacity(64);
-        check_key(self.id.key())?;
-        encode_checked(&message, &mut bytes)?;
-        let idempotency = match &self.idempotency_key {
-            Some(key) => {
-                check_idempotency_key(key)?;
-                Some(Idempotency { key: key.clone(), hash: Summary::of(&message)?.hash })
-            }
-            None => None,
-        };
+        let (call, bytes) =
+            encode_call::<A>(self.id.clone(), self.idempotency_key.as_ref(), &message)?;
         // A parsed value can be a hundred times as large as its bytes.
         drop(message);
 
-        let call = Command::Call { to: self.id.clone(), idempotency };
-        Ok(decode(&self.system.connection.execute(call, bytes.into()).await?)?)
+        Ok(decode(&self.system.connection.execute(call, bytes).await?)?)
     }
 
     /// Returns a copy of the actor, and the position from which a [watch](Self::watch) sees all later events.

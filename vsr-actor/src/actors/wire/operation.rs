@@ -14,10 +14,12 @@ use crate::{
             types::{AnyMessage, Find},
         },
         model::{
-            ActorId, Failure,
+            Actor, ActorError, ActorId, Failure,
             caller::{Caller, TWO_BYTES},
-            command::Command,
-            value::{append, decode},
+            command::{Command, Idempotency},
+            limits::{check_idempotency_key, check_key},
+            summary::Summary,
+            value::{append, decode, encode_checked},
         },
         state::fields::Fields,
     },
@@ -26,6 +28,7 @@ use crate::{
     util::random::mix,
 };
 use bytes::Bytes;
+use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, ops::Range};
 
 /// The first byte of operations and replies.
@@ -81,6 +84,27 @@ impl CheckedCommand {
     }
 }
 
+/// Returns the command that calls an actor, and its encoded message.
+#[inline]
+pub(in crate::actors) fn encode_call<A: Actor>(
+    to: ActorId,
+    idempotency_key: Option<&SmolStr>,
+    message: &A::Message,
+) -> Result<(Command, Bytes), Failure> {
+    check_key(to.key())?;
+    let mut bytes = Vec::with_capacity(64);
+    encode_checked(message, &mut bytes)?;
+
+    let idempotency = match idempotency_key {
+        Some(key) => {
+            check_idempotency_key(key)?;
+            Some(Idempotency { key: key.clone(), hash: Summary::of(message)?.hash })
+        }
+        None => None,
+    };
+    Ok((Command::Call { to, idempotency }, bytes.into()))
+}
+
 /// Returns the command of an encoded operation, and its message.
 pub(in crate::actors) fn split_request(bytes: &[u8]) -> Result<(Command, &[u8]), PayloadError> {
     if let Some(call) = split_plain_call(bytes) {
@@ -126,6 +150,29 @@ fn invalid<T>(why: impl ToString) -> PayloadError {
 
 /// The operation of [`Actors`](crate::actors::Actors). An [`ActorSystem`](crate::actors::ActorSystem) creates it.
 pub struct ActorOperation<T>(pub(in crate::actors) CheckedCommand, PhantomData<fn(T)>);
+
+impl<T: ActorTypes> ActorOperation<T> {
+    /// Creates a call of one actor, for [`Handle::try_submit_to`](crate::Handle::try_submit_to).
+    ///
+    /// Pass an [idempotency key](crate::actors::ActorRef::with_idempotency_key) if your client may
+    /// send the request again. A repeat then receives the first reply.
+    ///
+    /// # Errors
+    /// If `A` is not among the types `T`, a key is invalid, or the message cannot be encoded.
+    pub fn call<A: Actor>(
+        key: &str,
+        message: &A::Message,
+        idempotency_key: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let idempotency_key = idempotency_key.map(SmolStr::from);
+        let (command, bytes) =
+            encode_call::<A>(ActorId::of::<A>(key), idempotency_key.as_ref(), message)?;
+
+        // The active version is unknown here. A primary never drops a field of a newer caller.
+        let checked = CheckedCommand::new(command, bytes, find::<T>)?;
+        Ok(checked.sent_by(Caller::Newer, find::<T>)?.into())
+    }
+}
 
 impl<T> From<CheckedCommand> for ActorOperation<T> {
     fn from(request: CheckedCommand) -> Self {
@@ -195,6 +242,18 @@ pub struct ActorReply<T, const VERSION: u32>(
     pub(in crate::actors) CommandResult,
     pub(in crate::actors) PhantomData<fn(T)>,
 );
+
+impl<T, const VERSION: u32> ActorReply<T, VERSION> {
+    /// Decodes the reply to a [call](ActorOperation::call) of an actor of the type `A`, for
+    /// [`Replies::send_reply`](crate::Replies::send_reply).
+    ///
+    /// # Errors
+    /// [`Failed`](ActorError::Failed) if the message had no effect, and
+    /// [`Unreadable`](ActorError::Unreadable) if the reply is no `A::Reply`.
+    pub fn into_result<A: Actor>(self) -> Result<A::Reply, ActorError> {
+        Ok(decode(&self.0.result?)?)
+    }
+}
 
 impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
     fn encode(&self, into: &mut Vec<u8>) {
