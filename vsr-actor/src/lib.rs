@@ -1,11 +1,13 @@
-//! Replicated actors for tokio, built on Viewstamped Replication (VSR).
+//! Replicated actors and workflows for tokio, built on Viewstamped Replication (VSR).
 //!
-//! You write a deterministic [`StateMachine`], and this crate runs it on a *group* of replicas. One replica,
-//! the *primary*, orders the operations. The others are *backup replicas*, and one of them takes over if the
-//! primary fails. The group stays available while a majority of its replicas is running and connected.
+//! You write [actors and workflows](actors), or one deterministic [`StateMachine`], and this crate
+//! runs them on a *group* of replicas. Each replica is a tokio task that owns its state. One of
+//! them, the *primary*, orders the operations. The others are *backup replicas*, and one of them
+//! takes over if the primary fails. The group stays available while a majority of its replicas is
+//! running and connected.
 //!
-//! - [`actors`] hosts millions of small objects by key in one group, with timers, messages, effects and
-//!   events.
+//! - [`actors`] hosts millions of small objects by key in one group, with timers, messages, effects
+//!   and events. Its workflows are async functions that continue after a crash.
 //! - [`Client`] sends operations and reads, and handles retries and failover. Operations are linearizable.
 //!   Each one is executed at most once, and a reply means that it was executed exactly once.
 //! - [`RemoteClient`] does the same from a process without a replica, through the replicas' [`ClientPort`]s.

@@ -1,4 +1,4 @@
-//! The account of chapters 3 to 6.
+//! The account of chapters 3 to 5.
 use std::time::Duration;
 use vsr_actor::actors::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Chapter 18 of the guide: state, updates and typed failures.
+//! Chapter 6 of the guide: state, updates and typed failures.
 
 use std::{fmt, time::Duration};
 use vsr_actor::actors::{prelude::*, reads::Reads, workflows::*};

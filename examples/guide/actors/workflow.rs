@@ -1,4 +1,4 @@
-//! Chapter 18 of the guide.
+//! Chapter 6 of the guide.
 
 use std::time::Duration;
 use vsr_actor::actors::{prelude::*, workflows::*};

@@ -40,6 +40,7 @@ pub fn server<const VERSION: u32>(code: fn(Provider) -> Effects) -> Server<Actor
 
     Server::with_effects_from("orders", effects)
         .about("An order service on workflows")
+        .version(env!("CARGO_PKG_VERSION"))
         .gateway(gateway())
         .demo(|demo::Demo {}, cluster| demo::place_orders(ActorSystem::new(cluster.client())))
         .command("feed", |program, flags| {

@@ -1,4 +1,4 @@
-//! The server of chapter 4, with the account of chapter 6.
+//! The server of chapter 4, with the account of chapter 5.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod account;
 #[path = "../payouts.rs"]

@@ -31,10 +31,6 @@ fn faults(text: &str) -> Vec<String> {
     for (at, _) in text.match_indices("vsr_") {
         let name = &text[at..];
         let name = &name[..name.find(|c| !is_name(c)).unwrap_or(name.len())];
-        // vsr-kv has its own test for these.
-        if name.starts_with("vsr_kv_") {
-            continue;
-        }
         let grows = ["rate(", "increase("].iter().any(|function| text[..at].ends_with(function));
         let is_so = match (name.strip_suffix("_bucket"), kind_of(name)) {
             (Some(histogram), _) => grows && kind_of(histogram) == Some(MetricKind::Histogram),
