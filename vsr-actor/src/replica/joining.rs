@@ -200,6 +200,7 @@ impl JoiningReplica {
         {
             config.limits.snapshot_bytes_max = u64::MAX;
         }
+        self.warn_of_actor_risks(checkpoints.is_some(), &persisted);
         // Without names, replicas of earlier releases compare the digest of whole replies.
         if own.named_since == Some(0) {
             config.digested_reply_bytes = own.compared_reply_bytes;
@@ -215,6 +216,29 @@ impl JoiningReplica {
             ));
         }
         Ok(Opened { core, persisted, effects, exchange, replay, checkpoints, guard, crash_reports })
+    }
+
+    /// Names the guarantees that this build or storage takes from actors. Both work otherwise, so
+    /// neither is refused.
+    fn warn_of_actor_risks(&mut self, has_records: bool, persisted: &Persisted) {
+        if self.user.machine.guarded().is_none() {
+            return;
+        }
+
+        if cfg!(panic = "abort") {
+            persisted.note(
+                "this program was built with `panic = \"abort\"`, so a panic in a handler ends the \
+                 process instead of failing one message: remove that setting from Cargo.toml",
+            );
+        }
+
+        let is_durable = self.storage.types_file().is_some();
+        if is_durable && !has_records {
+            persisted.note(
+                "the log is on disk, but all actors stay in memory: to bound the memory, use a \
+                 `FileLog` and enable the feature `disk` of vsr-actor",
+            );
+        }
     }
 
     async fn open_guard(&mut self) -> (Arc<Guard>, CrashReports) {

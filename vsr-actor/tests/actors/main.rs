@@ -44,6 +44,8 @@ mod migrations;
 mod released;
 mod restores;
 mod slow;
+#[cfg(feature = "disk")]
+mod start_warnings;
 mod test_actor;
 mod timers;
 mod upgrades;
