@@ -3,8 +3,10 @@
 use super::{parcel::*, *};
 use crate::effect_batches::committed;
 use std::sync::mpsc;
+use vsr_actor::Verdict;
 
 const TURNS: Option<&str> = Some("workflow-turn");
+const NETWORK_DELAY: Duration = Duration::from_millis(20);
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_takes_two_operations_more_than_it_has_steps() {
@@ -61,6 +63,83 @@ async fn a_hold_of_turns_during_a_step_delays_the_next() {
     group.system.resume_effects().await.unwrap();
     assert_eq!(ended(&flow).await, done());
     assert_eq!(group.world.names(), ["charge", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_code_behind_a_step_runs_while_turns_are_held() {
+    for held in [TURNS, None] {
+        let (passes, passed) = mpsc::channel();
+        let group = Group::start(move |_, cx, world| {
+            let passes = passes.clone();
+            async move {
+                world.charge(&cx).await?;
+                passes.send(()).unwrap();
+                done()
+            }
+        })
+        .await;
+        let flow = begin_step(&group).await;
+
+        group.system.hold_effects(held).await.unwrap();
+        sleep(10 * SECOND).await;
+        assert_eq!(passed.try_iter().count(), 0);
+
+        group.system.resume_effects().await.unwrap();
+        assert_eq!(ended(&flow).await, done());
+        assert_eq!(passed.try_iter().count(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_behind_a_slow_step_is_not_before_its_end() {
+    let group = Group::start(async |_, cx, world| {
+        let began = cx.now();
+        world.charge(&cx).await?;
+        Ok(cx.now().duration_since(began).unwrap().as_millis().to_string())
+    })
+    .await;
+    sleep(SECOND).await;
+    // Slow commits make the runner's estimate of the time lag.
+    let _delay = group.cluster.rule(|_, _, _| Verdict::Delay(NETWORK_DELAY));
+
+    let elapsed = Duration::from_millis(group.result(0).await.unwrap().parse().unwrap());
+    // The start and the first turn each take a round trip before the step begins.
+    assert!(elapsed >= 4 * NETWORK_DELAY + SECOND, "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn replays_stay_few_after_a_guessed_turn_was_refused() {
+    const STEPS: u64 = 20;
+    let (starts, started) = mpsc::channel();
+    let step_end = Arc::new(tokio::sync::Notify::new());
+    let gate = step_end.clone();
+    let group = Group::start(move |steps, cx, _| {
+        starts.send(()).unwrap();
+        let gate = gate.clone();
+        async move {
+            for step in 0..steps {
+                let gate = gate.clone();
+                cx.step_with("work", step, async move |_, _| {
+                    gate.notified().await;
+                    Ok(())
+                })
+                .await?;
+            }
+            done()
+        }
+    })
+    .await;
+    let flow = group.begin("key", STEPS).await;
+
+    // A signal overtakes the result of each step, so every guess would be refused.
+    for _ in 0..STEPS {
+        sleep(SECOND).await;
+        let (sent, ()) = tokio::join!(flow.signal("news".into()), async { step_end.notify_one() });
+        sent.unwrap();
+    }
+
+    assert_eq!(ended(&flow).await, done());
+    assert_eq!(started.try_iter().count(), 2, "only the first refusal costs a replay");
 }
 
 /// Sends a request so close to the end of a step that the code runs on without it.
