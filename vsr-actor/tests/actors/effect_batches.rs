@@ -1,7 +1,10 @@
 //! The results of effects share commits.
 
 use super::*;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{
+    atomic::{AtomicUsize, Ordering::SeqCst},
+    mpsc,
+};
 use vsr_actor::actors::{ActorTypes, EffectConfig};
 
 const ATTEMPT_TIME: Duration = Duration::from_millis(10);
@@ -137,4 +140,31 @@ async fn a_lowered_concurrency_keeps_each_place_until_the_commit() {
 async fn the_default_concurrency_runs_a_limited_number_of_attempts_ahead_of_the_commits() {
     let attempts = attempts_without_a_quorum(64).await;
     assert!((65..=64 + 768).contains(&attempts), "{attempts} attempts");
+}
+
+/// Uses real threads, so that attempts end while the runner waits for its next reading.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backlog_of_another_type_repeats_no_committed_effect() {
+    const ROUNDS: u64 = 300;
+    let cluster = Cluster::builder(3, Machine::default).start().await.unwrap();
+    let system = ActorSystem::new(cluster.client());
+    let (payments, paid) = mpsc::channel();
+    let effects = Effects::new()
+        .on(move |Payment(round), _| {
+            payments.send(round).unwrap();
+            async move { Ok(round) }
+        })
+        .on_with(EffectConfig::new().concurrency(4), async |_: Letter, _| Ok(()));
+    tokio::spawn(effects.run_in(&cluster));
+
+    for round in 0..ROUNDS {
+        let mut steps = vec![Charge(round)];
+        steps.extend(vec![Mail(round); 10]);
+        system.run("alice", steps).await;
+    }
+    let alice = system.probe("alice");
+    let all_paid = alice.wait_until(|probe| probe.notes.len() as u64 == ROUNDS);
+    timeout(60 * SECOND, all_paid).await.unwrap().unwrap();
+
+    assert_eq!(paid.try_iter().count() as u64, ROUNDS);
 }
