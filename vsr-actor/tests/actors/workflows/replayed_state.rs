@@ -13,6 +13,13 @@ struct Bill {
     paid: u64,
     is_approved: bool,
     note: String,
+    card: Card,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Card {
+    number: u64,
+    charged: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -20,6 +27,7 @@ enum Change {
     Add(u64),
     Approve,
     Annotate,
+    UseCard(u64),
 }
 
 type TabCx = WorkflowContext<Tab>;
@@ -48,6 +56,7 @@ impl WorkflowUpdate<Change> for Tab {
             Change::Add(item) => bill.items.push(item),
             Change::Approve => bill.is_approved = true,
             Change::Annotate => bill.note += "urgent",
+            Change::UseCard(number) => bill.card.number = number,
         }
         Ok(())
     }
@@ -154,6 +163,30 @@ async fn charge_items(cx: &TabCx, bank: Bank) -> Ended {
         bank.book(cx, "charge", item).await?;
     }
     done()
+}
+
+async fn charge_and_list(cx: &TabCx, bank: &Bank, item: u64) -> Ended {
+    bank.book(cx, "charge", item).await?;
+    cx.state(|bill| bill.items.push(item));
+    done()
+}
+
+async fn refund_items(cx: TabCx, bank: Bank) -> Ended {
+    for item in cx.state(|bill| mem::take(&mut bill.items)) {
+        bank.book(&cx, "refund", item).await?;
+    }
+    done()
+}
+
+fn register_refunds(cx: &TabCx, bank: &Bank) {
+    let bank = bank.clone();
+    cx.undo(move |cx| refund_items(cx, bank));
+}
+
+/// Fails while a booking that started at the same time is in flight.
+async fn sell_out(cx: &TabCx) -> Ended {
+    cx.sleep(SECOND / 2).await?;
+    Err("sold out".into())
 }
 
 #[tokio::test(start_paused = true)]
@@ -322,4 +355,140 @@ async fn a_workflow_whose_state_is_too_large_can_be_cancelled() {
 
     shop.tab.cancel().await.unwrap();
     shop.assert_settles(WorkflowStatus::Cancelled, &["charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_undo_actions_that_read_one_balance_repay_it_once() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 5");
+    shop.deploy(async |cx, bank| {
+        cx.state(|bill| bill.paid = 5);
+        for name in ["credit", "refund"] {
+            let bank = bank.clone();
+            cx.undo(async move |cx: TabCx| {
+                if cx.state(|bill| bill.paid > 0) {
+                    bank.book(&cx, name, 5).await?;
+                    cx.state(|bill| bill.paid = 0);
+                }
+                Ok(())
+            });
+        }
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_actions_that_share_a_list_refund_each_item_once() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 2");
+    shop.deploy(async |cx, bank| {
+        for item in 1..=2 {
+            charge_and_list(&cx, &bank, item).await?;
+            let bank = bank.clone();
+            cx.undo(async move |cx: TabCx| {
+                let last = cx.state(|bill| *bill.items.last().unwrap());
+                bank.book(&cx, "refund", last).await?;
+                cx.state(|bill| bill.items.pop());
+                Ok(())
+            });
+        }
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 1", "charge 2"]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["charge 1", "charge 2", "refund 2", "refund 1"])
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_action_that_misses_the_write_of_a_dropped_branch_asks_an_operator() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        register_refunds(&cx, &bank);
+        tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
+    })
+    .await;
+
+    let info = shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 5"]).await;
+    assert!(info.needs_decision);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_undo_action_of_a_dropped_branch_reads_a_later_update() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let charge = async {
+            bank.book(&cx, "charge", 5).await?;
+            cx.state(|bill| bill.paid = 5);
+            cx.undo(move |cx| bank.book(&cx, "refund-to", cx.state(|bill| bill.card.number)));
+            done()
+        };
+        tokio::select! {
+            biased;
+            result = cx.sleep(SECOND / 2) => result?,
+            _ = charge => {}
+        }
+        cx.sleep(10 * SECOND).await?;
+        Err("sold out".into())
+    })
+    .await;
+    shop.change(Change::UseCard(7)).await;
+    shop.assert_settles(WorkflowStatus::Failed, &["charge 5", "refund-to 7"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_added_write_inside_a_field_that_an_update_has_changed_makes_the_workflow_stuck() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        bank.book(&cx, "charge", 5).await?;
+        cx.undo(move |cx| bank.book(&cx, "refund", 5));
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    shop.change(Change::UseCard(7)).await;
+
+    shop.deploy(async |cx, bank| {
+        bank.book(&cx, "charge", 5).await?;
+        cx.state(|bill| bill.card.charged = 5);
+        cx.undo(move |cx| bank.book(&cx, "refund", cx.state(|bill| bill.card.charged)));
+        cx.sleep(DAY).await.and(done())
+    })
+    .await;
+    shop.tab.cancel().await.unwrap();
+    let info = shop.assert_settles(WorkflowStatus::Stuck, &["charge 5"]).await;
+    assert_contains(&info.stuck.unwrap(), "an accepted update has changed `card`");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_that_a_deploy_has_moved_behind_an_update_makes_the_workflow_stuck() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        loop {
+            cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
+            bank.book(&cx, "pay", cx.state(|bill| bill.items.remove(0))).await?;
+            cx.sleep(10 * SECOND).await?;
+        }
+    })
+    .await;
+    shop.change(Change::Add(1)).await;
+    shop.change(Change::Add(2)).await;
+
+    shop.deploy(async |cx, bank| {
+        loop {
+            cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
+            bank.book(&cx, "pay", cx.state(|bill| bill.items[0])).await?;
+            cx.sleep(10 * SECOND).await?;
+            cx.state(|bill| bill.items.remove(0));
+        }
+    })
+    .await;
+    let info = shop.assert_settles(WorkflowStatus::Stuck, &["pay 1"]).await;
+    assert_contains(&info.stuck.unwrap(), "an accepted update has changed `items`");
 }
