@@ -26,6 +26,7 @@ mod settings;
 mod signal_with_start;
 mod signals;
 mod state;
+mod state_encodings;
 mod stored;
 mod undo;
 mod updates;

@@ -12,6 +12,7 @@ struct Bill {
     items: Vec<u64>,
     paid: u64,
     is_approved: bool,
+    is_locked: bool,
     note: String,
     card: Card,
 }
@@ -149,6 +150,19 @@ impl Shop {
         assert_eq!(Vec::from_iter(bookings.iter().map(|(_, booking)| booking)), expected);
         info
     }
+
+    /// Asserts that no booking is wrong or repeated, and that a missing one needs an operator.
+    async fn assert_books_once_or_asks(&self, expected: &[&str]) {
+        sleep(15 * SECOND).await;
+        let info = self.tab.status().await.unwrap().unwrap();
+
+        let mut missing = expected.to_vec();
+        for (_, booking) in self.bank.bookings.lock().unwrap().iter() {
+            assert!(missing.contains(&booking.as_str()), "{booking:?} is wrong or repeated");
+            missing.retain(|other| other != booking);
+        }
+        assert!(missing.is_empty() || info.needs_decision, "{missing:?} are missing");
+    }
 }
 
 async fn charge_and_remember(cx: &TabCx, bank: Bank) -> Result<(), WorkflowError> {
@@ -187,6 +201,20 @@ fn register_refunds(cx: &TabCx, bank: &Bank) {
 async fn sell_out(cx: &TabCx) -> Ended {
     cx.sleep(SECOND / 2).await?;
     Err("sold out".into())
+}
+
+async fn buy(cx: &TabCx, bank: &Bank, item: u64) -> Ended {
+    charge_and_list(cx, bank, item).await?;
+    register_refunds(cx, bank);
+    done()
+}
+
+async fn pay_if_approved(cx: &TabCx, bank: &Bank) -> Ended {
+    if cx.wait_until(10 * SECOND, |bill| bill.is_approved).await? {
+        cx.state(|bill| bill.is_approved = false);
+        bank.book(cx, "pay", 1).await?;
+    }
+    done()
 }
 
 #[tokio::test(start_paused = true)]
@@ -324,14 +352,6 @@ async fn the_undo_action_of_a_dropped_branch_reads_the_write_before_it() {
 
 #[tokio::test(start_paused = true)]
 async fn an_approval_that_one_branch_uses_up_does_not_end_the_wait_of_another() {
-    async fn pay_if_approved(cx: &TabCx, bank: &Bank) -> Ended {
-        if cx.wait_until(10 * SECOND, |bill| bill.is_approved).await? {
-            cx.state(|bill| bill.is_approved = false);
-            bank.book(cx, "pay", 1).await?;
-        }
-        done()
-    }
-
     let mut shop = Shop::open().await;
     shop.deploy(async |cx, bank| {
         tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
@@ -491,4 +511,185 @@ async fn a_removal_that_a_deploy_has_moved_behind_an_update_makes_the_workflow_s
     .await;
     let info = shop.assert_settles(WorkflowStatus::Stuck, &["pay 1"]).await;
     assert_contains(&info.stuck.unwrap(), "an accepted update has changed `items`");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_approval_that_precedes_two_waits_is_used_once() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        cx.sleep(7 * SECOND).await?;
+        tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
+    })
+    .await;
+
+    shop.change(Change::Approve).await;
+    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_in_the_state_admits_one_branch_at_a_time() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let pay_once = async || {
+            cx.wait_until(DAY, |bill| !bill.is_locked).await?;
+            cx.state(|bill| bill.is_locked = true);
+            if cx.state(|bill| bill.paid == 0) {
+                bank.book(&cx, "pay", 1).await?;
+                cx.state(|bill| bill.paid = 1);
+            }
+            cx.state(|bill| bill.is_locked = false);
+            done()
+        };
+        tokio::try_join!(pay_once(), pay_once()).and(done())
+    })
+    .await;
+
+    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_dropped_branches_that_share_a_list_refund_each_item_once() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        tokio::try_join!(buy(&cx, &bank, 1), buy(&cx, &bank, 2), sell_out(&cx)).and(done())
+    })
+    .await;
+
+    shop.assert_books_once_or_asks(&["charge 1", "charge 2", "refund 1", "refund 2"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_write_of_a_dropped_branch_with_two_undo_actions_counts_once() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let purchase = async {
+            buy(&cx, &bank, 5).await?;
+            register_refunds(&cx, &bank);
+            done()
+        };
+        tokio::try_join!(purchase, sell_out(&cx)).and(done())
+    })
+    .await;
+
+    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_write_of_a_dropped_branch_does_not_restore_a_refunded_item() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        buy(&cx, &bank, 1).await?;
+        tokio::select! {
+            biased;
+            result = cx.sleep(SECOND / 2) => result?,
+            _ = buy(&cx, &bank, 2) => {}
+        }
+        bank.book(&cx, "check", 1).await?;
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(
+        WorkflowStatus::UndoFailed,
+        &["charge 1", "charge 2", "check 1", "refund 1"],
+    )
+    .await;
+
+    shop.repair_and_retry().await;
+    shop.assert_books_once_or_asks(&["charge 1", "charge 2", "check 1", "refund 1", "refund 2"])
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_write_of_a_dropped_branch_does_not_erase_an_accepted_update() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        register_refunds(&cx, &bank);
+        tokio::select! {
+            biased;
+            result = cx.sleep(SECOND / 2) => result?,
+            _ = buy(&cx, &bank, 1) => {}
+        }
+        cx.wait_until(DAY, |bill| bill.is_approved).await?;
+        Err("sold out".into())
+    })
+    .await;
+
+    shop.change(Change::Add(2)).await;
+    shop.change(Change::Approve).await;
+    shop.assert_books_once_or_asks(&["charge 1", "refund 1", "refund 2"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tied_action_does_not_overlook_the_write_of_a_dropped_branch() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let refunder = bank.clone();
+        bank.book(&cx, "open", 1).undo(&cx, move |cx, _| refund_items(cx, refunder)).await?;
+        tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
+    })
+    .await;
+
+    shop.assert_books_once_or_asks(&["open 1", "charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tied_action_does_not_overlook_the_write_behind_its_dropped_step() {
+    let mut shop = Shop::open().await;
+    shop.deploy(async |cx, bank| {
+        let charge = async {
+            bank.book(&cx, "charge", 5).undo(&cx, move |cx, _| refund_items(cx, bank)).await?;
+            cx.state(|bill| bill.items.push(5));
+            done()
+        };
+        tokio::try_join!(charge, sell_out(&cx)).and(done())
+    })
+    .await;
+
+    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_undo_actions_that_wait_for_one_balance_repay_it_once() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 5");
+    shop.deploy(async |cx, bank| {
+        cx.state(|bill| bill.paid = 5);
+        for name in ["credit", "refund"] {
+            let bank = bank.clone();
+            cx.undo(async move |cx: TabCx| {
+                if cx.wait_until(SECOND, |bill| bill.paid > 0).await? {
+                    bank.book(&cx, name, 5).await?;
+                    cx.state(|bill| bill.paid = 0);
+                }
+                Ok(())
+            });
+        }
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_item_that_a_failed_undo_action_has_yet_to_remove_is_refunded_once() {
+    let mut shop = Shop::open().await;
+    shop.refuse("refund 5");
+    shop.deploy(async |cx, bank| {
+        register_refunds(&cx, &bank);
+        charge_and_list(&cx, &bank, 5).await?;
+        cx.undo(async move |cx: TabCx| {
+            bank.book(&cx, "refund", 5).await?;
+            cx.state(|bill| bill.items.retain(|item| *item != 5));
+            Ok(())
+        });
+        Err("sold out".into())
+    })
+    .await;
+    shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 5"]).await;
+
+    shop.repair_and_retry().await;
+    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
 }
