@@ -265,7 +265,7 @@ mod tests {
             let actor = if op % 5000 == 0 { &quiet } else { &busy };
             events.push(
                 Position { op, index: 1, era: 0 },
-                Event::new(actor.clone(), Encoded([].into()), op),
+                Event::new(actor.clone(), Encoded([0].into()), op),
                 2_500_000,
             );
         }
