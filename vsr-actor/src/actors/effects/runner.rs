@@ -167,7 +167,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 
         let mut last = None;
         loop {
-            jobs.end_jobs();
+            let ended_before_read = jobs.ended.len();
             let answer = select! {
                 biased;
                 answer = client.read_after(client.token(), read) => answer,
@@ -176,6 +176,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 
             match answer {
                 Ok((reading, news)) => {
+                    jobs.end_jobs(ended_before_read);
                     jobs.start(&reading, VERSION);
                     // While it is kept, the replica must copy the parts of the table that it changes.
                     last = jobs.scheduler.has_backlog().then_some(reading);
@@ -289,12 +290,15 @@ impl Jobs {
         }
     }
 
-    /// Call this before a read, because an earlier reading would show these effects as due again.
-    fn end_jobs(&mut self) {
+    /// Tells the scheduler of the first `count` ended jobs. From then on it may plan only with
+    /// readings that began after their end: an earlier one would show their effects as due again.
+    fn end_jobs(&mut self, count: usize) {
         let now = self.origin.elapsed();
-        for (worker, ending) in std::mem::take(&mut self.ended) {
+        let mut ended = std::mem::take(&mut self.ended);
+        for (worker, ending) in ended.drain(..count) {
             self.end(&worker, ending, now);
         }
+        self.ended = ended;
     }
 
     fn complete(&mut self, mut worker: Worker, message: Message, now: Duration) {
@@ -377,10 +381,13 @@ impl Jobs {
 
     /// Waits for the jobs in flight, and starts none. Cancel safe.
     pub(super) async fn finish(&mut self) {
-        self.end_jobs();
+        // Without readings, this runner would not learn of a hold.
+        self.shared.are_turns_held.store(true, Relaxed);
+
+        self.end_jobs(self.ended.len());
         while let Some(ended) = self.tasks.join_next().await {
             self.take_reports(Some(ended));
-            self.end_jobs();
+            self.end_jobs(self.ended.len());
         }
     }
 
