@@ -309,8 +309,8 @@ impl<W: WorkflowState> WorkflowContext<W> {
         })
     }
 
-    /// Waits until the state meets a condition, or returns `false` after `timeout`. The condition is checked at once and
-    /// after each change, once the code waits again. A cancellation ends the wait like a sleep.
+    /// Waits until the state meets a condition, or returns `false` after `timeout`. The condition is checked as soon as
+    /// the code waits, and again after each change. A cancellation ends the wait like a sleep.
     pub fn wait_until(
         &self,
         timeout: Duration,

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct StateChange {
     pub(super) after: StoredState,
     /// The encoded names of the fields that were changed, added or removed, with their earlier values.
+    /// An empty name stands for the whole of a state that has no named fields.
     replaced: Vec<(Encoded, Option<Encoded>)>,
 }
 
@@ -25,8 +26,12 @@ impl StateChange {
             old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect();
 
         let copy = |bytes: &&[u8]| Encoded((*bytes).into());
-        let replaced =
+        let mut replaced: Vec<_> =
             changed.into_iter().map(|name| (copy(name), old.get(name).map(copy))).collect();
+
+        if map_entries(&before.value).is_none() || map_entries(&after.value).is_none() {
+            replaced.push((Encoded([].into()), Some(before.value.clone())));
+        }
         Self { after, replaced }
     }
 
@@ -45,23 +50,40 @@ impl StateChange {
         current: &StoredState,
         content: impl Fn(&StoredState) -> Option<u64>,
     ) -> Option<String> {
-        let earlier: BTreeMap<_, _> =
-            self.replaced.iter().map(|(name, value)| (&name[..], value.as_deref())).collect();
-        let mut fields = map_entries(&current.value)?;
-        let mut different = Vec::new();
-        for (name, value) in &mut fields {
-            if let Some(&Some(earlier)) = earlier.get(name)
-                && earlier != *value
-            {
-                *value = earlier;
-                different.push(*name);
-            }
+        let fields = map_entries(&current.value).map(BTreeMap::from_iter);
+
+        self.replaced.iter().find_map(|(name, earlier)| {
+            let expected = if name.is_empty() {
+                let value = earlier.clone().filter(|value| *value != current.value)?;
+                StoredState { value, writer: self.after.writer }
+            } else {
+                self.with_other_value(fields.as_ref()?, name, earlier.as_deref())?
+            };
+
+            // Equal values can have different bytes, so only the content decides.
+            let has_conflict = content(&expected)? != content(current)?;
+            has_conflict.then(|| match decode::<String>(name) {
+                Ok(field) => format!("`{field}`"),
+                Err(_) => "the state".into(),
+            })
+        })
+    }
+
+    /// Sets or removes one field, unless that changes nothing.
+    fn with_other_value(
+        &self,
+        fields: &BTreeMap<&[u8], &[u8]>,
+        name: &[u8],
+        value: Option<&[u8]>,
+    ) -> Option<StoredState> {
+        if fields.get(name).copied() == value {
+            return None;
         }
 
-        let name = different.first()?;
-        // Equal values can have different bytes, so only the content decides.
-        let has_conflict = content(&self.with_fields(&fields))? != content(current)?;
-        has_conflict.then(|| decode(name).unwrap_or_default())
+        let mut fields: Vec<_> = fields.iter().map(|(name, value)| (*name, *value)).collect();
+        fields.retain(|(other, _)| *other != name);
+        fields.extend(value.map(|value| (name, value)));
+        Some(self.with_fields(&fields))
     }
 
     /// Returns the state after the change, with the other fields as `current` has them, as far as that `is_valid`.

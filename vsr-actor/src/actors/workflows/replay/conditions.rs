@@ -69,18 +69,21 @@ impl LoadedWorkflow {
         }
         drop(operations);
 
-        if let Some((current, StateType { content, .. })) = self.typed_state()
-            && let Some(field) =
-                change.conflict_with(&current, |state| content(state, self.origin.deployed))
-        {
+        if let Some(field) = self.conflict_with(&change) {
             return Err(format!(
-                "an accepted update has changed `{field}`, which the code now leaves with another value before it: guard \
+                "an accepted update has changed {field}, which the code now leaves with another value before it: guard \
                  the change with `cx.version()`"
             ));
         }
 
         self.apply(change);
         Ok(())
+    }
+
+    /// Names a part of the state that has another value than the change has replaced.
+    pub(super) fn conflict_with(&self, change: &StateChange) -> Option<String> {
+        let (current, StateType { content, .. }) = self.typed_state()?;
+        change.conflict_with(&current, |state| content(state, self.origin.deployed))
     }
 
     fn typed_state(&self) -> Option<(StoredState, StateType)> {
@@ -119,11 +122,20 @@ impl LoadedWorkflow {
         operations.has_new_state = true;
     }
 
+    /// Lets a condition end a timer. Even one that holds already waits for its turn, because another
+    /// branch may be about to use up what it has found.
+    pub(in crate::actors::workflows) fn await_condition(&self, id: u32, condition: Condition) {
+        let mut operations = self.lock();
+        operations.conditions.push((id, condition));
+        operations.has_new_state = true;
+        operations.state_reads += 1;
+    }
+
     /// Ends the first wait whose condition holds. The code reacts to that before the next is checked, because it may use
     /// up what both have waited for.
     pub(super) fn check_conditions(&self) {
         let mut conditions = mem::take(&mut self.lock().conditions).into_iter();
-        let has_ended_one = conditions.any(|(id, condition)| self.await_condition(id, condition));
+        let has_ended_one = conditions.any(|(id, condition)| self.check_condition(id, condition));
 
         let mut operations = self.lock();
         operations.conditions.extend(conditions);
@@ -131,11 +143,7 @@ impl LoadedWorkflow {
     }
 
     /// Completes a timer if its condition holds, and otherwise keeps that for the next change. Returns whether it holds.
-    pub(in crate::actors::workflows) fn await_condition(
-        &self,
-        id: u32,
-        condition: Condition,
-    ) -> bool {
+    fn check_condition(&self, id: u32, condition: Condition) -> bool {
         let state = self.lock().state.get_or_insert_default().clone();
         if !self.lock().open.get(&id).is_some_and(|timer| timer.is_wanted) {
             return false;

@@ -8,11 +8,15 @@ use super::{
     Replay,
     history::{Moment, Record, Signature},
     missed::{MissedAction, next_operation},
-    operations::{LoadedWorkflow, Operations, UndoAction},
+    operations::{LoadedWorkflow, MissedWrites, Operations, UndoAction},
 };
-use crate::{actors::workflows::journal::Outcome, util::panics::caught};
+use crate::{
+    actors::{model::Encoded, workflows::journal::Outcome},
+    util::panics::caught,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem,
     sync::Arc,
     task::{Context, Waker},
     thread,
@@ -37,7 +41,40 @@ type Dropped = Vec<(u32, Record)>;
 /// # Panics
 /// If a trial does not match the journal, because the code is not deterministic.
 pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
-    let dropped = workflow.lock().dropped_with_effect();
+    let dropped = workflow.lock().dropped_with_effect(|record| !record.has_tied_action);
+    search_behind(workflow, dropped)
+}
+
+/// Returns a dropped operation with a tied action, behind which the code changes its state.
+pub(super) fn write_behind_tied(workflow: &Arc<LoadedWorkflow>) -> Option<Signature> {
+    let dropped =
+        workflow.lock().dropped_with_effect(|record| record.has_tied_action && !record.is_undo);
+    let findings = search_behind(workflow, dropped);
+
+    let mut writes = findings.actions.into_iter().filter_map(|missed| missed.action.missed_writes);
+    findings.missed_write.or_else(|| Some(writes.next()?.operation))
+}
+
+/// Finds out which of the actions that have not run begin by reading the state. The function has
+/// returned at `moment`.
+pub(super) fn mark_readers(
+    workflow: &Arc<LoadedWorkflow>,
+    moment: Moment,
+    actions: &mut [UndoAction],
+) {
+    let mut trial = Replay::trial(&workflow.origin, moment);
+    let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
+    let mut copies = mem::take(&mut copy.lock().undo_actions);
+
+    for action in actions.iter_mut().filter(|action| action.states.is_none()) {
+        let Some(same) = copies.get_mut(action.index) else { continue };
+        let value = workflow.lock().tied_value(action);
+        try_out(&copy, same, value);
+        action.has_read_state = same.has_read_state;
+    }
+}
+
+fn search_behind(workflow: &Arc<LoadedWorkflow>, dropped: Dropped) -> Findings {
     let undone_in_advance = workflow.lock().undone_in_advance();
     let mut search = Search {
         workflow,
@@ -63,11 +100,11 @@ pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
 }
 
 impl Operations {
-    fn dropped_with_effect(&self) -> Dropped {
+    fn dropped_with_effect(&self, is_sought: fn(&Record) -> bool) -> Dropped {
         let is_missed = |record: &Record| {
             record.dropped_at.is_some()
                 && (record.has_succeeded() || record.is_unknown())
-                && !record.has_tied_action
+                && is_sought(record)
         };
         let records = self
             .history
@@ -241,7 +278,11 @@ impl Search<'_> {
             .map(|(_, next)| next.signature.clone());
         drop(operations);
 
-        let writes = copy.take_writes(since);
+        let writes = copy.take_writes(since).map(|change| MissedWrites {
+            id,
+            operation: record.signature.clone(),
+            change,
+        });
         if writes.is_some() && actions.is_empty() {
             self.findings.missed_write.get_or_insert(record.signature.clone());
         }
@@ -249,7 +290,7 @@ impl Search<'_> {
         // A tied action belongs to an operation that only the trial has.
         for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
             action.missed_writes.clone_from(&writes);
-            action.first_operation = first_operation(copy, &mut action);
+            try_out(copy, &mut action, None);
             self.add(action, id, record, since, next.clone());
         }
     }
@@ -303,17 +344,22 @@ impl Search<'_> {
     }
 }
 
-/// Starts an action in a trial, to see what it does.
-fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Option<Signature> {
+/// Starts an action in a trial, to note its first operation and whether it reads the state.
+fn try_out(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction, value: Option<Encoded>) {
+    let reads = copy.lock().state_reads;
     let first_id = copy.lock().next_id;
     let state = copy.lock().state.clone();
 
     copy.lock().poller = Some(thread::current().id());
     _ = caught(|| {
-        (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
+        (action.code.run)(copy.clone(), value)
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
     });
 
     copy.lock().state = state;
     copy.lock().before_writes.clear();
-    copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())
+    action.has_read_state = copy.lock().state_reads > reads;
+    action.first_operation =
+        copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone());
 }

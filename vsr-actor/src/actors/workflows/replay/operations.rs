@@ -224,10 +224,18 @@ pub(in crate::actors::workflows) struct UndoAction {
     /// Its first step or message, once it has run.
     pub(super) first_operation: Option<Signature>,
     /// What its branch would have written to the state, had that not been dropped.
-    pub(super) missed_writes: Option<StateChange>,
+    pub(super) missed_writes: Option<MissedWrites>,
     /// `None` before its first run.
     pub(super) states: Option<ActionStates>,
     pub(super) has_read_state: bool,
     pub(super) earlier_run: EarlierRun,
     pub(super) failure: Option<WorkflowError>,
+}
+
+/// What a dropped branch would have written behind one operation.
+#[derive(Clone)]
+pub(super) struct MissedWrites {
+    pub(super) id: u32,
+    pub(super) operation: Signature,
+    pub(super) change: StateChange,
 }

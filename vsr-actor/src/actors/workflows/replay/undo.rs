@@ -2,7 +2,7 @@
 
 use super::{
     dropped,
-    history::{Record, Signature},
+    history::{Moment, Record, Signature},
     missed::{MissedAction, without_substitute},
     operations::{ActionStates, LoadedWorkflow, Operations, UndoAction, UndoCode},
     resume::EarlierRun,
@@ -11,12 +11,12 @@ use crate::actors::{
     model::{Encoded, Failure},
     workflows::{
         Pending, WorkflowError,
-        journal::{Kind, Outcome},
+        journal::Kind,
         messages::{Command, Control},
         state_change::StateChange,
     },
 };
-use std::{future::poll_fn, mem, sync::Arc, task::Poll};
+use std::{collections::BTreeSet, future::poll_fn, mem, sync::Arc, task::Poll};
 
 /// Precedes the first error in the text of a failed undo.
 pub(in crate::actors::workflows) const FOLLOWED: &str = ". It followed: ";
@@ -42,6 +42,10 @@ impl Operations {
             failure: None,
             code,
         });
+    }
+
+    pub(super) fn tied_value(&self, action: &UndoAction) -> Option<Encoded> {
+        self.history.get(&action.code.tied_to?)?.outcome.clone()?.ok()
     }
 
     /// Returns whether an action must run, which a tied one need not if its operation has had no effect.
@@ -84,6 +88,14 @@ impl Operations {
     }
 }
 
+impl UndoAction {
+    /// An action never runs if it would read a state that lacks the writes of its own branch. It
+    /// could repay the item of another.
+    fn awaits_first_run(&self) -> bool {
+        self.states.is_none() && !(self.missed_writes.is_some() && self.has_read_state)
+    }
+}
+
 /// Ends the workflow, after its undo actions if the function has failed.
 pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
     let error = match returned {
@@ -105,8 +117,11 @@ pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
     workflow.lock().stop_children(true);
     workflow.lock().send_withheld(|id, _| id < committed_before);
     idle(workflow).await;
+
+    let returned_at = workflow.lock().moment;
+    let undoing = Undoing { workflow, error: &error, returned_at, applied_writes: BTreeSet::new() };
     // Boxed, so that the future of a workflow that succeeds stays small.
-    Box::pin(Undoing { workflow, error: &error }.undo_all()).await;
+    Box::pin(undoing.undo_all()).await;
     _ = end(workflow, Command::End(Err(error))).await;
 }
 
@@ -129,10 +144,13 @@ struct Undoing<'a> {
     workflow: &'a Arc<LoadedWorkflow>,
     /// The error of the function.
     error: &'a WorkflowError,
+    returned_at: Moment,
+    /// The dropped operations whose missed writes the state has by now.
+    applied_writes: BTreeSet<u32>,
 }
 
 impl Undoing<'_> {
-    async fn undo_all(self) {
+    async fn undo_all(mut self) {
         let findings = dropped::search(self.workflow);
         let mut actions = mem::take(&mut self.workflow.lock().undo_actions);
         let (certain, doubtful): (Vec<_>, Vec<_>) =
@@ -148,28 +166,54 @@ impl Undoing<'_> {
             .await;
         }
 
-        let dropped = doubtful
-            .first()
-            .map(|missed| missed.operation.clone())
-            .or(findings.missed_write.clone());
+        let conflict = self.apply_missed_writes(&mut actions);
+        let missed_write = conflict.or(findings.missed_write);
+        let dropped =
+            doubtful.first().map(|missed| missed.operation.clone()).or(missed_write.clone());
         self.run_until_done(&mut actions, dropped).await;
 
-        let relies_on_state =
-            actions.iter().any(|action| action.has_read_state && action.code.tied_to.is_none());
-        if let Some(operation) = findings.missed_write.filter(|_| relies_on_state) {
-            self.ask_operator(format!(
-                "the code has dropped {operation}, so the state that the undo actions have read does not know of it. \
-                 Undo it by hand if it has left something to undo, and then retry the workflow"
-            ))
-            .await;
+        if actions.iter().any(|action| action.has_read_state)
+            && let Some(operation) =
+                missed_write.or_else(|| dropped::write_behind_tied(self.workflow))
+        {
+            self.ask_about_write(operation).await;
         }
 
         let left = without_substitute(self.workflow, doubtful, &actions);
         self.ask_about_missed(left).await;
     }
 
+    /// Gives the state what dropped branches would have written, once and in their order. Writes
+    /// that would replace newer values stay with their actions: returns the operation of one.
+    fn apply_missed_writes(&mut self, actions: &mut [UndoAction]) -> Option<Signature> {
+        let mut conflict = None;
+        for action in actions {
+            let Some(writes) = action.missed_writes.take() else { continue };
+            if self.applied_writes.contains(&writes.id) {
+                continue;
+            }
+
+            if self.workflow.conflict_with(&writes.change).is_some() {
+                conflict.get_or_insert(writes.operation.clone());
+                action.missed_writes = Some(writes);
+            } else {
+                self.applied_writes.insert(writes.id);
+                self.workflow.apply(writes.change);
+            }
+        }
+        conflict
+    }
+
+    async fn ask_about_write(&self, operation: Signature) {
+        self.ask_operator(format!(
+            "the code has dropped {operation}, so the state that the undo actions have read does not know of it. \
+             Undo it by hand if it has left something to undo, and then retry the workflow"
+        ))
+        .await;
+    }
+
     /// Lets an operator decide about the missed actions that may or may not be needed.
-    async fn ask_about_missed(&self, left: Vec<MissedAction>) {
+    async fn ask_about_missed(&mut self, left: Vec<MissedAction>) {
         let (unknown, left): (Vec<_>, Vec<_>) =
             left.into_iter().partition(|missed| missed.is_unknown);
         if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
@@ -190,7 +234,14 @@ impl Undoing<'_> {
             .await;
 
             let mut actions: Vec<_> = left.into_iter().map(|missed| missed.action).collect();
-            self.run_until_done(&mut actions, None).await;
+            let conflict = self.apply_missed_writes(&mut actions);
+            self.run_until_done(&mut actions, conflict.clone()).await;
+
+            if let Some(operation) = conflict
+                && actions.iter().any(|action| action.has_read_state)
+            {
+                self.ask_about_write(operation).await;
+            }
         }
     }
 
@@ -244,13 +295,33 @@ impl Undoing<'_> {
     }
 
     async fn run_remaining(&self, actions: &mut [UndoAction]) {
-        for action in actions.iter_mut().rev() {
-            if action.states.is_none() || action.failure.is_some() {
-                self.run(action).await;
+        let mut is_state_in_doubt = false;
+        for index in (0..actions.len()).rev() {
+            let action = &mut actions[index];
+            if !action.awaits_first_run() && action.failure.is_none() {
+                continue;
+            }
+            // The failed action may have yet to write that it has repaid something.
+            if is_state_in_doubt && action.has_read_state {
+                return;
+            }
+
+            self.run(action).await;
+            if action.failure.is_none() || self.workflow.seed.is_none() {
+                continue;
             }
             // The next action could repay what the state says that this one still owes.
-            if action.failure.is_some() && action.has_read_state && self.workflow.seed.is_some() {
+            if action.has_read_state {
                 return;
+            }
+
+            let remaining = &mut actions[..index];
+            if !is_state_in_doubt
+                && self.workflow.lock().state.is_some()
+                && remaining.iter().any(UndoAction::awaits_first_run)
+            {
+                is_state_in_doubt = true;
+                dropped::mark_readers(self.workflow, self.returned_at, remaining);
             }
         }
     }
@@ -285,9 +356,6 @@ impl Undoing<'_> {
         action: &mut UndoAction,
         value: Option<Encoded>,
     ) -> Result<Option<bool>, WorkflowError> {
-        if let Some(writes) = action.missed_writes.take() {
-            self.workflow.apply(writes);
-        }
         let shared = self.workflow.lock().state.clone();
         // Without a state there is nothing to go back to, and callers must not get one.
         let earlier = action
@@ -325,8 +393,7 @@ impl Undoing<'_> {
             operations.counts.clear();
         }
 
-        let tied = action.code.tied_to.and_then(|id| operations.history.get(&id));
-        (operations.next_id, tied.and_then(|record| record.outcome.clone()).and_then(Outcome::ok))
+        (operations.next_id, operations.tied_value(action))
     }
 
     async fn ask_operator(&self, question: String) {
@@ -348,7 +415,7 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
     let brief = |failure: &&WorkflowError| -> String {
         failure.to_string().chars().take(SHARED_CHARS / failures.len().min(10)).collect()
     };
-    let waiting = actions.iter().filter(|action| action.states.is_none()).count();
+    let waiting = actions.iter().filter(|action| action.awaits_first_run()).count();
 
     let mut text = match failures[..] {
         [] => return None,
@@ -363,7 +430,7 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
 
     if waiting > 0 {
         text += &format!(
-            ". The remaining actions ({waiting}) have not run, because that one reads the state"
+            ". The remaining actions ({waiting}) have not run, because the actions share the state"
         );
     }
     Some(match dropped {
