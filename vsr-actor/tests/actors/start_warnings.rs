@@ -45,7 +45,7 @@ async fn warns_of_memory(storage: impl LogStorage) -> bool {
 
 #[tokio::test]
 async fn only_a_durable_storage_without_records_warns_of_memory() {
-    let directory = Directory::default();
+    let directory = Directory::new();
 
     assert!(warns_of_memory(Wrapper(FileLog::new(directory.join("custom")))).await);
     assert!(!warns_of_memory(FileLog::new(directory.join("usual"))).await);
