@@ -102,6 +102,7 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         imports: &[
             ("actors/execution/deliveries", "actors/inject/journal"),
             ("actors/execution/engine", "actors/inject/journal"),
+            ("actors/execution/following", "actors/inject/journal"),
             ("actors/execution/pass", "actors/inject/journal"),
             ("actors/format_1/engine", "actors/inject/journal"),
             ("actors/handler/format_1", "actors/inject/journal"),

@@ -68,6 +68,8 @@ pub(super) struct Ledger {
     /// The names that an operator has held, or `None` for all, each with the op number of its hold.
     pub(super) holds: BTreeMap<Option<String>, u64>,
     pub(super) timeline: Timeline,
+    /// Watchers do not see these notices, but they take room like events.
+    pub(super) deletions: BTreeSet<Position>,
     keys: BTreeMap<(ActorId, String), UsedKey>,
     /// The checksum of what the last handler of each actor has written in format 2.
     states: BTreeMap<ActorId, Option<u64>>,
@@ -415,6 +417,10 @@ impl Model {
             Emitted::CancelTimer(name) => {
                 let cancelled = ledger.timers.remove(&(actor.clone(), name.to_string()));
                 self.count("timer cancelled", cancelled.is_some());
+            }
+            Emitted::Deletion(position) => {
+                ledger.timeline.insert(*position, None);
+                ledger.deletions.insert(*position);
             }
             Emitted::Delete => {
                 ledger.timers.retain(|(owner, _), _| owner != actor);

@@ -33,8 +33,9 @@ impl Reading {
                 let stats = view.stats();
                 let later =
                     timeline.range(after..).skip(1).take_while(|(at, _)| **at <= stats.position);
-                let has_dropped =
-                    later.filter(|(_, event)| event.is_some()).count() as u64 > stats.events;
+                let deletions = &cx.model.ledger.deletions;
+                let stored = later.filter(|(at, event)| event.is_some() || deletions.contains(at));
+                let has_dropped = stored.count() as u64 > stats.events;
                 require!(
                     has_dropped,
                     "watch",

@@ -30,6 +30,8 @@ impl Engine<'_> {
     pub(super) fn announce_deletion(&mut self, actor: &ActorId) {
         if self.fork.head.followed.contains_key(&actor.type_name) {
             self.emit(&Step::Event(&[]));
+            #[cfg(feature = "inject")]
+            crate::actors::inject::announces_deletion(self.fork.head.history.head());
         }
     }
 }

@@ -51,12 +51,19 @@ pub enum Source {
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Emitted {
     Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, period: u64, message: Encoded },
+    SetTimer {
+        name: SmolStr,
+        due: u64,
+        period: u64,
+        message: Encoded,
+    },
     CancelTimer(SmolStr),
     Effect(Position, SmolStr),
     CancelEffect(Position),
     Event(Position, Encoded),
     Delete,
+    /// The notice of a deletion, which feeds read among the events.
+    Deletion(Position),
 }
 
 #[derive(Default)]
@@ -100,6 +107,15 @@ pub(in crate::actors) fn answers(answer: &Encoded) {
     with_journal(|journal| {
         if let Some(last) = journal.handlings.last_mut() {
             last.refusal = Some(answer.clone());
+        }
+    });
+}
+
+/// Notes that feeds learn of the deletion in the last handling at this position.
+pub(in crate::actors) fn announces_deletion(position: Position) {
+    with_journal(|journal| {
+        if let Some(emitted) = journal.handlings.last_mut().and_then(|last| last.emitted.as_mut()) {
+            emitted.push(Emitted::Deletion(position));
         }
     });
 }

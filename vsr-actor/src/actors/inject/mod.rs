@@ -19,6 +19,6 @@ pub use super::{
 pub use indexes::check_indexes;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};
 pub use journal::{Emitted, Handling, Source, observed};
-pub(super) use journal::{answers, delivers, handled, may_panic, migrated};
+pub(super) use journal::{announces_deletion, answers, delivers, handled, may_panic, migrated};
 pub use tasks::{Answer, Feed, Job, Query, Runner, Watcher};
 pub use twin::Twin;
