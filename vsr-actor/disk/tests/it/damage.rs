@@ -138,15 +138,26 @@ fn compaction_does_not_hide_damage_and_a_scan_ends_at_it() {
 
 /// `Closed` would make a replica repeat the read forever.
 #[test]
-fn an_engine_that_cannot_be_opened_again_after_a_failed_write_fails_its_reads() {
+fn an_engine_that_cannot_be_opened_again_refuses_writes_and_never_looks_empty() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, change) = (directory.path().join("engine"), (key(1), Some(key(2))));
+    let path = directory.path().join("engine");
     let engine = LsmEngine::create(&path, 0).unwrap();
+    let write = |value| engine.commit(&mut [(key(1), Some(key(value)))].into_iter());
+    write(2).unwrap();
+
     fs::remove_dir_all(&path).unwrap();
-    engine.commit(&mut [change].into_iter()).unwrap_err();
-    for error in
-        [engine.get(&key(1)).unwrap_err(), engine.scan(b"", None).next().unwrap().unwrap_err()]
-    {
-        assert!(matches!(error, EngineError::Io { .. } | EngineError::Damaged { .. }), "{error}");
+    write(3).unwrap_err();
+    write(4).unwrap_err();
+
+    // The last commit stays readable as long as its files are open.
+    let scanned = engine.scan(b"", None).next().unwrap().map(|(_, value)| Some(value));
+    for read in [engine.get(&key(1)), scanned] {
+        match read {
+            Ok(value) => assert_eq!(value, Some(key(2))),
+            Err(error) => assert!(
+                matches!(error, EngineError::Io { .. } | EngineError::Damaged { .. }),
+                "{error}"
+            ),
+        }
     }
 }
