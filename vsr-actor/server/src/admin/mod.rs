@@ -1,5 +1,6 @@
 //! The admin port: HTTP for operators, health probes and Prometheus.
 
+mod activation;
 mod backup_body;
 mod faults;
 mod guard;
@@ -18,8 +19,9 @@ use crate::{
     machine::App,
     members::{MemberChange, MembersError, Roster},
     tls::Tls,
-    versions::{Versions, activate, parse_activation},
+    versions::Versions,
 };
+use activation::{activate, parse_activation};
 use guard::Guard;
 use http_body_util::{BodyExt, Limited};
 use hyper::{

@@ -1,11 +1,9 @@
 //! The active version of a group's state machine, and the versions that the members' binaries offer.
 
-mod activation;
 mod advice;
 mod format;
 mod gauges;
 
-pub(crate) use activation::{activate, parse_activation};
 pub(crate) use advice::ASK_THE_PRIMARY;
 pub(crate) use gauges::record_gauges;
 
@@ -129,7 +127,7 @@ impl Versions {
     }
 
     /// Returns the highest version that any member offers.
-    fn newest(&self) -> u32 {
+    pub(crate) fn newest(&self) -> u32 {
         self.offers.iter().filter_map(|offer| offer.version).max().unwrap_or_default()
     }
 

@@ -3,8 +3,10 @@
 //! This is not a [`MemberChange`](crate::members::MemberChange), because applications flatten that into their
 //! own commands, where a new name could clash with one of theirs.
 
-use super::Versions;
-use crate::members::{MembersError, Roster};
+use crate::{
+    members::{MembersError, Roster},
+    versions::Versions,
+};
 use vsr_actor::ChangeError;
 
 /// Parses a request such as `activate 2`. Returns `None` if it is another kind of request.
