@@ -63,7 +63,9 @@ impl Replays {
     }
 
     fn forget(&self, run: u64) {
-        self.lock().remove(run);
+        let replay = self.lock().remove(run);
+        // The application's destructors may block, so they run after the lock is released.
+        drop(replay);
     }
 
     /// Returns the cached replay of a run, or a new one. `length` is the size of its journal.
