@@ -109,7 +109,8 @@ fn a_careless_deploy_is_found_in_a_backup_or_undone_by_a_rollback() {
     let mut check = shop.spawn(NEXT, "CARELESS=1 workflows check stuck");
     assert!(
         check.wait().success()
-            && check.output().contains("stuck already, and not resumed by this binary: 1"),
+            && check.output().contains("stuck already, and not resumed by this binary: 1")
+            && check.output().contains("continues 0 of 1 unfinished"),
         "{}",
         check.output()
     );

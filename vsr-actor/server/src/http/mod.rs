@@ -46,7 +46,7 @@ pub(crate) const PROMETHEUS: HeaderValue =
     HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 
 /// The response to a plaintext request on a TLS port.
-const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port requires TLS: use https://, or give --cacert\n";
+const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port requires TLS: use https:// in a URL, or give --cacert to a command\n";
 
 pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
 type ResponseFuture = Pin<Box<dyn Future<Output = Response<ResponseBody>> + Send>>;

@@ -53,7 +53,11 @@ pub(super) fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
             return Err(verdict.into());
         }
 
-        print(&format!("this binary continues all {all} unfinished workflows\n"));
+        let share = match check.still_stuck {
+            0 => "all".to_owned(),
+            _ => format!("{all} of"),
+        };
+        print(&format!("this binary continues {share} {} unfinished workflows\n", check.replayed));
         Ok(())
     })
 }
