@@ -47,7 +47,7 @@ async fn warns_of_memory(storage: impl LogStorage) -> bool {
 async fn only_a_durable_storage_without_records_warns_of_memory() {
     let directory = Directory::new();
 
-    assert!(warns_of_memory(Wrapper(FileLog::new(directory.join("custom")))).await);
-    assert!(!warns_of_memory(FileLog::new(directory.join("usual"))).await);
+    assert!(warns_of_memory(Wrapper(FileLog::new(directory.0.join("custom")))).await);
+    assert!(!warns_of_memory(FileLog::new(directory.0.join("usual"))).await);
     assert!(!warns_of_memory(MemoryStorage::default()).await);
 }
