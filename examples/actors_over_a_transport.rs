@@ -80,12 +80,14 @@ impl Bank {
     }
 
     async fn deposit(&mut self, request_id: &str, cents: u64) -> Result<String, Box<dyn Error>> {
+        // Any replica accepts a call: a backup forwards it to the primary.
+        let replica = &self.replicas[0];
+
         // With its id as the idempotency key, a request that is sent again counts once.
-        let call = ActorOperation::call::<Account>("ada", &cents, Some(request_id))?;
+        let call = ActorOperation::call::<Account>(replica, "ada", &cents, Some(request_id))?;
         let tag = ReplyTo::Custom(request_id.to_owned().into());
 
-        // Any replica accepts it: a backup forwards it to the primary.
-        self.replicas[0].try_submit_to(call, tag)?;
+        replica.try_submit_to(call, tag)?;
         Ok(self.lines.recv().await.ok_or("all replicas have stopped")?)
     }
 

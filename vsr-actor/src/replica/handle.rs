@@ -140,6 +140,11 @@ impl<M: StateMachine> Handle<M> {
         self.inner.local_client.client()
     }
 
+    /// Returns the version of this binary, and the active one as far as this replica knows.
+    pub(crate) fn versions(&self) -> (u32, u32) {
+        (M::VERSION, self.inner.status.see(|status| status.protocol.version))
+    }
+
     pub(crate) fn group(&self) -> vsr_core::GroupId {
         self.inner.group
     }

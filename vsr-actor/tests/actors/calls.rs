@@ -245,3 +245,17 @@ async fn random_numbers_differ_between_calls_but_not_between_replicas() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_gets_its_first_reply_after_the_size_limit_was_lowered() {
+    let (_cluster, system) = start().await;
+    let message = vec![Note(1), Pad("x".repeat(5000))];
+    let first = system.probe("alice").with_idempotency_key("first");
+    assert_eq!(first.request(message.clone()).await, Ok(1));
+
+    system.limit(|limits| limits.message_bytes_max = 4000).await;
+    assert_eq!(first.request(message.clone()).await, Ok(1));
+
+    let refusal = first.with_idempotency_key("second").request(message).await;
+    assert!(matches!(refusal, Err(ActorError::Failed(Failure::TooLarge { .. }))), "{refusal:?}");
+}

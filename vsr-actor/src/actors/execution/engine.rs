@@ -226,11 +226,9 @@ impl<'a> Engine<'a> {
             Command::FinishEffect { type_name, .. } | Command::FinishUntried { type_name, .. } => {
                 self.check_completion(type_name, message)?;
             }
-            _ => at_most(
-                "message_bytes_max",
-                message.len() as u64,
-                self.fork.head.limits.message_bytes_max,
-            )?,
+            // A repeat gets its first reply, even if the limit is lower by now.
+            Command::Call { idempotency: Some(_), .. } => {}
+            _ => self.check_size(message)?,
         }
 
         match command {
@@ -256,6 +254,11 @@ impl<'a> Engine<'a> {
 
         let count = self.emit(&Step::Command(command, message));
         Ok(encode(&count, reply)?)
+    }
+
+    #[inline]
+    fn check_size(&self, message: &[u8]) -> Result<(), Failure> {
+        at_most("message_bytes_max", message.len() as u64, self.fork.head.limits.message_bytes_max)
     }
 
     /// Runs the handler of a call, unless its idempotency key already has a reply.
@@ -329,6 +332,9 @@ impl<'a> Engine<'a> {
         let first =
             self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
         let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
+        if first.is_none() {
+            self.check_size(message)?;
+        }
 
         // At the handler's site, a repeat would fail while an equal message is overdue.
         let site = sites::of_message(Code::Message, to, message);

@@ -5,7 +5,7 @@
 //! Both have format 1 also in a group that logs results, so clients need not know the difference.
 
 use crate::{
-    Payload, PayloadError,
+    Handle, Payload, PayloadError, StateMachine,
     actors::{
         handler::{
             failed::guarded,
@@ -152,7 +152,7 @@ fn invalid<T>(why: impl ToString) -> PayloadError {
 pub struct ActorOperation<T>(pub(in crate::actors) CheckedCommand, PhantomData<fn(T)>);
 
 impl<T: ActorTypes> ActorOperation<T> {
-    /// Creates a call of one actor, for [`Handle::try_submit_to`](crate::Handle::try_submit_to).
+    /// Creates a call of one actor, for [`Handle::try_submit_to`] of `replica`.
     ///
     /// Pass an [idempotency key](crate::actors::ActorRef::with_idempotency_key) if your client may
     /// send the request again. A repeat then receives the first reply.
@@ -160,6 +160,7 @@ impl<T: ActorTypes> ActorOperation<T> {
     /// # Errors
     /// If `A` is not among the types `T`, a key is invalid, or the message cannot be encoded.
     pub fn call<A: Actor>(
+        replica: &Handle<impl StateMachine<Operation = Self>>,
         key: &str,
         message: &A::Message,
         idempotency_key: Option<&str>,
@@ -168,9 +169,9 @@ impl<T: ActorTypes> ActorOperation<T> {
         let (command, bytes) =
             encode_call::<A>(ActorId::of::<A>(key), idempotency_key.as_ref(), message)?;
 
-        // The active version is unknown here. A primary never drops a field of a newer caller.
+        let (binary, active) = replica.versions();
         let checked = CheckedCommand::new(command, bytes, find::<T>)?;
-        Ok(checked.sent_by(Caller::Newer, find::<T>)?.into())
+        Ok(checked.sent_by(Caller::with(binary, Some(active)), find::<T>)?.into())
     }
 }
 
