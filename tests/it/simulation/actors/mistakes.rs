@@ -42,7 +42,7 @@ fn pay<A: Actor<Message = Option<u64>>>(cx: &mut ActorContext<A>, millis: u64) {
 order!(First, cents, |cx, cents| pay(cx, cents));
 order!(Changed, cents, |cx, _cents| cx.send::<Changed>(cx.key(), None));
 order!(Renamed, amount, |cx, cents| pay(cx, cents));
-order!(Panicking, cents, |cx, cents| if cents == 13 { panic!("unlucky") } else { pay(cx, cents) });
+order!(Panicking, cents, |cx, cents| if cents <= 13 { panic!("unlucky") } else { pay(cx, cents) });
 order!(Forgetful, cents, |cx, cents| if cents != 13 {
     pay(cx, cents)
 });
