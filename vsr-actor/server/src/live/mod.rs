@@ -6,6 +6,7 @@ pub(crate) mod journal;
 mod rates;
 mod replicas;
 pub(crate) mod update;
+mod version_gauges;
 
 use crate::{
     Program,
@@ -13,7 +14,7 @@ use crate::{
     group::Group,
     http::{Caller, ResponseBody, TEXT, full_response, response},
     members::MembersReport,
-    versions::{Versions, record_gauges},
+    versions::Versions,
 };
 use feed::{Cursor, Feed};
 use http_body_util::{BodyExt, Empty};
@@ -128,7 +129,9 @@ impl Live {
         let (mut last, mut actors, program) = (Instant::now(), Monitor::default(), &self.0.program);
         loop {
             times.tick().await;
-            self.group().iter().for_each(record_gauges);
+            if let Some(group) = self.group() {
+                version_gauges::record_gauges(&group);
+            }
             let metrics = self.0.metrics.as_ref().map(Metrics::render).unwrap_or_default();
             let now = Instant::now();
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));

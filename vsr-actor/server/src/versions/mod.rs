@@ -2,10 +2,8 @@
 
 mod advice;
 mod format;
-mod gauges;
 
 pub(crate) use advice::ASK_THE_PRIMARY;
-pub(crate) use gauges::record_gauges;
 
 use crate::{Program, live::update::PanelInfo, replica::AnyReplica};
 use serde::Serialize;
