@@ -106,7 +106,7 @@ fn the_figures_of_a_task_reach_the_metrics_and_the_live_page() {
     let replica = site.start_alone("").ready();
     site.add(&replica, 5);
     replica.await_page("/metrics", "tally_total{replica=\"0\"} 5");
-    replica.await_page("/live", r#""panels":[{"title":"Tally","figures":[["total","5"]]}]"#);
+    replica.await_page("/live", r#""panels":[{"title":"Tally","figures":[["total","5"]]},"#);
     replica.await_page("/status", &format!("\"version\": \"{}\"", env!("CARGO_PKG_VERSION")));
 }
 
