@@ -175,3 +175,8 @@ impl ExecutionBudget {
         Duration::from_nanos(self.progress.read_nanos.load(Relaxed))
     }
 }
+
+/// The timeout that a handler has exceeded.
+#[derive(Debug)]
+#[deprecated(note = "use `Failure::TimedOut`")]
+pub struct TimedOut(pub Duration);

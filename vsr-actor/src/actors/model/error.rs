@@ -286,3 +286,10 @@ impl Failure {
         Self::Overloaded { limit: limit.into() }
     }
 }
+
+#[expect(deprecated, reason = "release 0.1.3 has this conversion")]
+impl From<crate::encoding::results::TimedOut> for Failure {
+    fn from(timeout: crate::encoding::results::TimedOut) -> Self {
+        Self::TimedOut { after: timeout.0 }
+    }
+}
