@@ -60,7 +60,10 @@ fn an_effect_that_aborts_the_process_can_be_held_at_the_start_and_is_set_aside()
     assert!(site.ok(&format!("effects list {admin}")).contains("held"));
     site.run(&format!("effects resume {admin}"));
     assert_eq!(replica.ended().0, -1);
-    assert_eq!(site.start_alone("").ended().0, -1);
+    // The first crash starts the notes, and two more blame the effect.
+    for _ in 0..2 {
+        assert_eq!(site.start_alone("").ended().0, -1);
+    }
 
     let replica = site.start_alone("").ready();
     await_output(&[&replica], "it is set aside");
