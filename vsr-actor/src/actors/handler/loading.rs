@@ -8,15 +8,18 @@ use crate::{
         model::{
             Actor, Failure,
             value::{
-                decode_stored, decode_whole, encode, encode_stored, known_part, lost_part, rewrite,
+                decode, decode_stored, decode_whole, encode, encode_stored, known_part, lost_part,
+                rewrite,
             },
         },
         state::{record::ActorRecord, versions::Versions},
     },
     codec::{
-        Ignored, Rewrite, are_permutations, changed_field, unknown_field, with_unknown_fields,
+        Ignored, Rewrite, are_permutations, changed_field, map_entries, unknown_field,
+        with_unknown_fields,
     },
 };
+use std::collections::BTreeMap;
 
 /// How a stored actor differs from what its type makes of it.
 #[derive(Default)]
@@ -159,7 +162,12 @@ impl Difference {
             }
             Some(_) => Ok(()),
             None => match self.field_to_keep(bytes, record.state, known, binary) {
-                Some(field) => Err(Failure::unknown_field::<A>(&field, self.source)),
+                Some(field) => Err(match newly_set(bytes, record.state, known) {
+                    Some(own) if self.source > binary => {
+                        maybe_renamed::<A>(&own, &field, self.source)
+                    }
+                    _ => Failure::unknown_field::<A>(&field, self.source),
+                }),
                 None => Ok(()),
             },
         }
@@ -181,6 +189,24 @@ impl Difference {
             && with_unknown_fields(new, old, known, false, &|_| true).is_none();
         has_no_place.then_some(empty_field)
     }
+}
+
+/// Returns a field that a handler has set, and that the stored actor does not have.
+fn newly_set(new: &[u8], old: &[u8], known: &[u8]) -> Option<String> {
+    let stored = BTreeMap::from_iter(map_entries(old)?);
+    let defaults = BTreeMap::from_iter(map_entries(known)?);
+
+    let (name, _) = map_entries(new)?.into_iter().find(|(name, value)| {
+        !stored.contains_key(name) && defaults.get(name).is_some_and(|default| default != value)
+    })?;
+    decode(name).ok()
+}
+
+fn maybe_renamed<A>(own: &str, unknown: &str, source: u32) -> Failure {
+    Failure::unencodable::<A>(format!(
+        "the message sets its field `{own}`, which version {source} may have renamed: that has \
+         stored unknown fields instead, such as `{unknown}`. Run a binary that has those fields"
+    ))
 }
 
 /// The carried fields must not change what this binary reads, as the old name of a field with an alias would.

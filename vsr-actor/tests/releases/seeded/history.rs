@@ -36,6 +36,8 @@ pub(super) struct History<'a> {
     awake: [u64; AWAKE],
     /// A stored `Fax` holds back release 4 for good, so most histories have none.
     uses_fax: bool,
+    /// Whether the last deploy of a new release began before the migration had ended.
+    is_early: bool,
     log: &'a mut Vec<String>,
     tally: Tally,
 }
@@ -59,6 +61,7 @@ impl<'a> History<'a> {
             model: BTreeMap::new(),
             awake: [0; AWAKE],
             uses_fax,
+            is_early: false,
             log,
             tally: Tally::default(),
         }
@@ -103,6 +106,8 @@ impl<'a> History<'a> {
     }
 
     async fn try_and_roll_back(&mut self, release: u32) {
+        self.is_early = self.is_migrating().await;
+
         // Either `hold_version` or a remaining old replica keeps the version inactive.
         let replicas = self.random.pick(&[1, 2, 3, 3, 3]);
         self.configure(replicas == 3);
@@ -130,6 +135,7 @@ impl<'a> History<'a> {
 
     /// Returns whether `release` has become active. Otherwise it is rolled back.
     async fn activate(&mut self, release: u32) -> bool {
+        self.is_early = self.is_migrating().await;
         self.configure(false);
         let outcome = match self.deploy(release).await {
             Ok(()) => self.until_active(release).await,
@@ -163,10 +169,18 @@ impl<'a> History<'a> {
         Err(texts.join("; "))
     }
 
+    async fn is_migrating(&self) -> bool {
+        !self.group.system().stats().await.unwrap().migrations.is_empty()
+    }
+
     async fn back_out(&mut self, reason: &str) {
         self.log.push(format!("the release is held back: {reason}"));
         let is_named = self.model.values().any(|expected| expected.is_named_in(reason));
-        assert!(is_named, "a release is held back, and no value is named: {reason}");
+        let awaits_migration = self.is_early && reason.contains("it was not migrated");
+        assert!(
+            is_named || awaits_migration,
+            "a release is held back, and no value is named: {reason}"
+        );
 
         self.restart_without_holds().await;
         sleep(5 * SECOND).await;
