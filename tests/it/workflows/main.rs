@@ -124,5 +124,9 @@ fn seeds_that_have_found_faults_pass() {
     for seed in [108, 298, 1311, 1503] {
         run(seed, Style::Plain, &mut report);
     }
+    // A cleanup at the start makes each later action look as if it preceded its operation.
+    for seed in [543, 1234] {
+        run(seed, Style::Steered, &mut report);
+    }
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 }

@@ -259,7 +259,23 @@ async fn the_number_of_replays_after_a_failure_does_not_grow_with_the_number_of_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_timeout_needs_no_decision_if_each_undo_action_precedes_its_step() {
+async fn a_timeout_needs_no_decision_if_its_undo_action_clearly_precedes_it() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "refund");
+        within(&cx, SECOND / 2, world.step(&cx, "charge", u32::MAX)).await?;
+
+        world.undo(&cx, "unbook");
+        world.step(&cx, "book", 1).await.and(done())
+    })
+    .await;
+
+    assert_eq!(group.result(0).await, Err("timed out".into()));
+    assert_eq!(group.world.names(), ["charge", "refund"]);
+}
+
+/// This code has the same shape as one with a cleanup first and each action behind its step.
+#[tokio::test(start_paused = true)]
+async fn a_timeout_asks_an_operator_if_each_undo_action_may_belong_to_either_neighbour() {
     let group = Group::start(async |_, cx, world| {
         world.undo(&cx, "release");
         world.step(&cx, "reserve", 1).await?;
@@ -272,7 +288,7 @@ async fn a_timeout_needs_no_decision_if_each_undo_action_precedes_its_step() {
     })
     .await;
 
-    assert_eq!(group.result(0).await, Err("timed out".into()));
+    assert_contains(&group.result(0).await.unwrap_err().to_string(), "Undo it by hand");
     assert_eq!(group.world.names(), ["reserve", "charge", "refund", "release"]);
 }
 

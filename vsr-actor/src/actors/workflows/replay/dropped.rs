@@ -35,6 +35,14 @@ pub(super) struct Findings {
     pub(super) missed_write: Option<Signature>,
 }
 
+/// Whether an action that precedes an operation is that one's.
+#[derive(Clone, Copy, PartialEq)]
+enum Claim {
+    Clear,
+    /// It also follows an operation whose own action in advance may be a general cleanup.
+    Doubtful,
+}
+
 /// Dropped operations with their numbers.
 type Dropped = Vec<(u32, Record)>;
 
@@ -115,12 +123,12 @@ impl Operations {
 
     /// Returns the operations whose actions were registered just before them. An action between two operations belongs to
     /// the first, unless that has one already.
-    fn undone_in_advance(&self) -> BTreeSet<u32> {
-        let mut in_advance = BTreeSet::new();
+    fn undone_in_advance(&self) -> BTreeMap<u32, Claim> {
+        let mut in_advance = BTreeMap::new();
         let mut afterwards = BTreeSet::new();
         for action in self.undo_actions.iter().filter(|action| action.code.tied_to.is_none()) {
             let lacks_action = |id: &u32| {
-                !in_advance.contains(id)
+                !in_advance.contains_key(id)
                     && self.history.get(id).is_some_and(|earlier| !earlier.has_tied_action)
             };
             let belongs_to_previous = match action.follows {
@@ -128,7 +136,12 @@ impl Operations {
                 _ => false,
             };
             if !belongs_to_previous {
-                in_advance.extend(next_operation(&self.history, action).map(|(id, _)| *id));
+                let claim = match action.follows {
+                    Some(id) if in_advance.contains_key(&id) => Claim::Doubtful,
+                    _ => Claim::Clear,
+                };
+                in_advance
+                    .extend(next_operation(&self.history, action).map(|(id, _)| (*id, claim)));
             }
         }
         in_advance
@@ -142,7 +155,7 @@ fn success(record: &Record) -> Option<Outcome> {
 
 struct Search<'a> {
     workflow: &'a Arc<LoadedWorkflow>,
-    undone_in_advance: BTreeSet<u32>,
+    undone_in_advance: BTreeMap<u32, Claim>,
     findings: Findings,
     /// How many trials have found nothing behind equal operations, or `None` once one has found something.
     fruitless: BTreeMap<Signature, Option<usize>>,
@@ -321,7 +334,8 @@ impl Search<'_> {
         let suits_next =
             next.as_ref().is_some_and(has_same_receiver) && !has_same_receiver(&record.signature);
         let is_certain = !(suits_next || has_acted || has_registered || record.is_unknown());
-        if !is_certain && next.is_some() && self.undone_in_advance.contains(&id) {
+        let claim = self.undone_in_advance.get(&id).filter(|_| !is_certain && next.is_some());
+        if claim.is_some_and(|claim| *claim == Claim::Clear || suits_next) {
             return;
         }
 
@@ -331,7 +345,7 @@ impl Search<'_> {
             next,
             since,
             is_certain,
-            is_unknown: record.is_unknown(),
+            is_unknown: record.is_unknown() || claim.is_some(),
             was_dropped_then: record.dropped_at == Some(since),
             has_gone_on,
         });

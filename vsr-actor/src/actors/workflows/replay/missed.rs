@@ -15,7 +15,8 @@ pub(super) struct MissedAction {
     pub(super) since: Moment,
     /// Whether the real run has done nothing since then that could stand in for the action.
     pub(super) is_certain: bool,
-    /// Whether the action may rely on a result that the trial has made up, so that it must not run.
+    /// Whether the action may rely on a result that the trial has made up, or belong to the next
+    /// operation, so that it must not run.
     pub(super) is_unknown: bool,
     /// Whether the operation was dropped at that moment, and whether the function has gone on after it.
     pub(super) was_dropped_then: bool,
