@@ -153,21 +153,34 @@ impl Page<'_> {
 
     /// Waits for an element, and clicks where its middle is, as a hand would.
     pub fn click(&mut self, selector: &str) {
+        // A live page can move the element between aiming and clicking.
+        let was_hit = (0..10).any(|_| self.try_click(selector));
+        assert!(was_hit, "the click missed {selector}: it keeps moving, or is covered");
+    }
+
+    /// Returns whether the click has hit the element. Otherwise the page does not see it.
+    fn try_click(&mut self, selector: &str) -> bool {
         let element = format!("document.querySelector({})", json!(selector));
         let place = self.until(&format!(
-            "(it => {{ if (!it) return; it.scrollIntoView({{ block: 'center', behavior: 'instant' }});
-                window.wasHit = false; it.addEventListener('click', () => window.wasHit = true, {{ once: true }});
-                const {{ x, y, width, height }} = it.getBoundingClientRect(); return [x + width / 2, y + height / 2]; }})({element})"
+            "(element => {{
+                if (!element) return;
+                element.scrollIntoView({{ block: 'center', behavior: 'instant' }});
+                window.wasHit = false;
+                window.aiming = new AbortController();
+                window.addEventListener('click', event => {{
+                    window.wasHit = element.contains(event.target);
+                    if (!wasHit) {{ event.preventDefault(); event.stopPropagation(); }}
+                }}, {{ capture: true, once: true, signal: aiming.signal }});
+                const {{ x, y, width, height }} = element.getBoundingClientRect();
+                return [x + width / 2, y + height / 2];
+            }})({element})"
         ));
+
         for kind in ["mousePressed", "mouseReleased"] {
             let event = json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
             self.ask("Input.dispatchMouseEvent", event);
         }
-        assert_eq!(
-            self.value("wasHit"),
-            true,
-            "the click missed {selector}: it has moved, or is covered"
-        );
+        self.value("aiming.abort(), wasHit") == true
     }
 
     /// Types text where the focus is.
