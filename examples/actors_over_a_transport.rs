@@ -114,7 +114,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut bank = Bank::start(directory.path()).await?;
     assert_eq!(bank.deposit("first", 5).await?, "first: 5 cents");
 
-    // Two of three replicas go on.
+    // Two of three replicas are enough.
     bank.replicas.remove(0).shutdown().await?;
     assert_eq!(bank.deposit("second", 7).await?, "second: 12 cents");
     bank.stop().await?;

@@ -22,7 +22,7 @@ impl Provider {
         Self { client, url: url.trim_end_matches('/').into() }
     }
 
-    /// Charges the card, or fails for good with [`Rejection::Declined`].
+    /// Charges the card, or fails permanently with [`Rejection::Declined`].
     pub async fn charge(self, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
         match self.send("charges", &attempt, body(&attempt, cents)).await? {
             StatusCode::PAYMENT_REQUIRED => Err(Retry::reject(Rejection::Declined).into()),

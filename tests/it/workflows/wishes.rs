@@ -1,4 +1,4 @@
-//! The state of an order, and the customers who update it while the troubles go on.
+//! The state of an order, and the customers who update it during the failures.
 
 use crate::{code::Job, group::SECOND};
 use tokio::time::{Instant, sleep};

@@ -107,7 +107,7 @@ impl Gateway {
 
     /// Adds `POST /TYPE/NAME`, which starts a workflow with an input that is made of its caller and the body `B`.
     ///
-    /// Take the plain route away with [`without`](Self::without), or callers could name somebody else there.
+    /// Take the plain route away with [`without`](Self::without), or callers could name another caller there.
     pub fn start_as<W: Workflow, B: DeserializeOwned + JsonSchema>(
         self,
         name: &str,

@@ -11,7 +11,7 @@ use vsr_core::{Blob, BlobError, State, StateDigest};
 
 /// All records of a durable checkpoint, as the bytes of a [`Stream`](super::Stream).
 ///
-/// A reader that goes on in order can finish although later checkpoints replace this one, and may repeat its last
+/// A reader that reads in order can finish although later checkpoints replace this one, and may repeat its last
 /// read. Any other offset starts a new scan, which is possible only until then.
 #[derive(Debug)]
 pub struct FullSnapshot {

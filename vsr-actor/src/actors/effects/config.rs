@@ -173,7 +173,7 @@ impl Retry {
         Self(Advised { advice: Advice::Never, error: error.into(), rejection: None })
     }
 
-    /// Ends a step with a [typed failure](WorkflowError::Rejected), because its receiver has refused it for good. Unlike
+    /// Ends a step with a [typed failure](WorkflowError::Rejected), because its receiver has refused it permanently. Unlike
     /// after [`never`](Self::never), its outcome is known, so an action that is tied to it does not run. For the effect of an
     /// actor, it is the same as `never`.
     pub fn reject(reason: impl FailureReason) -> Self {

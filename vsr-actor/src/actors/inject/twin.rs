@@ -208,7 +208,7 @@ impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
         compare(&restored.state, original)
     }
 
-    /// A read that fails for good must say so. The replica then stalls, and may be restarted.
+    /// A read that fails permanently must say so. The replica then stalls, and may be restarted.
     fn compare_with_faults(&mut self, original: &State) -> Result<Option<&'static str>, Failed> {
         let run_max = [SURVIVED_FAILURES, u64::MAX][self.faults.below(2) as usize];
         self.faults.run_max.store(run_max, Relaxed);

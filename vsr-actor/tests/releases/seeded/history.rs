@@ -34,7 +34,7 @@ pub(super) struct History<'a> {
     model: BTreeMap<String, Expected>,
     /// The accounts that receive calls. The others are dormant.
     awake: [u64; AWAKE],
-    /// A stored `Fax` holds back release 4 for good, so most histories have none.
+    /// A stored `Fax` holds back release 4 permanently, so most histories have none.
     uses_fax: bool,
     /// Whether the last deploy of a new release began before the migration had ended.
     is_early: bool,
