@@ -1,6 +1,7 @@
 //! The world outside of the workflows: a bank that honours idempotency keys, and a ledger that is an actor.
 
 use crate::{
+    clock::Clock,
     program::{Payment, Style},
     wishes::Wishes,
 };
@@ -10,7 +11,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use vsr_actor::actors::{Retry, prelude::*, workflows::FailureReason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -51,11 +52,18 @@ pub(crate) struct Books {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Bank(Arc<Mutex<Books>>);
+pub(crate) struct Bank {
+    books: Arc<Mutex<Books>>,
+    pub(crate) clock: Clock,
+}
 
 impl Bank {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { books: Arc::default(), clock }
+    }
+
     pub(crate) fn books(&self) -> MutexGuard<'_, Books> {
-        self.0.lock().unwrap()
+        self.books.lock().unwrap()
     }
 
     /// Returns whether the key is new.
@@ -76,11 +84,13 @@ impl Bank {
         if payment.is_declined {
             return Err(match style {
                 Style::Plain => Retry::never("declined").into(),
-                Style::Steered => Retry::reject(Refusal::Declined(payment.item)).into(),
+                Style::Steered | Style::Entangled => {
+                    Retry::reject(Refusal::Declined(payment.item)).into()
+                }
             });
         }
         let is_new = self.post(Booking::Charge(payment.item), attempt);
-        sleep(Duration::from_secs(payment.seconds)).await;
+        self.clock.sleep(Duration::from_secs(payment.seconds)).await;
         if is_new && payment.loses_first_answer {
             Err("no answer".into())
         } else {
@@ -91,13 +101,13 @@ impl Bank {
     pub(crate) async fn refund(self, item: usize, attempt: Attempt) -> Result<(), EffectError> {
         self.check_open()?;
         self.post(Booking::Refund(item), attempt);
-        sleep(Duration::from_millis(500)).await;
+        self.clock.sleep(Duration::from_millis(500)).await;
         self.check_open()
     }
 
     pub(crate) async fn file(self, wishes: Wishes, attempt: Attempt) -> Result<(), EffectError> {
         self.books().copies.entry(attempt.actor.key().into()).or_default().push(wishes);
-        sleep(Duration::from_secs(1)).await;
+        self.clock.sleep(Duration::from_secs(1)).await;
         Ok(())
     }
 

@@ -17,6 +17,9 @@ use vsr_actor::actors::{prelude::*, reads::Reads, workflows::*};
 
 pub(crate) const TOO_SLOW: &str = "too slow";
 
+/// Entangled programs list their payments among the wishes, from this number on.
+const FIRST_DEBT: u64 = 100;
+
 static STEP_NAMES: LazyLock<Vec<String>> =
     LazyLock::new(|| (0..100).map(|item| format!("charge {item}")).collect());
 
@@ -43,13 +46,19 @@ type Cx = WorkflowContext<Job>;
 type Done = Result<(), WorkflowError>;
 
 pub(crate) fn effects(programs: &Arc<[Program]>, release: usize, bank: &Bank) -> Effects {
-    let programs = programs.clone();
-    let bank = bank.clone();
-    Effects::new().workflow(move |job, cx| {
+    Effects::new().workflow(function(programs.clone(), release, bank.clone()))
+}
+
+pub(crate) fn function(
+    programs: Arc<[Program]>,
+    release: usize,
+    bank: Bank,
+) -> impl Fn(Job, Cx) -> BoxFuture<'static, Result<u64, WorkflowError>> {
+    move |job, cx| {
         let code =
             Code { cx, bank: bank.clone(), style: programs[0].style, signals: AtomicU64::new(0) };
-        code.job(job, programs.clone(), release)
-    })
+        code.job(job, programs.clone(), release).boxed()
+    }
 }
 
 struct Code {
@@ -74,7 +83,7 @@ impl Code {
             Job::Order(index) => {
                 self.file_wishes_on_failure();
                 self.in_turn(&programs[index].releases[release]).await?;
-                if self.style == Style::Steered {
+                if self.style.is_steered() {
                     close_wishes(&self.cx, &self.bank).await?;
                 }
                 if programs[index].tips {
@@ -104,13 +113,13 @@ impl Code {
                 },
                 Node::Sleep(seconds) => self.sleep(*seconds).await,
                 Node::Signal(seconds) => {
-                    let signal = self.cx.signal(Duration::from_secs(*seconds)).await?;
+                    let signal = self.cx.signal(self.bank.clock.seconds(*seconds)).await?;
                     self.signals.fetch_add(signal.is_some().into(), SeqCst);
                     Ok(())
                 }
                 Node::Truck => self.cx.child("truck", Job::Truck).await.map(drop),
                 Node::AwaitWish(seconds) => self.await_wish(*seconds).await,
-                Node::Fail if self.style == Style::Steered => Err(Refusal::SoldOut.into()),
+                Node::Fail if self.style.is_steered() => Err(Refusal::SoldOut.into()),
                 Node::Fail => Err("sold out".into()),
                 Node::Loop(nodes) => self.in_turn(nodes).await,
                 Node::Join(pair) => {
@@ -140,30 +149,30 @@ impl Code {
     async fn await_wish(&self, seconds: u64) -> Done {
         let count = || self.cx.state(|wishes| wishes.numbers.len());
         let before = count();
-        let wait = self
-            .cx
-            .wait_until(Duration::from_secs(seconds), move |wishes| wishes.numbers.len() > before);
+        let wait = self.cx.wait_until(self.bank.clock.seconds(seconds), move |wishes| {
+            wishes.numbers.len() > before
+        });
         assert_eq!(wait.await?, count() > before, "the wait disagrees with the state");
 
         file_wishes(&self.cx, &self.bank).await
     }
 
     fn file_wishes_on_failure(&self) {
-        if self.style == Style::Steered {
+        if self.style.is_steered() {
             let bank = self.bank.clone();
             self.cx.undo(move |cx| close_wishes(&cx, &bank));
         }
     }
 
     fn sleep(&self, seconds: u64) -> Pending<()> {
-        self.cx.sleep(Duration::from_secs(seconds))
+        self.cx.sleep(self.bank.clock.seconds(seconds))
     }
 
     async fn ship(&self) -> Done {
         let bank = self.bank.clone();
         let ship = async move |attempt| {
             bank.post(Booking::Shipment, attempt);
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            bank.clock.sleep(Duration::from_secs(2)).await;
             Ok(())
         };
         self.cx.step("ship", ship).await?;
@@ -174,7 +183,7 @@ impl Code {
 
     async fn pay(&self, payment: Payment) -> Done {
         let cx = &self.cx;
-        let refund = Refund { payment, bank: self.bank.clone() };
+        let refund = Refund { payment, bank: self.bank.clone(), style: self.style };
         if payment.undo == Undo::Before {
             refund.clone().register(cx);
         }
@@ -199,6 +208,9 @@ impl Code {
             Via::Child => _ = refund.tie(cx, cx.child(child, Job::Payment(payment))).await?,
         }
 
+        if self.style == Style::Entangled {
+            cx.state(|wishes| wishes.numbers.push(FIRST_DEBT + payment.item as u64));
+        }
         if matches!(payment.undo, Undo::After | Undo::AfterWithMail) {
             refund.register(cx);
         }
@@ -225,6 +237,7 @@ fn file_wishes(cx: &Cx, bank: &Bank) -> Pending<()> {
 struct Refund {
     payment: Payment,
     bank: Bank,
+    style: Style,
 }
 
 impl Refund {
@@ -248,12 +261,21 @@ impl Refund {
         let refund = move |item, attempt| bank.refund(item, attempt);
 
         let mut reply = Ok(String::new());
+        let debt = FIRST_DEBT + item as u64;
+        let asks_state = self.style == Style::Entangled && item % 2 == 0;
+        if asks_state && !cx.state(|wishes| wishes.numbers.contains(&debt)) {
+            return Ok(reply);
+        }
+
         match via {
             Via::Step => cx.step("refund", move |attempt| refund(item, attempt)).await?,
             Via::StepWith | Via::Child => cx.step_with("refund", item, refund).await?,
             Via::Call | Via::Send => {
                 reply = cx.call::<Ledger>(cx.key(), Instruction::Credit(item)).await?
             }
+        }
+        if self.style == Style::Entangled {
+            cx.state(|wishes| wishes.numbers.retain(|number| *number != debt));
         }
         if undo == Undo::AfterWithMail {
             cx.step("mail", async move |_| self.bank.check_open()).await?;

@@ -1,7 +1,8 @@
-//! Runs some programs in a real group, in virtual time, under the troubles that a seed draws.
+//! Runs some programs in a real group, under the troubles that a seed draws.
 
 use crate::{
     bank::{Bank, Instruction, Ledger},
+    clock::Clock,
     code::{Job, effects},
     program::{Program, Style},
     wishes::{Receipt, customer},
@@ -9,7 +10,7 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 use tokio::{
     task::{AbortHandle, JoinHandle},
-    time::{Instant, sleep},
+    time::Instant,
 };
 use vsr_actor::{
     Config, FileLog, Handle, ReplicaBuilder, ReplicaId,
@@ -80,7 +81,7 @@ fn config() -> Config {
 
 impl Group {
     /// Returns the group once its troubles are over, and an operator has done all that it asks for.
-    pub(crate) async fn run(seed: u64, style: Style) -> Self {
+    pub(crate) async fn run(seed: u64, style: Style, clock: Clock) -> Self {
         use Trouble::*;
 
         let mut random = Random(seed);
@@ -88,9 +89,14 @@ impl Group {
             [Retry, Eviction, Outage, Failover, SmallLimits, Hold, Command, Deletion, Deploy];
         let mut troubles = vec![Cancellation, Signal];
         troubles.extend(rare.into_iter().filter(|_| random.below(3) == 0));
+        if clock == Clock::Running {
+            // Eviction is a switch of the test's thread, and a deploy's check needs a group at rest.
+            troubles.retain(|trouble| !matches!(trouble, Eviction | Deploy));
+        }
 
         let mut group =
-            Self::start(random, style, if troubles.contains(&Failover) { 3 } else { 1 }).await;
+            Self::start(random, style, clock, if troubles.contains(&Failover) { 3 } else { 1 })
+                .await;
         for index in 0..PROGRAMS {
             group.place_order(index).await;
         }
@@ -98,7 +104,7 @@ impl Group {
         for _ in 0..group.random.below(16) {
             // Without a pause, a trouble meets the turns that the last one has caused.
             let pause = group.random.pick(&[1, 3000, 3000]);
-            sleep(group.random.millis(pause)).await;
+            clock.sleep(group.random.millis(pause)).await;
             let trouble = group.random.pick(&troubles);
             group.cause(trouble).await;
         }
@@ -115,14 +121,14 @@ impl Group {
         group
     }
 
-    async fn start(mut random: Random, style: Style, replicas: usize) -> Self {
+    async fn start(mut random: Random, style: Style, clock: Clock, replicas: usize) -> Self {
         evict_workflows(false);
         let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random, style)).collect();
         let builder = Cluster::builder(replicas, Machine::default)
             .config(config())
             .seed(random.below(1 << 32));
         let cluster = builder.start().await.unwrap();
-        let bank = Bank::default();
+        let bank = Bank::new(clock);
         let runner = tokio::spawn(effects(&programs, 0, &bank).run_in(&cluster)).abort_handle();
 
         let system = ActorSystem::new(cluster.client()).with_deadline(1000 * SECOND);
@@ -146,16 +152,16 @@ impl Group {
     async fn place_order(&mut self, index: usize) {
         let key = index.to_string();
         let order = self.system.workflow(&key);
-        let is_overtaken = self.style == Style::Steered && self.random.below(2) == 0;
+        let is_overtaken = self.style.is_steered() && self.random.below(2) == 0;
         if is_overtaken {
             self.signal(index).await;
         }
         assert_eq!(order.start(Job::Order(index)).await, Ok(!is_overtaken));
 
-        if self.style == Style::Steered {
+        if self.style.is_steered() {
             let impatient = self.system.with_deadline(SECOND).workflow(&key);
             let random = Random(self.random.below(1 << 32));
-            self.customers.push(tokio::spawn(customer(impatient, random)));
+            self.customers.push(tokio::spawn(customer(impatient, random, self.bank.clock)));
         }
     }
 
@@ -163,7 +169,9 @@ impl Group {
         let order = self.system.workflow(index.to_string());
         let is_queued = match self.style {
             Style::Plain => order.signal(()).await.is_ok(),
-            Style::Steered => order.signal_with_start(Job::Order(index), ()).await.is_ok(),
+            Style::Steered | Style::Entangled => {
+                order.signal_with_start(Job::Order(index), ()).await.is_ok()
+            }
         };
         self.treatments[index].signals += u64::from(is_queued);
     }
@@ -289,13 +297,13 @@ impl Group {
         self.cluster.restart(primary).await.unwrap();
         self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
         self.system.stats().await.unwrap();
-        sleep(SECOND).await;
+        self.bank.clock.sleep(SECOND).await;
     }
 
     /// Switches to the other release, whatever the check says.
     async fn deploy(&mut self) {
         self.runner.abort();
-        sleep(SECOND / 10).await;
+        self.bank.clock.sleep(SECOND / 10).await;
         self.release = 1 - self.release;
 
         let effects = self.effects();
@@ -319,7 +327,7 @@ impl Group {
         let backup = directory.join("backup");
         let primary = self.cluster.primary().await.unwrap();
         self.cluster.handle(primary).unwrap().backup(&backup, |_| ()).await.unwrap();
-        sleep(self.random.millis(8000)).await;
+        self.bank.clock.sleep(self.random.millis(8000)).await;
         self.runner.abort();
 
         let id = ReplicaId(0);
@@ -339,21 +347,23 @@ impl Group {
     }
 
     async fn heal(&mut self) {
-        sleep(self.random.millis(20_000)).await;
+        self.bank.clock.sleep(self.random.millis(20_000)).await;
         self.system.set_limits(ActorLimits::default()).await.unwrap();
         self.system.resume_effects().await.unwrap();
         self.set_outage(false).await;
-        if self.style == Style::Steered {
+        if self.style.is_steered() {
             self.resolve().await;
         }
 
-        for round in 1..=16 {
+        // A busy machine may need many rounds.
+        let rounds = if self.bank.clock == Clock::Paused { 16 } else { 300 };
+        for round in 1..=rounds {
             self.system.retry_dead_letters(None).await.unwrap();
             let mut unfinished = self.system.workflows(Job::NAME, None).await.unwrap();
             unfinished.retain(|info| {
                 info.ended_at.is_none() || info.status == WorkflowStatus::UndoFailed
             });
-            if unfinished.is_empty() {
+            if unfinished.is_empty() && self.system.stats().await.unwrap().queued_messages == 0 {
                 return;
             }
 
@@ -363,7 +373,7 @@ impl Group {
             for info in unfinished.iter().filter(|info| info.status != WorkflowStatus::Running) {
                 self.retry(&info.key).await;
             }
-            sleep(20 * SECOND).await;
+            self.bank.clock.sleep(20 * SECOND).await;
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::{
     bank::{Booking, Ledger, REFUSAL, Refusal},
+    clock::Clock,
     code::{Job, TOO_SLOW},
     group::{Group, SECOND, Treatment, Trouble},
     program::{Node, Payment, Program, Undo, Via},
@@ -101,6 +102,11 @@ impl<'a> Case<'a> {
         self.group.had(Trouble::Deploy) && self.program.releases[0] != self.program.releases[1]
     }
 
+    /// With a running clock, the machine may delay anything, and so also cause a failover.
+    fn has_exact_times(&self) -> bool {
+        self.group.bank.clock == Clock::Paused
+    }
+
     fn had_any(&self, troubles: &[Trouble]) -> bool {
         troubles.iter().any(|trouble| self.group.had(*trouble))
     }
@@ -190,8 +196,8 @@ impl<'a> Case<'a> {
             }
             Some(WorkflowError::Failed(reason)) if reason == TOO_SLOW => {
                 let is_slow = |node: &&Node| matches!(node, Node::Timeout(payment, limit) if 2 * payment.seconds >= *limit);
-                let was_delayed =
-                    self.had_any(&[Failover, SmallLimits, Hold, Command, Deploy, Restore]);
+                let was_delayed = !self.has_exact_times()
+                    || self.had_any(&[Failover, SmallLimits, Hold, Command, Deploy, Restore]);
                 require(
                     was_delayed || self.program.leaves(0).iter().any(is_slow),
                     "the later outcome has won",
@@ -214,8 +220,13 @@ impl<'a> Case<'a> {
 
     fn check_cancellation(&self) -> Verdict {
         // A new runner cannot know which steps have begun.
-        let is_uncertain =
-            self.had_any(&[Trouble::Failover, Trouble::Deploy, Trouble::Restore, Trouble::Command]);
+        let is_uncertain = !self.has_exact_times()
+            || self.had_any(&[
+                Trouble::Failover,
+                Trouble::Deploy,
+                Trouble::Restore,
+                Trouble::Command,
+            ]);
         let Some(cancelled_at) =
             self.treatment.cancelled_at.filter(|_| !is_uncertain && !self.info.committed)
         else {
@@ -302,10 +313,10 @@ impl<'a> Case<'a> {
         let cuts_off = |(trouble, time): &(Trouble, Instant)| {
             matches!(trouble, Trouble::Failover | Trouble::Deploy) && in_flight.contains(time)
         };
+        let may_be_cut_off = !self.has_exact_times() || self.group.troubles.iter().any(cuts_off);
         let is_untied =
             payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
         is_untied
-            && (self.treatment.has_lost_step
-                || self.treatment.has_asked_for_help && self.group.troubles.iter().any(cuts_off))
+            && (self.treatment.has_lost_step || self.treatment.has_asked_for_help && may_be_cut_off)
     }
 }

@@ -4,12 +4,16 @@
 //! `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number. Each seed has eight programs.
 
 mod bank;
+mod clock;
 mod code;
 mod group;
 mod judge;
 mod program;
+mod released;
 mod wishes;
 
+use clock::Clock;
+use futures_util::{StreamExt, stream};
 use group::{Group, PROGRAMS};
 use judge::Case;
 use program::Style;
@@ -30,7 +34,10 @@ fn variable(name: &str) -> Option<u64> {
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn run(seed: u64, style: Style, report: &mut Report) {
-    let group = Group::run(seed, style).await;
+    judge(seed, Group::run(seed, style, Clock::Paused).await, report).await;
+}
+
+async fn judge(seed: u64, group: Group, report: &mut Report) {
     let troubles: Vec<_> =
         group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
     let mut situations = troubles.clone();
@@ -115,6 +122,28 @@ fn generated_programs_keep_accepted_updates_and_discard_refused_ones() {
             "Eviction",
         ],
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn programs_on_real_threads_do_their_work_once_or_undo_it_once() {
+    const GROUPS_AT_ONCE: usize = 6;
+
+    let first = variable("VSR_SEED").unwrap_or(0);
+    let seeds = first..first + variable("VSR_SEEDS").unwrap_or(18);
+    let runs = stream::iter(seeds).map(|seed| {
+        let style = if seed % 2 == 0 { Style::Plain } else { Style::Steered };
+        tokio::spawn(async move { (seed, Group::run(seed, style, Clock::Running).await) })
+    });
+
+    let mut report = Report::default();
+    let mut runs = runs.buffer_unordered(GROUPS_AT_ONCE);
+    while let Some(run) = runs.next().await {
+        let (seed, group) = run.unwrap();
+        judge(seed, group, &mut report).await;
+    }
+
+    println!("{:?}", report.situations);
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
 }
 
 #[test]

@@ -1,4 +1,6 @@
 //! Draws the code of a workflow, and what a careless deploy makes of it.
+//!
+//! The fixtures of `released.rs` store these types, so add a new variant last.
 
 use serde::{Deserialize, Serialize};
 use vsr_test_support::Random;
@@ -9,6 +11,15 @@ pub(crate) enum Style {
     Plain,
     /// Also state, updates, typed failures, signals with a start, and resolutions.
     Steered,
+    /// Also payments that write to the state, and refunds that read it. The judge has no rules for
+    /// these, so they only serve `released.rs`.
+    Entangled,
+}
+
+impl Style {
+    pub(crate) fn is_steered(self) -> bool {
+        self != Self::Plain
+    }
 }
 
 /// How a payment reaches the bank.
@@ -146,7 +157,7 @@ impl Author<'_> {
 
     fn node(&mut self, depth: u32) -> Node {
         // The branches of `Buffered` are polled late, when the state may have changed again.
-        if self.style == Style::Steered && depth > 0 && self.index(4) == 0 {
+        if self.style.is_steered() && depth > 0 && self.index(4) == 0 {
             return Node::AwaitWish(self.random.pick(&[0, 1, 5]));
         }
 

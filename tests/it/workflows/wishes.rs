@@ -1,6 +1,6 @@
 //! The state of an order, and the customers who update it during the failures.
 
-use crate::{code::Job, group::SECOND};
+use crate::{clock::Clock, code::Job, group::SECOND};
 use tokio::time::{Instant, sleep};
 use vsr_actor::actors::{prelude::*, workflows::*};
 use vsr_test_support::Random;
@@ -55,11 +55,15 @@ impl Receipt {
     }
 }
 
-pub(crate) async fn customer(order: WorkflowRef<Job>, mut random: Random) -> Vec<Receipt> {
+pub(crate) async fn customer(
+    order: WorkflowRef<Job>,
+    mut random: Random,
+    clock: Clock,
+) -> Vec<Receipt> {
     let mut receipts = Vec::new();
     for number in 0..random.below(12) {
         // Steps and sleeps also take whole seconds, so these updates meet their turns.
-        sleep(SECOND * random.pick(&[0, 1, 1, 2])).await;
+        clock.sleep(SECOND * random.pick(&[0, 1, 1, 2])).await;
         receipts.push(wish(&order, number).await);
     }
     receipts

@@ -14,7 +14,7 @@ mod twin;
 pub use super::{
     effects::scheduler::Work,
     model::bugs::{Bug, with_bug},
-    workflows::simulated::{TURN, WorkflowCode, evict_workflows},
+    workflows::simulated::{TURN, TurnJournal, WorkflowCode, evict_workflows, with_turn_journals},
 };
 pub use indexes::check_indexes;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};

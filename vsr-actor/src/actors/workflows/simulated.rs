@@ -3,8 +3,8 @@
 
 use super::{
     Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
-    journal::Attempts,
-    messages::{Control, Step, Turn, Untyped, encoded},
+    journal::{Attempts, Entry, entries, no_value, step_key},
+    messages::{Command, Control, Step, Turn, Untyped, encoded},
     replay::{Code, Replay},
     reports::given_up,
     stored::Stored,
@@ -14,11 +14,37 @@ use crate::actors::{
     model::{ActorId, Encoded, GaveUp, workflow::WorkflowStatus},
     state::effects::PendingEffect,
 };
+use serde::{Deserialize, Serialize};
+use std::cell::{Cell, RefCell};
 
 pub const TURN: &str = crate::actors::model::workflow::TURN;
 
 thread_local! {
-    pub(super) static EVICTS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+    pub(super) static EVICTS: Cell<bool> = const { Cell::new(false) };
+    static JOURNALS: RefCell<Option<Vec<TurnJournal>>> = const { RefCell::new(None) };
+}
+
+/// A journal as one turn has seen it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct TurnJournal {
+    pub workflow: ActorId,
+    pub run: u64,
+    pub bytes: Vec<u8>,
+}
+
+/// Also returns the journals of the turns that this thread takes during `work`.
+pub async fn with_turn_journals<T>(work: impl Future<Output = T>) -> (T, Vec<TurnJournal>) {
+    JOURNALS.set(Some(Vec::new()));
+    let output = work.await;
+    (output, JOURNALS.take().unwrap_or_default())
+}
+
+pub(super) fn note_turn(workflow: &ActorId, run: u64, replay: &Replay) {
+    JOURNALS.with_borrow_mut(|journals| {
+        if let Some(journals) = journals {
+            journals.push(TurnJournal { workflow: workflow.clone(), run, bytes: replay.journal() });
+        }
+    });
 }
 
 /// Makes the runners on this thread drop a workflow's future before each use, as a full cache does.
@@ -68,9 +94,59 @@ impl WorkflowCode {
         (Some(control.into_message()), stuck)
     }
 
+    /// Describes what the code does next, or returns `None` if its function has not failed.
+    pub fn next_undo(&self, journal: &TurnJournal) -> Result<Option<Vec<String>>, String> {
+        let mut replay = Replay::new(&self.code, self.deployed, &journal.workflow, journal.run);
+        replay.feed(&journal.bytes)?;
+
+        let decision = replay.decision(&Turn {
+            run: journal.run,
+            turn: 0,
+            from: 0,
+            entries: no_value(),
+            batch: u64::MAX,
+            places: u64::MAX,
+            bytes_max: u64::MAX,
+            is_format_2: true,
+            lacks_room: false,
+        });
+        let ends_with_error = matches!(decision.starts.last(), Some((_, Command::End(Err(_)))));
+        if decision.cause.is_none() && !ends_with_error {
+            return Ok(None);
+        }
+
+        let seed = match entries(&journal.bytes).next() {
+            Some(Ok((_, Entry::Seed(seed)))) => seed,
+            _ => journal.run,
+        };
+        let mut lines: Vec<_> = decision.stops.iter().map(|id| format!("stop {id}")).collect();
+        for (label, command) in &decision.starts {
+            lines.push(format!("{} {label}, {}", label.id, describe(command, &label.name, seed)));
+        }
+        if let Some(Ok(state)) = &decision.state {
+            lines.push(format!("state {}", readable(&state.value)));
+        }
+        Ok(Some(lines))
+    }
+
     pub fn give_up(effect: &PendingEffect, gave_up: GaveUp) -> Encoded {
         given_up(effect, gave_up).expect("it is an effect of a workflow").into_message()
     }
+}
+
+fn describe(command: &Command, name: &str, seed: u64) -> String {
+    match command {
+        Command::Step(number) => format!("key {}", step_key(seed, name, *number)),
+        Command::Send(_, message) => readable(message),
+        Command::End(Err(error)) => error.to_string(),
+        Command::AwaitOperator(error) => format!("awaits an operator: {error}"),
+        Command::AskOperator(error) => format!("asks an operator: {error}"),
+        other => format!("{other:?}"),
+    }
+}
+
+fn readable(mut value: &[u8]) -> String {
+    rmpv::decode::read_value(&mut value).map_or_else(|_| "empty".into(), |value| value.to_string())
 }
 
 fn stored(View(state): View<'_>, actor: &ActorId) -> Option<Stored> {

@@ -190,6 +190,11 @@ impl Replay {
         self.origin.journal().len()
     }
 
+    #[cfg(feature = "inject")]
+    pub(super) fn journal(&self) -> Vec<u8> {
+        self.origin.journal().clone()
+    }
+
     /// Continues with the next bytes of the journal. After an error, the replay is at its beginning again.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.origin.journal().extend_from_slice(bytes);

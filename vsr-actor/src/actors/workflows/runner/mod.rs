@@ -117,6 +117,9 @@ impl WorkflowFunction {
         let fed = follow(shared, actor, turn.run, &mut replay, turn.from, &turn.entries).await?;
         let Some(fed) = fed else { return Ok(None) };
 
+        #[cfg(feature = "inject")]
+        super::simulated::note_turn(actor, turn.run, &replay);
+
         let decision = fed.and_then(|()| run_code(actor, || Ok(replay.decision(&turn))));
         if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.forget(turn.run);
