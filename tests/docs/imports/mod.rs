@@ -4,7 +4,7 @@ mod rules;
 mod source;
 
 use crate::{read, root};
-use rules::{CRATES, EXCEPTIONS, Exception, LAYERS};
+use rules::{CRATES, EXCEPTIONS, Exception, INFERENCE, LAYERS, USERS_OF_INFERENCE};
 use source::Import;
 use std::collections::BTreeSet;
 
@@ -116,6 +116,16 @@ fn imports_point_down_and_form_no_cycle() {
         "move what these files share into a file below them:\n{}",
         problems.join("\n")
     );
+}
+
+#[test]
+fn the_frozen_inference_has_no_new_user() {
+    let users: BTreeSet<_> = imports_of("vsr-actor")
+        .into_iter()
+        .filter(|import| is_within(&import.to, INFERENCE) && !is_within(&import.from, INFERENCE))
+        .map(|import| import.from)
+        .collect();
+    assert_eq!(Vec::from_iter(users), USERS_OF_INFERENCE);
 }
 
 #[test]

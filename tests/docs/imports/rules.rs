@@ -32,6 +32,20 @@ pub(super) const LAYERS: &[&str] = &[
     "model",
 ];
 
+/// The frozen logic that works out what to undo.
+pub(super) const INFERENCE: &str = "actors/workflows/replay/inferred";
+
+/// The only files that may import it. New code must do without it.
+pub(super) const USERS_OF_INFERENCE: &[&str] = &[
+    "actors/workflows/context",
+    "actors/workflows/journal_writer/ending",
+    "actors/workflows/replay/finish",
+    "actors/workflows/replay/history",
+    "actors/workflows/replay/operations",
+    "actors/workflows/replay/playing",
+    "actors/workflows/replay/starting",
+];
+
 /// Imports in `vsr-actor` that may point up or close a cycle.
 pub(super) struct Exception {
     pub(super) reason: &'static str,
@@ -57,6 +71,13 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     Exception {
         reason: "a woken task queues itself in its pool, and a thread records the task that it polls",
         imports: &[("guard/task", "guard/pool"), ("guard/thread", "guard/task")],
+    },
+    Exception {
+        reason: "a loaded workflow owns its undo actions, which receive it when they run",
+        imports: &[(
+            "actors/workflows/replay/inferred/actions",
+            "actors/workflows/replay/operations",
+        )],
     },
     Exception {
         reason: "`Reads` also holds the updates of a workflow",

@@ -3,9 +3,12 @@
 use super::{
     Pending, Run, Workflow, WorkflowError, WorkflowMessage, WorkflowState,
     journal::{Kind, MILLISECOND},
-    messages::{Command, Parent, Waiter, encoded},
+    messages::{Command, Parent, Waiter},
     pending::{Convert, decoded},
-    replay::{LoadedWorkflow, Signature, StepCode, Ticket, operations::UndoCode},
+    replay::{
+        LoadedWorkflow, Signature, StepCode, Ticket,
+        inferred::{UndoCode, stand_in},
+    },
     state::StateType,
     state_change::StoredState,
 };
@@ -17,16 +20,13 @@ use crate::{
             value::encoded_checked, workflow::TURN,
         },
     },
-    codec,
     util::random::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::{SmolStr, format_smolstr};
 use std::{
-    any::{TypeId, type_name},
     fmt,
     marker::PhantomData,
-    mem::discriminant,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -255,15 +255,9 @@ impl<W: Workflow> WorkflowContext<W> {
             "an undo action has registered another: register both before the failure"
         );
 
-        self.workflow().lock().register(UndoCode {
-            run: Box::new(move |workflow, value| {
-                let running = action.clone()(Self::new(workflow), value);
-                Box::pin(async move { running.await.map(|value| is_err(&value)) })
-            }),
-            closure: TypeId::of::<A>(),
-            value_type: type_name::<T>(),
-            tied_to,
-        });
+        let code =
+            UndoCode::new(tied_to, move |workflow, value| action(Self::new(workflow), value));
+        self.workflow().lock().register(code);
     }
 
     fn timer<T>(&self, kind: Kind, command: Command, convert: Convert<T>) -> Pending<T> {
@@ -347,20 +341,6 @@ where
         let running = code.clone()(attempt);
         Box::pin(async move { Ok(encoded_checked(&running.await?).map_err(Into::into)) })
     })
-}
-
-fn stand_in<T: Serialize + DeserializeOwned>() -> Option<Encoded> {
-    // No sample can be made of a type that takes anything, such as a JSON value.
-    let sample = codec::sample::<T>().or_else(|| encoded(&()).decode().ok())?;
-    encoded_checked(&sample).ok()
-}
-
-/// Returns whether a value is an `Err`, or `None` if it is no `Result`. The type has no bound that would tell.
-fn is_err<T>(value: &T) -> Option<bool> {
-    let variant = || format!("{:?}", discriminant(value));
-    let is_result =
-        type_name::<T>().split('<').next() == type_name::<Result<(), ()>>().split('<').next();
-    is_result.then(|| variant() == format!("{:?}", discriminant(&Err::<(), ()>(()))))
 }
 
 fn sending(to: ActorId, message: Result<Encoded, Failure>) -> Command {

@@ -51,6 +51,7 @@ mod attention;
 mod check;
 mod client;
 mod context;
+mod format;
 mod journal;
 mod journal_writer;
 pub(super) mod listing;

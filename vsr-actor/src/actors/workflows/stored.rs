@@ -2,6 +2,7 @@
 
 use super::{
     WorkflowError,
+    format::Format,
     journal::{MILLISECOND, Outcome},
     messages::{Leftovers, Obstacle, Waiter},
     state_change::StoredState,
@@ -167,8 +168,7 @@ impl Retention {
             (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => {
                 return None;
             }
-            // Format 1 cannot store a key alone.
-            (Some((ended_at, _)), _) if safeguards.seed.is_none() => {
+            (Some((ended_at, _)), _) if !Format::of(safeguards.seed).keeps_keys() => {
                 (*ended_at, self.result.max(self.key))
             }
             (Some((ended_at, _)), _) => (*ended_at, self.result),

@@ -335,7 +335,7 @@ fn open(
     for note in opened.notes {
         persisted.note(format!("{}: {note}", directory.display()));
     }
-    let hold = paused::is_paused().then(Hold::default);
+    let hold = crate::util::clock::is_paused().then(Hold::default);
     let erasures = opened.engine.erasing.counts.clone();
     let stages = Stages::new(files);
     let engine_set = engine_set_at(directory.join(names::ACTOR_RECORDS));

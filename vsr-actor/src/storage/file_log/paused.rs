@@ -6,21 +6,8 @@
 use std::{
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
-    time::Duration,
 };
 use vsr_core::WriteId;
-
-/// Long enough for any running clock to advance.
-const TICK: Duration = Duration::from_micros(10);
-
-/// Returns whether the clock of the current runtime is paused.
-pub(super) fn is_paused() -> bool {
-    let (machine, runtime) = (std::time::Instant::now(), tokio::time::Instant::now());
-    while machine.elapsed() < TICK {
-        std::hint::spin_loop();
-    }
-    tokio::time::Instant::now() == runtime
-}
 
 /// Holds the clock while writes are in flight. Clones share their state.
 #[derive(Clone, Default)]

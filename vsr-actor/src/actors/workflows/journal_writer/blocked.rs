@@ -61,7 +61,7 @@ impl JournalWriter<'_, '_> {
         *effect = None;
         self.get_stuck(reason);
 
-        if may_have_run && self.is_format_2() {
+        if may_have_run && self.format().records_attempts() {
             self.safeguards.repeats.insert(id);
         } else if !may_have_run && self.progress.is_cancelled && !self.safeguards.is_undoing {
             self.done(id, Err(WorkflowError::Cancelled));

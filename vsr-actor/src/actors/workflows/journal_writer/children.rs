@@ -5,6 +5,7 @@ use crate::actors::{
     model::{ActorId, Encoded, Failure, limits::at_most},
     workflows::{
         WorkflowError,
+        format::Format,
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle, Parent, Waiter},
         stored::{PendingOperation, Safeguards},
@@ -79,7 +80,7 @@ impl JournalWriter<'_, '_> {
         if self.safeguards.key_kept_since.is_some() {
             return Err(Failure::NoWorkflow);
         }
-        if parent == self.call.actor && self.is_format_2() {
+        if parent == self.call.actor && self.format().tracks_children() {
             return Err(Failure::OwnChild);
         }
 
@@ -94,14 +95,15 @@ impl JournalWriter<'_, '_> {
         let Some(index) = parents.iter().position(|(_, waiter)| *waiter == parent) else { return };
 
         let Safeguards { released_by, owner, is_committed, seed, .. } = &mut *self.safeguards;
-        if seed.is_some() {
+        let tracks_children = Format::of(*seed).tracks_children();
+        if tracks_children {
             released_by.insert(parent.run);
         }
         let is_unwanted = owner.is_some_and(|owner| released_by.contains(&owner))
             && parents.iter().all(|(_, waiter)| released_by.contains(&waiter.run));
 
         // The parent of a committed child must learn what that has done, so it stays.
-        if is_unwanted || seed.is_none() {
+        if is_unwanted || !tracks_children {
             self.cancel();
         } else if !needs_result && !*is_committed {
             if *owner != Some(parent.run) {
@@ -168,7 +170,7 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn failed_after_commit(&mut self, id: u32, error: WorkflowError) {
-        if self.is_format_2() && self.open(id).is_some() {
+        if self.format().records_commits() && self.open(id).is_some() {
             self.append_uncounted(&Entry::ChildCommitted(id), 0);
         }
         self.finish(id, Err(error), Attempts::default());

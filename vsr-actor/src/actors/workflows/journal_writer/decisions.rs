@@ -72,7 +72,7 @@ impl JournalWriter<'_, '_> {
 
     /// Records and starts the operations in their order, up to the first that cannot start.
     fn start_operations(&mut self, decision: &mut Decision) -> Result<(), String> {
-        let awaits_replies = !(decision.ends() && self.is_format_2());
+        let awaits_replies = !(decision.ends() && self.format().tracks_children());
         let mut details = mem::take(&mut decision.details).into_iter().peekable();
         let last_start =
             decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
@@ -87,7 +87,7 @@ impl JournalWriter<'_, '_> {
 
             let command = self.checked(command);
             if let Command::Refused(failure) = &command
-                && self.is_format_2()
+                && self.format().waits_at_limits()
                 && !is_invalid_key(failure)
             {
                 if decision.accepts_refusal && self.progress.is_cancelled && !label.uses_reserve() {
@@ -114,7 +114,9 @@ impl JournalWriter<'_, '_> {
             Kind::End => true,
             _ if label.uses_reserve() => self.has_room(bytes + 2 * OUTCOME_BYTES, Share::Undo),
             // These are the last messages of a function that has wound down.
-            _ if self.progress.is_full && self.is_format_2() => self.has_room(bytes, Share::Undo),
+            _ if self.progress.is_full && self.format().withholds_refused() => {
+                self.has_room(bytes, Share::Undo)
+            }
             _ => self.has_room(bytes, Share::Operations),
         }
     }
@@ -127,8 +129,9 @@ impl JournalWriter<'_, '_> {
         // The code's consent holds only for the journal that it has seen.
         let has_consent =
             accepts_refusal && (self.safeguards.lacks_room || self.progress.is_cancelled);
-        if has_consent || !self.is_format_2() {
-            self.progress.is_full = !self.is_format_2() || !self.progress.is_cancelled;
+        if has_consent || !self.format().waits_at_limits() {
+            self.progress.is_full =
+                !self.format().orders_cancellations() || !self.progress.is_cancelled;
             self.feed(&Entry::Full);
         } else if self.in_flight() > 0 {
             // Their outcomes free the room that is set aside for them, and cause the next turn.
@@ -155,7 +158,7 @@ impl JournalWriter<'_, '_> {
         }
         self.append(&Entry::Issued(label.clone()));
         self.safeguards.lacks_room = false;
-        self.safeguards.is_undoing |= label.is_undo && self.is_format_2();
+        self.safeguards.is_undoing |= label.is_undo && self.format().records_undoing();
     }
 
     /// Returns the operation's outcome if it has one at once.
@@ -182,7 +185,7 @@ impl JournalWriter<'_, '_> {
                 self.request_step_with(id, next);
             }
             Command::Sleep(delay) => {
-                if delay == 0 && label.kind == Kind::Signal && self.is_format_2() {
+                if delay == 0 && label.kind == Kind::Signal && self.format().tracks_signals() {
                     self.safeguards.drain = Some(Drain { id, ended_at: None });
                 }
                 // The current millisecond has begun already.
@@ -241,7 +244,7 @@ impl JournalWriter<'_, '_> {
 
     fn request_step_with(&mut self, id: u32, next: Option<NextTurn>) {
         let operation = self.waiter(id);
-        let is_format_2 = self.is_format_2();
+        let is_format_2 = self.format().is_announced();
         let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);
         let Some((_, PendingOperation::Step { name, number, effect: effect @ None, is_stopped })) =
             found

@@ -10,7 +10,7 @@ use crate::{
             WorkflowError,
             journal::{Entry, Outcome, entries, no_value},
             messages::{Control, Leftovers},
-            replay::FOLLOWED,
+            replay::inferred::FOLLOWED,
             stored::{PendingOperation, Progress, Safeguards},
         },
     },
@@ -55,7 +55,7 @@ impl JournalWriter<'_, '_> {
             .flatten()
             .filter(|(_, entry)| !matches!(entry, Entry::Details(details) if details.number == 0))
             .collect();
-        if self.is_format_2() {
+        if self.format().tracks_signals() {
             self.safeguards.unread_signals = mark_unread(&mut entries, leftovers);
         }
         if self.safeguards.unread_signals > 0 {
@@ -66,7 +66,8 @@ impl JournalWriter<'_, '_> {
 
     /// Ends the workflow until an operator retries it, which completes the operation `id`.
     pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError, leftovers: &Leftovers) {
-        self.safeguards.leftovers = self.is_format_2().then(|| Box::new(leftovers.clone()));
+        self.safeguards.leftovers =
+            self.format().tracks_signals().then(|| Box::new(leftovers.clone()));
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, %error, "a workflow waits for an operator");
 
         // The code has stopped these timers, and waits for the journal to confirm that.
@@ -90,7 +91,7 @@ impl JournalWriter<'_, '_> {
         let cause = self.safeguards.cause.take().unwrap_or_else(|| cause_in(&failure.to_string()));
         self.safeguards.has_question = false;
         // The operator has undone the work, even if no action has run.
-        self.safeguards.is_undoing = self.is_format_2();
+        self.safeguards.is_undoing = self.format().records_undoing();
         self.append(&Entry::Resolved(note.into()));
 
         let leftovers = take(&mut self.safeguards.leftovers);
@@ -112,7 +113,7 @@ impl JournalWriter<'_, '_> {
     /// Removes the result, and the key unless that is kept for longer.
     pub(super) fn expire(&mut self) {
         let keeps_key =
-            self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
+            self.format().keeps_keys() && self.rules.retention.key > self.rules.retention.result;
         let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
         let fingerprint = self.progress.input_fingerprint;
 

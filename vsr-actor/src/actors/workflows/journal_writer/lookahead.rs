@@ -26,7 +26,7 @@ impl JournalWriter<'_, '_> {
         let from = self.progress.turn_length;
         let entries = self.journal.get(from as usize..)?;
         let is_offered =
-            self.is_format_2() && self.waits_only_for(step) && entries.len() <= NEW_BYTES;
+            self.format().looks_ahead() && self.waits_only_for(step) && entries.len() <= NEW_BYTES;
         is_offered.then(|| NextTurn(from, Encoded(entries.into()), self.limits_when_idle()))
     }
 

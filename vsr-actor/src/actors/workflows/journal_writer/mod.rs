@@ -14,6 +14,7 @@ mod updates;
 pub(super) use children::Starter;
 
 use super::{
+    format::Format,
     journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
     messages::{Control, Parent, Waiter},
     state::DeclaredUpdate,
@@ -89,7 +90,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         let outputs = &mut *journal_writer.call.outputs;
         outputs.status = (before != after).then_some((before, after));
         outputs.trace = journal_writer.safeguards.trace.or(outputs.trace);
-        outputs.limits_own_size = journal_writer.safeguards.seed.is_some() && before.is_some();
+        outputs.limits_own_size =
+            Format::of(journal_writer.safeguards.seed).waits_at_limits() && before.is_some();
 
         handled.unwrap_or_else(|failure| {
             outputs.failure = Some(failure);
@@ -130,8 +132,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         }
     }
 
-    fn is_format_2(&self) -> bool {
-        self.safeguards.seed.is_some()
+    fn format(&self) -> Format {
+        Format::of(self.safeguards.seed)
     }
 
     fn start(&mut self, input: &Encoded, starter: Starter) -> Result<bool, Failure> {
@@ -185,7 +187,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
         self.progress.is_cancelled = true;
         self.feed(&Entry::Cancel);
-        if self.is_format_2() && !self.safeguards.is_undoing {
+        if self.format().orders_cancellations() && !self.safeguards.is_undoing {
             self.outdate_turn();
             self.withdraw_untried();
         }
@@ -301,7 +303,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
     /// Makes the code decide again, with the last entry, if a turn is in flight.
     fn outdate_turn(&mut self) {
-        if self.is_format_2() {
+        if self.format().orders_cancellations() {
             self.safeguards.must_see = self.journal.len() as u64;
         }
     }

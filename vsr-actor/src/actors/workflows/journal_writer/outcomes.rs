@@ -24,7 +24,7 @@ fn size_of(outcome: &Outcome) -> usize {
 impl JournalWriter<'_, '_> {
     /// Takes the outcome of a step or a child.
     pub(super) fn finish(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
-        if !self.is_format_2() {
+        if !self.format().waits_at_limits() {
             return self.record(id, outcome, attempts);
         }
 
@@ -95,7 +95,7 @@ impl JournalWriter<'_, '_> {
     fn takes_reply(&mut self, id: u32, outcome: &Outcome) -> bool {
         let size = outcome.as_ref().map_or(0, |value| value.len());
         size <= OUTCOME_BYTES
-            || !self.is_format_2()
+            || !self.format().waits_at_limits()
             || self.open(id).is_none()
             || self.has_room(size, Share::Replies)
     }
@@ -120,7 +120,7 @@ impl JournalWriter<'_, '_> {
         let size = size_of(&outcome);
         if !self.has_room(size + OUTCOME_BYTES, Share::Outcomes) {
             attempts.error = None;
-            if !self.is_format_2() && size > OUTCOME_BYTES {
+            if !self.format().waits_at_limits() && size > OUTCOME_BYTES {
                 outcome = Err(WorkflowError::JournalFull);
             } else if let Some(text) = outcome.as_mut().err().and_then(WorkflowError::text_mut) {
                 *text = text.chars().take(SHORT_ERROR_CHARS).collect();

@@ -47,7 +47,7 @@ impl JournalWriter<'_, '_> {
     pub(super) fn in_flight(&self) -> u64 {
         let takes_place = |open: &PendingOperation| match open {
             PendingOperation::Timer(_) => false,
-            PendingOperation::Child(_) => !self.is_format_2(),
+            PendingOperation::Child(_) => !self.format().tracks_children(),
             _ => true,
         };
         self.progress.open.iter().filter(|(_, open)| takes_place(open)).count() as u64

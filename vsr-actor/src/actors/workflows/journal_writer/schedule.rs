@@ -94,7 +94,7 @@ impl JournalWriter<'_, '_> {
         self.progress.turn += 1;
         self.progress.turn_length = length as u64;
         self.progress.is_in_turn = true;
-        if self.is_format_2() {
+        if self.format().has_state() {
             self.safeguards.turn_era = self.call.position.era;
         }
 
@@ -106,7 +106,7 @@ impl JournalWriter<'_, '_> {
             batch: self.within_outputs(BATCH_MAX),
             places: self.within_outputs(IN_FLIGHT_MAX).saturating_sub(self.in_flight()),
             bytes_max: self.call.limits.message_bytes_max,
-            is_format_2: self.is_format_2(),
+            is_format_2: self.format().is_announced(),
             lacks_room: self.safeguards.lacks_room,
         });
         self.call.emit_numbered(|_| Ok(Output::Effect(TURN.into(), turn)));

@@ -59,7 +59,7 @@ impl JournalWriter<'_, '_> {
         let progress = &self.progress;
         if progress.end.is_some() {
             return Err(Failure::WorkflowEnded);
-        } else if !self.is_format_2() {
+        } else if !self.format().has_state() {
             return refused("it has started before the group got format 6");
         } else if progress.is_cancelled {
             return refused("it was cancelled");

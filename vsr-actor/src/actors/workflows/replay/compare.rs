@@ -136,7 +136,7 @@ impl ChangedMessages {
     /// Returns what a replay that matches its journal still cannot prove.
     pub(super) fn warnings(&self, operations: &Operations) -> BTreeSet<String> {
         let mut warnings = BTreeSet::new();
-        if operations.is_format_1 {
+        if !operations.format.records_details() {
             warnings.insert(
                 "its journal has format 1, so its messages, inputs and keys cannot be compared"
                     .into(),

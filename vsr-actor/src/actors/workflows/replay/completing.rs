@@ -11,7 +11,7 @@ impl Operations {
     /// Shows the code its next outcome, and returns the waker of that operation.
     pub(super) fn show_next(&mut self) -> Option<Waker> {
         // Format 1 lets the code react to each completion before the next one.
-        while !self.is_format_1 && self.complete_next() {}
+        while self.format.shows_outcomes_singly() && self.complete_next() {}
         loop {
             let waker = self.outcomes.show_next();
             if waker.is_some() || !self.complete_next() {
@@ -57,8 +57,7 @@ impl Operations {
         if let Some(record) = self.history.get_mut(&id) {
             record.first_polled_at.get_or_insert(self.moment);
         }
-        if let Some((_, outcome)) = self.planted.take_if(|(planted, _)| *planted == id) {
-            self.actions_before_planted = self.undo_actions.len();
+        if let Some(outcome) = self.inferred.take_planted(id) {
             return Some(outcome);
         }
 
@@ -70,19 +69,8 @@ impl Operations {
     /// Begins the next moment, because the code has taken this outcome.
     fn note_taken(&mut self, id: u32, outcome: &Outcome) {
         self.moment += 1;
-        self.last_taken = Some(id);
-        if let Some(record) = self.history.get_mut(&id) {
-            record.taken_at = Some(self.moment);
-        }
-
-        // A retry of the undo action must read the same signal again.
         let signal_arrival = self.assigned_signals.remove(&id);
-        if let Some(arrival) = signal_arrival
-            && let Some((_, run)) = &mut self.undoing
-            && let Ok(signal) = outcome
-        {
-            run.signals.insert(arrival, signal.clone());
-        }
+        self.note_outcome(id, outcome, signal_arrival);
 
         self.withheld.remove(&id);
         let is_refusal = |error: &WorkflowError| {

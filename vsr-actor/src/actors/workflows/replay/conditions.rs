@@ -1,9 +1,6 @@
 //! The state as the code sees it, and the waits that depend on it.
 
-use super::{
-    history::Moment,
-    operations::{Condition, LoadedWorkflow},
-};
+use super::operations::{Condition, LoadedWorkflow};
 use crate::actors::workflows::{
     messages::encoded,
     state::StateType,
@@ -40,15 +37,8 @@ impl LoadedWorkflow {
 
         let mut operations = self.lock();
         operations.state_type = Some(state_type);
-        // A closure that returns `()` counts only as a write.
-        operations.state_reads += u64::from(size_of::<T>() > 0);
-
         let moment = operations.moment;
-        if operations.trial_until.is_some_and(|until| moment >= until)
-            && after.value != before.value
-        {
-            operations.before_writes.push((moment, before));
-        }
+        operations.inferred.note_access::<T>(moment, before, &after);
 
         operations.state = Some(after);
         operations.has_new_state = true;
@@ -86,27 +76,11 @@ impl LoadedWorkflow {
         change.conflict_with(&current, |state| content(state, self.origin.deployed))
     }
 
-    fn typed_state(&self) -> Option<(StoredState, StateType)> {
+    pub(super) fn typed_state(&self) -> Option<(StoredState, StateType)> {
         let state_type = self.lock().state_type.or(self.origin.code.state_type)?;
         let written = self.lock().state.clone().filter(|state| !state.value.is_empty());
         let state = written.or_else(|| (state_type.initial)(self.origin.deployed))?;
         Some((state, state_type))
-    }
-
-    /// Returns what a trial has written from this moment on, and forgets that.
-    pub(super) fn take_writes(&self, since: Moment) -> Option<StateChange> {
-        let writes = mem::take(&mut self.lock().before_writes);
-        let (_, before) = writes.into_iter().find(|(moment, _)| *moment >= since)?;
-        let (after, state_type) = self.typed_state()?;
-        let before = if before.value.is_empty() {
-            (state_type.initial)(self.origin.deployed)?
-        } else {
-            before
-        };
-
-        let old = (state_type.content)(&before, self.origin.deployed);
-        let new = (state_type.content)(&after, self.origin.deployed);
-        (old != new).then(|| StateChange::between(&before, after))
     }
 
     pub(super) fn apply(&self, change: StateChange) {
@@ -128,7 +102,7 @@ impl LoadedWorkflow {
         let mut operations = self.lock();
         operations.conditions.push((id, condition));
         operations.has_new_state = true;
-        operations.state_reads += 1;
+        operations.inferred.note_condition();
     }
 
     /// Ends the first wait whose condition holds. The code reacts to that before the next is checked, because it may use

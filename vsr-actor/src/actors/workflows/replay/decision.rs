@@ -5,7 +5,7 @@ use super::{
     operations::{Operations, Start},
 };
 use crate::actors::{
-    model::{Encoded, Failure, limits::at_most},
+    model::limits::at_most,
     workflows::{
         WorkflowError,
         journal::Kind,
@@ -16,14 +16,6 @@ use crate::actors::{
 /// The bytes that a command adds to a decision beside its value and its name.
 const COMMAND_BYTES: u64 = 128;
 
-/// How the function ends in a trial in which all new operations are refused.
-#[derive(PartialEq)]
-struct Reaction {
-    /// `None` if it waits for an earlier operation. An error is its text, without that of the refusal.
-    returned: Option<Result<Encoded, String>>,
-    refusals: u32,
-}
-
 impl Replay {
     /// Returns the next of the starts and stops that the journal lacks. They stay here until it has them.
     pub(in crate::actors::workflows) fn decision(&self, turn: &Turn) -> Decision {
@@ -33,7 +25,7 @@ impl Replay {
         let mut decision = Decision::default();
         add_starts(&mut decision, &operations, turn);
         add_stops(&mut decision, &operations, turn);
-        if operations.is_format_1 {
+        if !operations.format.records_details() {
             return decision;
         }
 
@@ -80,41 +72,6 @@ impl Replay {
 
         Leftovers { signals_read, signals_skipped, refused: unnoticed_refusals(operations) }
     }
-
-    /// Returns whether the code winds down on purpose when the journal is full. Other code would take the limit for a
-    /// failure of its business, so it never sees the error.
-    fn handles_full_journal(&self) -> bool {
-        let Some(reaction) = self.reaction_to(WorkflowError::JournalFull) else { return false };
-        let text = WorkflowError::JournalFull.to_string();
-        match &reaction.returned {
-            Some(Ok(_)) if reaction.refusals <= 1 => true,
-            Some(Err(error)) if error.is_empty() => false,
-            // Code that looks for this variant treats other errors differently, even one with the same text.
-            _ => [text.into(), Failure::Panicked.into()]
-                .into_iter()
-                .all(|other| self.reaction_to(other).as_ref() != Some(&reaction)),
-        }
-    }
-
-    fn reaction_to(&self, error: WorkflowError) -> Option<Reaction> {
-        let mut trial = Self::trial(&self.origin, u64::MAX);
-        let copy = trial.play_all().ok()?;
-        crate::util::panics::caught(|| trial.refuse_all(&copy, error.clone())).ok()?.ok()?;
-
-        let operations = copy.lock();
-        let own_words = |returned: WorkflowError| {
-            returned.to_string().replace(&format!("{error:?}"), "").replace(&error.to_string(), "")
-        };
-        // Withheld messages are sent after all.
-        let refusals = operations.refusals.saturating_sub(operations.withheld.len() as u32);
-        let has_noticed = operations.refusal_seen_at > 0;
-        if !has_noticed {
-            return None;
-        }
-
-        let returned = operations.returned.clone().map(|returned| returned.map_err(own_words));
-        Some(Reaction { returned, refusals })
-    }
 }
 
 /// Describes the refused operations that a successful function has never awaited.
@@ -147,8 +104,8 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
     let mut places = 0..turn.places;
     let mut bytes = 0;
     for Start { label, command, details, .. } in &operations.starts {
-        let needs_place =
-            label.kind.has_effect() && (label.kind != Kind::Child || operations.is_format_1);
+        let needs_place = label.kind.has_effect()
+            && (label.kind != Kind::Child || !operations.format.tracks_children());
         if needs_place && places.next().is_none() {
             // The others follow once an operation in flight has ended.
             return;
@@ -156,7 +113,7 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
 
         let size = match command {
             Command::Send(_, value) | Command::End(Ok(value)) => value.len(),
-            _ if operations.is_format_1 => 0,
+            _ if !operations.format.records_details() => 0,
             _ => details.input.as_ref().map_or(0, |input| input.len()),
         } as u64;
         let fits = at_most("message_bytes_max", size, turn.bytes_max);
@@ -170,7 +127,7 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
             return;
         }
 
-        if !operations.is_format_1 && fits.is_ok() && *details != Default::default() {
+        if operations.format.records_details() && fits.is_ok() && *details != Default::default() {
             decision.details.push((label.id, details.clone()));
         }
         let command = fits.map_or_else(Command::Refused, |()| command.clone());

@@ -1,7 +1,8 @@
 //! What a replay remembers of each step, message and child, so that it can undo them and recognise a repeat.
 
+use super::{Moment, inferred::Clues};
 use crate::actors::{
-    model::{ActorId, Encoded},
+    model::ActorId,
     workflows::{
         WorkflowError,
         journal::{Kind, Outcome},
@@ -10,13 +11,8 @@ use crate::actors::{
 use smol_str::SmolStr;
 use std::{collections::BTreeMap, fmt};
 
-/// The number of outcomes that the code has taken. It names the same point of the code in every replay.
-pub(super) type Moment = u64;
-
 /// By the numbers of the operations.
 pub(super) type History = BTreeMap<u32, Record>;
-
-pub(super) type StandIn = fn() -> Option<Encoded>;
 
 /// How `Err(_)` begins in MessagePack.
 const ERR_PREFIX: &[u8] = b"\x81\xa3Err";
@@ -52,27 +48,19 @@ pub(super) struct Record {
     /// The number from which the key of a step or the seed of a child is made.
     pub(super) number: u64,
     pub(super) child: Option<ActorId>,
-    /// The name of the Rust type of its value.
-    pub(super) value_type: &'static str,
     pub(super) is_undo: bool,
     pub(super) has_tied_action: bool,
     /// Whether it is harmless to run it again after it has succeeded.
     pub(super) is_repeatable: bool,
-    /// Whether it has only returned the outcome of an earlier run of its undo action.
-    pub(super) is_from_earlier_run: bool,
     /// Whether it is a child that has failed after its commit.
     pub(super) has_committed: bool,
     /// `None` while it is in flight, and if it was refused before it began.
     pub(super) outcome: Option<Outcome>,
-    /// Makes up a value with which a trial can continue.
-    pub(super) stand_in: StandIn,
-    /// How often its undo action had called `cx.now()` before.
-    pub(super) times_read: usize,
     pub(super) created_at: Moment,
     pub(super) first_polled_at: Option<Moment>,
-    pub(super) taken_at: Option<Moment>,
     /// Set if the code has dropped it without taking its outcome.
     pub(super) dropped_at: Option<Moment>,
+    pub(super) clues: Clues,
 }
 
 impl Record {

@@ -1,29 +1,26 @@
 //! Feeds a journal to a workflow's future, without I/O.
 //!
 //! The code sees one outcome at a time, and is then polled until it rests. So ordinary combinators decide alike in every
-//! replay. A *trial* is a second replay that finds out what the code would do with another outcome. It ends with the
-//! function, and none of its operations is carried out.
+//! replay. What to undo is worked out in `inferred/`.
 
 mod compare;
 mod completing;
 mod conditions;
 mod decision;
-mod dropped;
+mod end;
+mod finish;
 mod history;
-mod missed;
+pub(super) mod inferred;
 pub(super) mod operations;
 mod outcomes;
 mod playing;
 mod polling;
-mod resume;
 mod starting;
 mod stopping;
-mod undo;
 
 pub(super) use history::Signature;
 pub(super) use operations::{LoadedWorkflow, StepCode};
 pub(super) use starting::Ticket;
-pub(super) use undo::FOLLOWED;
 
 use super::{
     Workflow, WorkflowContext, WorkflowError,
@@ -34,13 +31,12 @@ use super::{
 };
 use crate::{
     actors::model::{
-        ActorId, Encoded,
+        ActorId, Encoded, Failure,
         value::{append, encoded_checked},
     },
     util::panics::caught,
 };
 use compare::ChangedMessages;
-use history::Moment;
 use operations::Boxed;
 use outcomes::Arrival;
 use std::{
@@ -54,7 +50,12 @@ use std::{
     task::Wake,
     thread,
 };
-use undo::Returned;
+
+/// The number of outcomes that the code has taken. It names the same point of the code in every replay.
+type Moment = u64;
+
+/// What the function has returned. The inner error means that its output cannot be stored.
+type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
 
 /// The function of one type of workflow.
 #[derive(Clone)]
@@ -127,7 +128,7 @@ pub(super) struct Replay {
     signals: Vec<Arrival>,
     /// The moment at which a trial stops following the journal.
     trial_until: Option<Moment>,
-    /// See [`operations::Operations::planted`].
+    /// In a trial, an operation that has this outcome at its first poll.
     planted: Option<(u32, Outcome)>,
     /// The offset of the last entry, if that was fed before the stored journal had it.
     guessed_from: Option<usize>,
@@ -145,10 +146,6 @@ impl Replay {
             journal: Mutex::default(),
         };
         Self::at_start(Arc::new(origin), None)
-    }
-
-    fn trial(origin: &Arc<Origin>, until: Moment) -> Self {
-        Self::at_start(origin.clone(), Some(until))
     }
 
     fn at_start(origin: Arc<Origin>, trial_until: Option<Moment>) -> Self {

@@ -3,24 +3,24 @@
 //! `starting.rs`, `completing.rs` and `stopping.rs` take an operation through its life.
 
 use super::{
-    Origin,
-    history::{History, Moment, Signature},
+    Moment, Origin,
+    history::{History, Signature},
+    inferred::Notes,
     outcomes::{Arrival, Outcomes},
-    resume::EarlierRun,
 };
 use crate::actors::{
     effects::{Attempt, EffectError},
     model::Encoded,
     workflows::{
         WorkflowError,
+        format::Format,
         journal::{Details, Kind, Label, Outcome},
         messages::Command,
         state::StateType,
-        state_change::{StateChange, StoredState},
+        state_change::StoredState,
     },
 };
 use std::{
-    any::TypeId,
     collections::{BTreeMap, BTreeSet, VecDeque},
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -46,6 +46,10 @@ pub(in crate::actors::workflows) struct LoadedWorkflow {
 }
 
 impl LoadedWorkflow {
+    pub(super) fn format(&self) -> Format {
+        Format::of(self.seed)
+    }
+
     pub(in crate::actors::workflows) fn lock(&self) -> MutexGuard<'_, Operations> {
         self.operations.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -61,7 +65,7 @@ impl LoadedWorkflow {
 
 #[derive(Default)]
 pub(in crate::actors::workflows) struct Operations {
-    pub(super) is_format_1: bool,
+    pub(super) format: Format,
     /// The thread that polls the future, while one does.
     pub(super) poller: Option<ThreadId>,
     /// The time of the last entry, in milliseconds since the Unix epoch.
@@ -71,8 +75,6 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) random_numbers: u64,
     pub(super) arrival: Arrival,
     pub(super) moment: Moment,
-    /// The operation whose outcome has begun this moment.
-    pub(super) last_taken: Option<u32>,
 
     pub(super) next_id: u32,
     /// The operations that the journal does not have yet, and likewise the stops.
@@ -94,11 +96,6 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) state: Option<StoredState>,
     /// Set once the code has used its state.
     pub(super) state_type: Option<StateType>,
-    /// How often the code has taken a value out of its state.
-    pub(super) state_reads: u64,
-    /// The moment at which a trial leaves the journal, and the state before each of its writes from then on.
-    pub(super) trial_until: Option<Moment>,
-    pub(super) before_writes: Vec<(Moment, StoredState)>,
     /// Whether the conditions must be checked again.
     pub(super) has_new_state: bool,
     /// The timers that end early once the state meets a condition.
@@ -118,18 +115,14 @@ pub(in crate::actors::workflows) struct Operations {
     /// The refused messages of which the code knows nothing. They are sent after all if the function succeeds.
     pub(super) withheld: BTreeMap<u32, Start>,
 
-    pub(super) undo_actions: Vec<UndoAction>,
     /// Operations before this one are never undone.
     pub(super) committed_before: u32,
     /// What the function has returned.
     pub(super) returned: Option<Outcome>,
     /// The error with which the workflow ends after its undo actions.
     pub(super) cause: Option<WorkflowError>,
-    /// The index of the current undo action and its earlier run, once the actions have begun.
-    pub(super) undoing: Option<(usize, EarlierRun)>,
-    /// In a trial, an operation that has this outcome at its first poll, and the undo actions before that poll.
-    pub(super) planted: Option<(u32, Outcome)>,
-    pub(super) actions_before_planted: usize,
+
+    pub(super) inferred: Notes,
 }
 
 pub(super) struct Operation {
@@ -153,31 +146,14 @@ pub(super) struct Start {
 }
 
 impl Operations {
-    pub(super) fn new(is_format_1: bool, now: u64) -> Self {
-        let mut operations = Self { is_format_1, now, ..Self::default() };
-        operations.outcomes.shows_all = is_format_1;
+    pub(super) fn new(format: Format, now: u64) -> Self {
+        let mut operations = Self { format, now, ..Self::default() };
+        operations.outcomes.shows_all = !format.shows_outcomes_singly();
         operations
     }
 
     pub(in crate::actors::workflows) fn is_undoing(&self) -> bool {
-        self.undoing.is_some()
-    }
-
-    /// A retried undo action reads its earlier times again, so that it repeats its messages exactly.
-    pub(in crate::actors::workflows) fn time(&mut self) -> u64 {
-        self.time_read_at = Some(self.arrival);
-        self.undoing.as_mut().map_or(self.now, |(_, run)| run.time(self.now))
-    }
-
-    /// Returns the index of the next random number. Each run of an undo action draws the same ones.
-    pub(in crate::actors::workflows) fn next_random(&mut self) -> u64 {
-        self.random_numbers += 1;
-        let Some((action, run)) = self.undoing.as_mut().filter(|_| !self.is_format_1) else {
-            return self.random_numbers;
-        };
-        run.random_numbers += 1;
-        let scope = *action as u64 + 1;
-        (scope << 32) | run.random_numbers
+        self.inferred.current_action().is_some()
     }
 
     /// Returns the open operations of some kinds, the oldest first.
@@ -187,55 +163,3 @@ impl Operations {
 }
 
 pub(super) type Condition = Box<dyn Fn(&StoredState) -> bool + Send>;
-
-/// Starts an action. One that is tied to an operation receives its value, if that is known. It returns whether its
-/// own value is an `Err`, if that is a `Result`.
-type ActionCode = Box<
-    dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>>
-        + Send,
->;
-
-/// An undo action as the application has written it.
-pub(in crate::actors::workflows) struct UndoCode {
-    pub(in crate::actors::workflows) run: ActionCode,
-    /// Identifies its place in the source.
-    pub(in crate::actors::workflows) closure: TypeId,
-    /// The name of the Rust type of its value.
-    pub(in crate::actors::workflows) value_type: &'static str,
-    pub(in crate::actors::workflows) tied_to: Option<u32>,
-}
-
-/// The workflow's state around the runs of one undo action.
-pub(super) struct ActionStates {
-    pub(super) before_first_run: StoredState,
-    pub(super) after_last_run: StoredState,
-}
-
-/// A registered undo action, and what its runs have done so far.
-pub(in crate::actors::workflows) struct UndoAction {
-    pub(super) code: UndoCode,
-    /// Part of the keys of its steps.
-    pub(super) index: usize,
-    pub(super) registered_at: Moment,
-    /// The operation that it undoes, or else the one that the code had just awaited.
-    pub(super) follows: Option<u32>,
-    /// The number of the next operation that the code has created.
-    pub(super) precedes: u32,
-    /// Its first step or message, once it has run.
-    pub(super) first_operation: Option<Signature>,
-    /// What its branch would have written to the state, had that not been dropped.
-    pub(super) missed_writes: Option<MissedWrites>,
-    /// `None` before its first run.
-    pub(super) states: Option<ActionStates>,
-    pub(super) has_read_state: bool,
-    pub(super) earlier_run: EarlierRun,
-    pub(super) failure: Option<WorkflowError>,
-}
-
-/// What a dropped branch would have written behind one operation.
-#[derive(Clone)]
-pub(super) struct MissedWrites {
-    pub(super) id: u32,
-    pub(super) operation: Signature,
-    pub(super) change: StateChange,
-}

@@ -2,15 +2,17 @@
 
 use super::{
     Replay, Started, compare,
+    finish::finish,
+    inferred::Notes,
     operations::{LoadedWorkflow, Operations},
     polling::NOT_DURABLE,
-    undo,
 };
 use crate::{
     actors::{
         model::Encoded,
         workflows::{
             WorkflowError,
+            format::Format,
             journal::{Entry, Kind, Outcome, entries, no_value},
         },
     },
@@ -117,9 +119,8 @@ impl Replay {
         }
         let Entry::Start { input, version, time } = entry else { return Err(NO_START.into()) };
 
-        let mut operations = Operations::new(self.seed.is_none(), time);
-        operations.trial_until = self.trial_until;
-        operations.planted = self.planted.take();
+        let mut operations = Operations::new(Format::of(self.seed), time);
+        operations.inferred = Notes::new(self.trial_until, self.planted.take());
         let workflow = Arc::new(LoadedWorkflow {
             origin: self.origin.clone(),
             version,
@@ -182,18 +183,20 @@ impl Replay {
 
     fn cancel(&mut self, workflow: &LoadedWorkflow) -> Result<(), String> {
         let mut operations = workflow.lock();
-        let is_format_1 = operations.is_format_1;
-        let has_succeeded = !is_format_1 && matches!(operations.returned, Some(Ok(_)));
+        let format = operations.format;
+        let has_succeeded =
+            format.orders_cancellations() && matches!(operations.returned, Some(Ok(_)));
         if operations.is_undoing() || operations.is_committed || has_succeeded {
             return Ok(());
         }
 
         operations.is_cancelled = true;
         // The code may count on a call or a send from the moment that it has created it.
-        let is_withdrawn = |kind| !is_format_1 && !matches!(kind, Kind::Call | Kind::Send);
+        let is_withdrawn =
+            |kind| format.orders_cancellations() && !matches!(kind, Kind::Call | Kind::Send);
         let withdrawn = operations.withdraw(is_withdrawn, &WorkflowError::Cancelled);
         // The function may still complete without noticing, and then relies on the children that it has left running.
-        operations.stop_children(is_format_1);
+        operations.stop_children(!format.tracks_children());
         let timers: Vec<_> = operations.ids(Kind::is_timer).collect();
         drop(operations);
         drop(withdrawn);
@@ -212,8 +215,8 @@ impl Replay {
         error: WorkflowError,
     ) -> Result<(), String> {
         let mut operations = workflow.lock();
-        let is_format_1 = operations.is_format_1;
-        let error = if operations.is_cancelled && !is_format_1 {
+        let format = operations.format;
+        let error = if operations.is_cancelled && format.orders_cancellations() {
             WorkflowError::Cancelled
         } else {
             operations.full.insert(error).clone()
@@ -221,7 +224,9 @@ impl Replay {
         let withdrawn = operations.withdraw(|_| true, &error);
         drop(operations);
 
-        for operation in withdrawn.iter().filter(|operation| is_format_1 && operation.is_wanted) {
+        for operation in
+            withdrawn.iter().filter(|operation| !format.withholds_refused() && operation.is_wanted)
+        {
             workflow.lock().complete(operation.label.id, Err(error.clone()));
             self.poll()?;
         }
@@ -237,7 +242,7 @@ async fn run(workflow: Arc<LoadedWorkflow>, input: Encoded, is_trial: bool) {
         Some(returned.clone().map(|output| output.unwrap_or_else(|_| no_value())));
 
     if !is_trial {
-        undo::finish(&workflow, returned).await;
+        finish(&workflow, returned).await;
     }
     std::future::pending().await
 }

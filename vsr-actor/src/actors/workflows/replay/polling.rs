@@ -1,10 +1,7 @@
 //! Polls a workflow's future until it rests, and detects code that is not durable.
 
 use super::{Replay, Started};
-use crate::{
-    actors::workflows::{journal::Outcome, reason::Replaying},
-    util::panics::caught,
-};
+use crate::actors::workflows::reason::Replaying;
 use std::{
     sync::atomic::Ordering::SeqCst,
     task::{Context, Waker},
@@ -63,19 +60,5 @@ impl Replay {
             }
         }
         Err(NEVER_RESTS.into())
-    }
-
-    /// Shows a trial one outcome, and returns whether its code has taken it.
-    pub(super) fn offer(&mut self, id: u32, outcome: Outcome) -> bool {
-        let Some(workflow) = self.workflow().cloned() else { return false };
-        workflow.lock().outcomes.insert(id, 0, outcome);
-        let waker = workflow.lock().outcomes.show(id);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-
-        // The real run never takes this path, so a mistake on it must not make that stuck.
-        _ = caught(|| self.poll());
-        workflow.lock().last_taken == Some(id)
     }
 }

@@ -1,8 +1,9 @@
 //! Numbers the operations that the code creates, and queues them for the journal or refuses them.
 
 use super::{
-    history::{Record, Signature, StandIn},
-    operations::{Operation, Operations, Rehash, Start, StepCode, UndoAction},
+    history::{Record, Signature},
+    inferred::{StandIn, UndoAction},
+    operations::{Operation, Operations, Rehash, Start, StepCode},
 };
 use crate::{
     actors::{
@@ -44,7 +45,7 @@ impl Operations {
 
     /// Numbers the next operation. [`start`](Self::start) must follow.
     pub(in crate::actors::workflows) fn prepare(&mut self, mut signature: Signature) -> Ticket {
-        if self.is_format_1 {
+        if !self.format.records_details() {
             signature.hash = None;
         }
         let refusal =
@@ -61,12 +62,12 @@ impl Operations {
             refusal,
             done_before: None,
         };
-        if self.is_format_1 && ticket.refusal.is_some() {
+        if !self.format.withholds_refused() && ticket.refusal.is_some() {
             return Ticket { id: FIRST_REFUSED + self.refusals, ..ticket };
         }
 
         self.next_id += 1;
-        match self.undoing.as_mut().and_then(|(_, earlier)| earlier.claim(&ticket.signature)) {
+        match self.inferred.resume(&ticket.signature) {
             Some((record, is_kept)) => {
                 ticket.number = record.number;
                 ticket.done_before = is_kept.then_some(record);
@@ -84,10 +85,10 @@ impl Operations {
         }
 
         let is_plain_step = signature.kind == Kind::Step && signature.hash.is_none();
-        let scope = match &self.undoing {
+        let scope = match self.inferred.current_action() {
             None => 0,
             // Without an input, only its action tells one refund from another.
-            Some((action, _)) if is_plain_step => *action as u64 + 1,
+            Some(action) if is_plain_step => action as u64 + 1,
             Some(_) => 1,
         };
         let count = self.counts.entry((scope, signature.clone())).or_default();
@@ -143,20 +144,16 @@ impl Operations {
             signature: ticket.signature.clone(),
             number: ticket.number,
             child,
-            value_type,
             is_undo: self.is_undoing(),
             has_tied_action: false,
-            is_from_earlier_run: earlier.is_some(),
             has_committed: false,
             is_repeatable: earlier
                 .map_or(ticket.signature.kind == Kind::Step, |record| record.is_repeatable),
             outcome: earlier.and_then(|record| record.outcome.clone()),
-            stand_in: ticket.stand_in,
-            times_read: self.undoing.as_ref().map_or(0, |(_, run)| run.times_read),
             created_at: self.moment,
             first_polled_at: None,
-            taken_at: None,
             dropped_at: None,
+            clues: self.inferred.clues(value_type, ticket.stand_in, earlier.is_some()),
         };
         self.history.insert(ticket.id, record);
     }
@@ -180,18 +177,18 @@ impl Operations {
     pub(in crate::actors::workflows) fn commit(&mut self) -> Vec<UndoAction> {
         self.is_committed = true;
         self.is_cancelled = false;
-        if !self.is_format_1 {
+        if self.format.records_commits() {
             self.note(Kind::Commit, Command::Commit);
         }
 
         self.committed_before = self.next_id;
         self.send_withheld(|_, _| true);
-        mem::take(&mut self.undo_actions)
+        self.inferred.take_actions()
     }
 
     fn refuse(&mut self, start: Start, error: WorkflowError) {
         self.refused.insert(start.label.id, error);
-        if start.label.kind.is_message() && !self.is_format_1 {
+        if start.label.kind.is_message() && self.format.withholds_refused() {
             self.withheld.insert(start.label.id, start);
         }
     }
@@ -212,7 +209,7 @@ impl Operations {
 
             self.stops.remove(&id);
             let operation = self.open.remove(&id);
-            if !self.is_format_1 {
+            if self.format.withholds_refused() {
                 self.refusals += u32::from(start.label.kind.has_effect());
                 self.refuse(start, error.clone());
                 if operation.as_ref().is_none_or(|operation| !operation.is_wanted) {

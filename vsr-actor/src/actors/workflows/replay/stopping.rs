@@ -46,7 +46,7 @@ impl Operations {
         operation.label.kind == Kind::Child
             && !operation.is_wanted
             && operation.label.id < self.committed_before
-            && !self.is_format_1
+            && self.format.tracks_children()
     }
 
     pub(super) fn stop_children(&mut self, includes_dropped: bool) {

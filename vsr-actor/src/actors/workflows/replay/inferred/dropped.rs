@@ -5,13 +5,21 @@
 //! The branch gets its outcome there, and the actions that it registers are collected. A trial starts no operation.
 
 use super::{
-    Replay,
-    history::{Moment, Record, Signature},
+    actions::{MissedWrites, UndoAction},
     missed::{MissedAction, next_operation},
-    operations::{LoadedWorkflow, MissedWrites, Operations, UndoAction},
 };
 use crate::{
-    actors::{model::Encoded, workflows::journal::Outcome},
+    actors::{
+        model::Encoded,
+        workflows::{
+            journal::Outcome,
+            replay::{
+                Moment, Replay,
+                history::{Record, Signature},
+                operations::{LoadedWorkflow, Operations},
+            },
+        },
+    },
     util::panics::caught,
 };
 use std::{
@@ -72,7 +80,7 @@ pub(super) fn mark_readers(
 ) {
     let mut trial = Replay::trial(&workflow.origin, moment);
     let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
-    let mut copies = mem::take(&mut copy.lock().undo_actions);
+    let mut copies = mem::take(&mut copy.lock().inferred.undo_actions);
 
     for action in actions.iter_mut().filter(|action| action.states.is_none()) {
         let Some(same) = copies.get_mut(action.index) else { continue };
@@ -117,7 +125,7 @@ impl Operations {
         let records = self
             .history
             .range(self.committed_before..)
-            .filter(|(_, record)| !self.is_format_1 && is_missed(record));
+            .filter(|(_, record)| self.format.undoes_dropped_branches() && is_missed(record));
         records.map(|(id, record)| (*id, record.clone())).collect()
     }
 
@@ -126,7 +134,9 @@ impl Operations {
     fn undone_in_advance(&self) -> BTreeMap<u32, Claim> {
         let mut in_advance = BTreeMap::new();
         let mut afterwards = BTreeSet::new();
-        for action in self.undo_actions.iter().filter(|action| action.code.tied_to.is_none()) {
+        for action in
+            self.inferred.undo_actions.iter().filter(|action| action.code.tied_to.is_none())
+        {
             let lacks_action = |id: &u32| {
                 !in_advance.contains_key(id)
                     && self.history.get(id).is_some_and(|earlier| !earlier.has_tied_action)
@@ -150,7 +160,7 @@ impl Operations {
 
 /// Returns the outcome with which a trial continues.
 fn success(record: &Record) -> Option<Outcome> {
-    if record.has_succeeded() { record.outcome.clone() } else { (record.stand_in)().map(Ok) }
+    if record.has_succeeded() { record.outcome.clone() } else { (record.clues.stand_in)().map(Ok) }
 }
 
 struct Search<'a> {
@@ -197,9 +207,9 @@ impl Search<'_> {
 
         let before = dropped.len();
         dropped.retain(|(id, record)| {
-            let known_actions = copy.lock().undo_actions.len();
+            let known_actions = copy.lock().inferred.undo_actions.len();
             let is_taken = success(record).is_some_and(|outcome| trial.offer(*id, outcome));
-            let is_fruitless = copy.lock().undo_actions.len() == known_actions;
+            let is_fruitless = copy.lock().inferred.undo_actions.len() == known_actions;
             self.collect(&copy, known_actions, *id, record, moment + 1);
 
             let trials = self.fruitless.entry(record.signature.clone()).or_insert(Some(0));
@@ -224,9 +234,9 @@ impl Search<'_> {
             unpolled.iter().filter_map(|(_, record)| record.dropped_at).collect();
         let history = self.workflow.lock().history.clone();
         for moment in moments {
-            let mut failed = history
-                .iter()
-                .filter(|(_, record)| record.taken_at == Some(moment) && !record.has_succeeded());
+            let mut failed = history.iter().filter(|(_, record)| {
+                record.clues.taken_at == Some(moment) && !record.has_succeeded()
+            });
             let Some(first) = failed.next() else { continue };
             let later = history.iter().filter(|(_, record)| {
                 record.dropped_at == Some(moment) && record.created_at < moment
@@ -237,11 +247,11 @@ impl Search<'_> {
             let found_before = self.findings.actions.len();
             let mut each_has_action = true;
             for (id, record) in [first].into_iter().chain(later) {
-                let known_actions = copy.lock().undo_actions.len();
+                let known_actions = copy.lock().inferred.undo_actions.len();
                 if !success(record).is_some_and(|outcome| trial.offer(*id, outcome)) {
                     break;
                 }
-                each_has_action &= copy.lock().undo_actions.len() > known_actions;
+                each_has_action &= copy.lock().inferred.undo_actions.len() > known_actions;
                 if unpolled.iter().any(|(missed, _)| missed == id) {
                     self.collect(&copy, known_actions, *id, record, moment);
                 }
@@ -264,7 +274,7 @@ impl Search<'_> {
         trial.planted = Some((id, outcome));
         let Ok(copy) = trial.play_all() else { return };
 
-        let known_actions = copy.lock().actions_before_planted;
+        let known_actions = copy.lock().inferred.actions_before_planted;
         self.collect(&copy, known_actions, id, record, moment);
         self.inherit(trial, &copy);
     }
@@ -283,8 +293,8 @@ impl Search<'_> {
             self.findings.missed_commit.get_or_insert(record.signature.clone());
         }
 
-        let known_actions = known_actions.min(operations.undo_actions.len());
-        let actions = operations.undo_actions.split_off(known_actions);
+        let known_actions = known_actions.min(operations.inferred.undo_actions.len());
+        let actions = operations.inferred.undo_actions.split_off(known_actions);
         let next = actions
             .last()
             .and_then(|action| next_operation(&operations.history, action))
@@ -322,9 +332,10 @@ impl Search<'_> {
             .history
             .range(id + 1..)
             .any(|(_, later)| later.created_at >= since && later.outcome.is_some());
-        let has_registered = real.undo_actions.iter().any(|later| later.registered_at >= since);
+        let has_registered =
+            real.inferred.undo_actions.iter().any(|later| later.registered_at >= since);
         let has_gone_on = real.moment > since;
-        action.index = real.undo_actions.len() + self.findings.actions.len();
+        action.index = real.inferred.undo_actions.len() + self.findings.actions.len();
         drop(real);
 
         let has_same_receiver = |operation: &Signature| {
@@ -360,7 +371,7 @@ impl Search<'_> {
 
 /// Starts an action in a trial, to note its first operation and whether it reads the state.
 fn try_out(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction, value: Option<Encoded>) {
-    let reads = copy.lock().state_reads;
+    let reads = copy.lock().inferred.state_reads;
     let first_id = copy.lock().next_id;
     let state = copy.lock().state.clone();
 
@@ -372,8 +383,8 @@ fn try_out(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction, value: Option<En
     });
 
     copy.lock().state = state;
-    copy.lock().before_writes.clear();
-    action.has_read_state = copy.lock().state_reads > reads;
+    copy.lock().inferred.before_writes.clear();
+    action.has_read_state = copy.lock().inferred.state_reads > reads;
     action.first_operation =
         copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone());
 }

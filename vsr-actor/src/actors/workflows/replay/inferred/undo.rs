@@ -1,53 +1,32 @@
-//! The end of a workflow: its output, or its undo actions and its error.
+//! Runs the undo actions, and asks an operator where the inference has doubts.
 
 use super::{
+    actions::{ActionStates, UndoAction},
     dropped,
-    history::{Moment, Record, Signature},
+    failure::overlooked_failure,
     missed::{MissedAction, without_substitute},
-    operations::{ActionStates, LoadedWorkflow, Operations, UndoAction, UndoCode},
-    resume::EarlierRun,
 };
 use crate::actors::{
     model::{Encoded, Failure},
     workflows::{
-        Pending, WorkflowError,
+        WorkflowError,
         journal::Kind,
         messages::{Command, Control},
+        replay::{
+            Moment,
+            end::{end, idle},
+            history::{Record, Signature},
+            operations::{LoadedWorkflow, Operations},
+        },
         state_change::StateChange,
     },
 };
-use std::{collections::BTreeSet, future::poll_fn, mem, sync::Arc, task::Poll};
+use std::{collections::BTreeSet, mem, sync::Arc};
 
 /// Precedes the first error in the text of a failed undo.
 pub(in crate::actors::workflows) const FOLLOWED: &str = ". It followed: ";
 
-/// What the function has returned. The inner error means that its output cannot be stored.
-pub(super) type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
-
 impl Operations {
-    pub(in crate::actors::workflows) fn register(&mut self, code: UndoCode) {
-        if let Some(record) = code.tied_to.and_then(|id| self.history.get_mut(&id)) {
-            record.has_tied_action = true;
-        }
-        self.undo_actions.push(UndoAction {
-            index: self.undo_actions.len(),
-            registered_at: self.moment,
-            follows: code.tied_to.or(self.last_taken),
-            precedes: self.next_id,
-            first_operation: None,
-            missed_writes: None,
-            states: None,
-            has_read_state: false,
-            earlier_run: EarlierRun::default(),
-            failure: None,
-            code,
-        });
-    }
-
-    pub(super) fn tied_value(&self, action: &UndoAction) -> Option<Encoded> {
-        self.history.get(&action.code.tied_to?)?.outcome.clone()?.ok()
-    }
-
     /// Returns whether an action must run, which a tied one need not if its operation has had no effect.
     fn needs(&self, action: &UndoAction) -> bool {
         let Some(record) = action.code.tied_to.and_then(|id| self.history.get(&id)) else {
@@ -56,7 +35,7 @@ impl Operations {
         // In format 1, a step that has run can end with other errors too.
         record.has_succeeded()
             || record.is_unknown()
-            || record.signature.kind == Kind::Step && self.is_format_1
+            || record.signature.kind == Kind::Step && !self.format.records_attempts()
     }
 
     /// Tells the completed children whose work these actions may undo, so that no later parent relies on it.
@@ -67,7 +46,7 @@ impl Operations {
                 let cause = action.follows.and_then(|id| self.history.get(&id));
                 cause.is_none_or(|cause| {
                     action.registered_at >= child.created_at
-                        && child.taken_at.is_none_or(|moment| cause.created_at < moment)
+                        && child.clues.taken_at.is_none_or(|moment| cause.created_at < moment)
                 })
             })
         };
@@ -96,48 +75,13 @@ impl UndoAction {
     }
 }
 
-/// Ends the workflow, after its undo actions if the function has failed.
-pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
-    let error = match returned {
-        Ok(Err(failure)) if workflow.seed.is_none() => failure.into(),
-        Ok(output) => {
-            workflow.lock().succeed(workflow.origin.actor.type_name());
-            let command = output.map_or_else(Command::Refused, |output| Command::End(Ok(output)));
-            end(workflow, command).await.expect_err("an accepted end has no outcome")
-        }
-        Err(WorkflowError::Cancelled) if workflow.lock().is_committed => {
-            "an operation was cancelled before the workflow committed".into()
-        }
-        Err(error) if workflow.seed.is_none() => error.untyped().shortened(),
-        Err(error) => error.shortened(),
-    };
-    workflow.lock().cause = Some(error.clone());
-
-    let committed_before = workflow.lock().committed_before;
-    workflow.lock().stop_children(true);
-    workflow.lock().send_withheld(|id, _| id < committed_before);
-    idle(workflow).await;
-
+/// Runs the undo actions of a function that has failed, including those of its dropped branches.
+pub(in crate::actors::workflows::replay) async fn undo_all(
+    workflow: &Arc<LoadedWorkflow>,
+    error: &WorkflowError,
+) {
     let returned_at = workflow.lock().moment;
-    let undoing = Undoing { workflow, error: &error, returned_at, applied_writes: BTreeSet::new() };
-    // Boxed, so that the future of a workflow that succeeds stays small.
-    Box::pin(undoing.undo_all()).await;
-    _ = end(workflow, Command::End(Err(error))).await;
-}
-
-/// The end completes only if an operator retries the workflow, or if format 1 refuses its value.
-fn end(workflow: &Arc<LoadedWorkflow>, command: Command) -> Pending<()> {
-    let ticket = workflow.lock().prepare(Signature::unnamed(Kind::End));
-    Pending::start(workflow, &ticket, command, |_, _| ())
-}
-
-/// Waits until no step, call or child is in flight.
-fn idle(workflow: &LoadedWorkflow) -> impl Future<Output = ()> {
-    poll_fn(|context| {
-        let mut operations = workflow.lock();
-        operations.idle_waker = (!operations.is_idle()).then(|| context.waker().clone());
-        if operations.idle_waker.is_some() { Poll::Pending } else { Poll::Ready(()) }
-    })
+    Undoing { workflow, error, returned_at, applied_writes: BTreeSet::new() }.undo_all().await;
 }
 
 struct Undoing<'a> {
@@ -152,7 +96,7 @@ struct Undoing<'a> {
 impl Undoing<'_> {
     async fn undo_all(mut self) {
         let findings = dropped::search(self.workflow);
-        let mut actions = mem::take(&mut self.workflow.lock().undo_actions);
+        let mut actions = mem::take(&mut self.workflow.lock().inferred.undo_actions);
         let (certain, doubtful): (Vec<_>, Vec<_>) =
             findings.actions.into_iter().partition(|missed| missed.is_certain);
         actions.extend(certain.into_iter().map(|missed| missed.action));
@@ -267,13 +211,14 @@ impl Undoing<'_> {
             self.error,
             WorkflowError::Refused(Failure::TooLarge { .. } | Failure::Overloaded { .. })
         );
-        (is_limit && !operations.is_format_1).then(|| "it has failed only at a limit".into())
+        (is_limit && operations.format.waits_at_limits())
+            .then(|| "it has failed only at a limit".into())
     }
 
     /// Runs the actions, the last one first, and those that fail again after each retry by an operator. `dropped` is an
     /// operation that is dealt with afterwards.
     async fn run_until_done(&self, actions: &mut [UndoAction], dropped: Option<Signature>) {
-        if self.workflow.seed.is_some() {
+        if self.workflow.format().tracks_children() {
             self.workflow.lock().mark_children(actions, self.workflow.origin.run);
         }
         self.run_remaining(actions).await;
@@ -307,7 +252,7 @@ impl Undoing<'_> {
             }
 
             self.run(action).await;
-            if action.failure.is_none() || self.workflow.seed.is_none() {
+            if action.failure.is_none() || !self.workflow.format().has_state() {
                 continue;
             }
             // The next action could repay what the state says that this one still owes.
@@ -334,7 +279,7 @@ impl Undoing<'_> {
         let is_err = result.clone().unwrap_or_default();
         action.failure = result.err();
         let mut operations = self.workflow.lock();
-        if operations.is_format_1 {
+        if !operations.format.resumes_undo_actions() {
             return;
         }
 
@@ -344,7 +289,7 @@ impl Undoing<'_> {
             action.failure = overlooked_failure(&records, action.code.value_type, is_err);
         }
         action.first_operation = records.first().map(|record| record.signature.clone());
-        if let Some((_, earlier_run)) = &mut operations.undoing {
+        if let Some((_, earlier_run)) = &mut operations.inferred.undoing {
             action.earlier_run = mem::take(earlier_run).followed_by(&records);
         }
     }
@@ -366,9 +311,9 @@ impl Undoing<'_> {
             self.workflow.lock().state = Some(states.before_first_run.clone());
         }
 
-        let reads = self.workflow.lock().state_reads;
+        let reads = self.workflow.lock().inferred.state_reads;
         let result = (action.code.run)(self.workflow.clone(), value).await;
-        action.has_read_state = self.workflow.lock().state_reads > reads;
+        action.has_read_state = self.workflow.lock().inferred.state_reads > reads;
 
         let left = self.workflow.lock().state.clone().unwrap_or_default();
         let before_first_run = match earlier {
@@ -387,8 +332,8 @@ impl Undoing<'_> {
     fn begin(&self, action: &mut UndoAction) -> (u32, Option<Encoded>) {
         let mut operations = self.workflow.lock();
         operations.signals.append(&mut action.earlier_run.signals);
-        operations.undoing = Some((action.index, mem::take(&mut action.earlier_run)));
-        if operations.is_format_1 {
+        operations.inferred.undoing = Some((action.index, mem::take(&mut action.earlier_run)));
+        if !operations.format.resumes_undo_actions() {
             // A retry starts over, and so gives its steps the same keys.
             operations.counts.clear();
         }
@@ -438,27 +383,5 @@ fn work_left(actions: &[UndoAction], dropped: Option<&Signature>) -> Option<Stri
             format!("{text}. The code has also dropped {operation}, which may need an undo")
         }
         None => text,
-    })
-}
-
-/// Finds the failure of an action that has returned `Ok`: its value is an actor's `Err` reply or holds one, or it has
-/// never awaited an operation that has failed.
-fn overlooked_failure(
-    records: &[Record],
-    value_type: &str,
-    is_err: Option<bool>,
-) -> Option<WorkflowError> {
-    records.iter().rev().find_map(|record| {
-        let is_in_value = is_err.unwrap_or(value_type.contains(record.value_type));
-        let is_unawaited = record.first_polled_at.is_none();
-        match (&record.outcome, record.refusal()) {
-            (_, Some(error)) if is_in_value || is_unawaited => {
-                Some(format!("{} has replied with the error {error}", record.signature).into())
-            }
-            (Some(Err(error)), _) if is_unawaited && record.signature.kind != Kind::Step => {
-                Some(error.clone())
-            }
-            _ => None,
-        }
     })
 }

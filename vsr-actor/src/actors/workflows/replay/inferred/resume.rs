@@ -3,11 +3,16 @@
 //! The action's code runs again from its start. Each of its operations is matched with one of the earlier run, whose
 //! key it takes. If repeating that one would double its work, it returns the earlier outcome instead.
 
-use super::{
-    history::{Record, Signature},
-    outcomes::Arrival,
+use crate::actors::{
+    model::Encoded,
+    workflows::{
+        journal::Kind,
+        replay::{
+            history::{Record, Signature},
+            outcomes::Arrival,
+        },
+    },
 };
-use crate::actors::{model::Encoded, workflows::journal::Kind};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -45,7 +50,8 @@ fn is_binding(record: &Record) -> bool {
 
 fn success_after<'a>(failed: &Record, records: &'a [Record]) -> Option<&'a Record> {
     records.iter().find(|record| {
-        failed.taken_at.is_some_and(|moment| record.created_at >= moment) && record.has_succeeded()
+        failed.clues.taken_at.is_some_and(|moment| record.created_at >= moment)
+            && record.has_succeeded()
     })
 }
 
@@ -74,7 +80,7 @@ impl EarlierRun {
             self.operations.iter().position(|earlier| !earlier.record.has_succeeded());
         let has_stalled = self.is_exact && first_failure == earlier_failure;
         let last_binding = records.iter().rposition(is_binding).filter(|_| !has_stalled);
-        self.times.truncate(last_binding.map_or(0, |index| records[index].times_read));
+        self.times.truncate(last_binding.map_or(0, |index| records[index].clues.times_read));
 
         // The steps before it may have supplied its values, so their results stay too. But if no operation has failed,
         // only other results can make the action succeed.
@@ -85,7 +91,8 @@ impl EarlierRun {
         // that failure is tried again only if the action fails without that, too.
         let before_last_failure = &records[..last_failure.unwrap_or(0)];
         let is_handled = |failed: &Record| {
-            !failed.is_from_earlier_run && success_after(failed, before_last_failure).is_some()
+            !failed.clues.is_from_earlier_run
+                && success_after(failed, before_last_failure).is_some()
         };
 
         let latest = records.iter().enumerate().map(|(index, record)| Earlier {

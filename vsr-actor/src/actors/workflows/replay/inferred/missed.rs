@@ -1,8 +1,9 @@
 //! An undo action that a dropped branch would have registered, and whether the real run has made up for it.
 
-use super::{
-    history::{History, Moment, Record, Signature},
-    operations::{LoadedWorkflow, UndoAction},
+use super::actions::UndoAction;
+use crate::actors::workflows::replay::{
+    LoadedWorkflow, Moment,
+    history::{History, Record, Signature},
 };
 
 pub(super) struct MissedAction {
