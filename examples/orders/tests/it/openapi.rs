@@ -1,10 +1,14 @@
 //! A client that was generated from the released OpenAPI document keeps working.
 
-use crate::shop::{Shop, json};
+use crate::{
+    released::{LATEST, RELEASES, fixture},
+    shop::{Shop, json},
+};
 use serde_json::{Value, json};
 
-fn released() -> Value {
-    serde_json::from_str(include_str!("../fixtures/7e24123/openapi.json")).unwrap()
+fn released(release: &str) -> Value {
+    serde_json::from_str(&std::fs::read_to_string(fixture(release, "openapi.json")).unwrap())
+        .unwrap()
 }
 
 /// Returns the places at which `current` has lost or changed something, or requires more.
@@ -34,20 +38,22 @@ fn breaks(released: &Value, current: &Value, place: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_gateway_offers_all_that_7e24123_did() {
+fn the_gateway_offers_all_that_the_releases_did() {
     let (shop, _server) = Shop::small();
     let current = json(shop.ports(0)[3], "/openapi.json").unwrap();
-    assert_eq!(breaks(&released(), &current, ""), [""; 0]);
+    for release in RELEASES {
+        assert_eq!(breaks(&released(release), &current, ""), [""; 0], "{release}");
+    }
 }
 
 #[test]
 fn a_lost_route_and_a_new_required_parameter_are_breaks() {
-    let mut changed = released();
+    let mut changed = released(LATEST);
     changed["paths"]["/order/begin"] = changed["paths"]["/order/start"].take();
     let parameters = changed["paths"]["/order/result"]["get"]["parameters"].as_array_mut().unwrap();
     parameters.push(json!({ "name": "tenant", "in": "query", "required": true }));
     assert_eq!(
-        breaks(&released(), &changed, ""),
+        breaks(&released(LATEST), &changed, ""),
         ["paths /order/result get parameters", "paths /order/start"]
     );
 }

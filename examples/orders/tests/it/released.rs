@@ -1,4 +1,4 @@
-//! The directories and the backup of release `7e24123` open, and their workflows finish with that release's step keys.
+//! The directories and the backup of each release open, and their workflows finish with that release's step keys.
 //! `tests/fixtures/README.md` describes them.
 
 use crate::{
@@ -19,7 +19,14 @@ use std::{
 };
 use vsr_test_support::{Process, command};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/7e24123");
+/// Its workflows have format 1.
+const FIRST: &str = "7e24123";
+pub(crate) const LATEST: &str = "a2346846";
+pub(crate) const RELEASES: [&str; 2] = [FIRST, LATEST];
+
+pub(crate) fn fixture(release: &str, file: &str) -> String {
+    format!("{}/tests/fixtures/{release}/{file}", env!("CARGO_MANIFEST_DIR"))
+}
 
 /// A provider that lists the requests that it receives.
 #[derive(Default)]
@@ -72,18 +79,18 @@ impl Group {
         Self { servers: Vec::new(), shop, recorder, variables }
     }
 
-    fn from_directories(binary: &str) -> Self {
+    fn from_directories(release: &str, binary: &str) -> Self {
         let mut group = Self::new(3, Recorder::default());
         let mut tar = command("tar", "-xzf", &group.shop.directory);
-        assert!(tar.arg(format!("{FIXTURES}/directories.tar.gz")).status().unwrap().success());
+        assert!(tar.arg(fixture(release, "directories.tar.gz")).status().unwrap().success());
         group.restart(binary, "");
         group
     }
 
-    fn from_backup(binary: &str) -> Self {
+    fn from_backup(release: &str, binary: &str) -> Self {
         let mut group = Self::new(1, Recorder::default());
         let shop = &group.shop;
-        fs::copy(format!("{FIXTURES}/backup.bin"), shop.directory.join("backup")).unwrap();
+        fs::copy(fixture(release, "backup.bin"), shop.directory.join("backup")).unwrap();
         let line =
             format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
         shop.spawn(binary, &line).await_success();
@@ -154,25 +161,38 @@ fn order_of(product: &str) -> String {
     serde_json::to_string(&crate::of(product, 1)).unwrap()
 }
 
-fn released_requests() -> String {
-    fs::read_to_string(format!("{FIXTURES}/requests.txt")).unwrap()
+fn released_requests(release: &str) -> String {
+    fs::read_to_string(fixture(release, "requests.txt")).unwrap()
 }
 
 #[test]
 fn the_workflows_in_the_directories_finish_with_their_keys() {
-    assert_eq!(Group::from_directories(CURRENT).finish(NEXT), released_requests());
+    for release in RELEASES {
+        let requests = Group::from_directories(release, CURRENT).finish(NEXT);
+        assert_eq!(requests, released_requests(release), "{release}");
+    }
 }
 
 #[test]
-fn the_workflows_in_the_backup_finish_with_their_keys() {
-    let group = Group::from_backup(CURRENT);
+fn the_workflows_in_the_backup_of_format_1_finish_with_their_keys() {
+    let group = Group::from_backup(FIRST, CURRENT);
 
     // An order of format 1 has no state and takes no update, but a clerk still finds it.
     group.shop.await_output("actors find order needs-approval", "waiting\n");
     await_state(&group.shop, "waiting", &Value::Null);
     assert_eq!(change_address(&group.shop, "waiting", "office").1["code"], "not-updatable");
 
-    assert_eq!(group.finish(NEXT), released_requests());
+    assert_eq!(group.finish(NEXT), released_requests(FIRST));
+}
+
+#[test]
+fn the_workflows_in_the_latest_backup_keep_their_updates_and_finish_with_their_keys() {
+    let group = Group::from_backup(LATEST, CURRENT);
+
+    let state = serde_json::json!({ "stage": "awaiting-approval", "address": "office" });
+    await_state(&group.shop, "waiting", &state);
+
+    assert_eq!(group.finish(NEXT), released_requests(LATEST));
 }
 
 #[test]
@@ -206,6 +226,7 @@ fn write_the_fixtures() {
     for key in ["waiting", "rejected", "undoing", "undo-failed"] {
         group.order_a_desk(key);
     }
+    assert_eq!(change_address(&group.shop, "waiting", "office").0, 200);
     group.shop.ok("workflows cancel order undo-failed");
     group.shop.ok("workflows cancel order undoing");
     group.shop.ok(&format!(r#"actors send order retrying {{"Start":{}}}"#, order_of("pen")));
@@ -216,16 +237,16 @@ fn write_the_fixtures() {
     }
 
     group.shop.ok("backup --to backup");
-    fs::copy(group.shop.directory.join("backup"), format!("{FIXTURES}/backup.bin")).unwrap();
+    fs::copy(group.shop.directory.join("backup"), fixture(LATEST, "backup.bin")).unwrap();
     let document: Value = json(group.shop.ports(0)[3], "/openapi.json").unwrap();
-    fs::write(format!("{FIXTURES}/openapi.json"), format!("{document:#}\n")).unwrap();
+    fs::write(fixture(LATEST, "openapi.json"), format!("{document:#}\n")).unwrap();
     group.shop.await_output("workflows show subscription sleeping", "sleep pending");
 
     group.servers.clear();
     let mut tar = command("tar", "--sparse -cz data-0 data-1 data-2 -f", &group.shop.directory);
-    assert!(tar.arg(format!("{FIXTURES}/directories.tar.gz")).status().unwrap().success());
+    assert!(tar.arg(fixture(LATEST, "directories.tar.gz")).status().unwrap().success());
 
-    let requests = Group::from_directories(&former).finish(&former_next);
-    assert_eq!(Group::from_backup(&former).finish(&former_next), requests);
-    fs::write(format!("{FIXTURES}/requests.txt"), requests).unwrap();
+    let requests = Group::from_directories(LATEST, &former).finish(&former_next);
+    assert_eq!(Group::from_backup(LATEST, &former).finish(&former_next), requests);
+    fs::write(fixture(LATEST, "requests.txt"), requests).unwrap();
 }

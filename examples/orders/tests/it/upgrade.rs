@@ -1,4 +1,4 @@
-//! A rolling upgrade from the latest release under load.
+//! A rolling upgrade from an earlier release under load.
 
 use crate::{
     load::Load,
@@ -7,10 +7,10 @@ use crate::{
 use vsr_test_support::until;
 
 #[test]
-#[ignore = "needs a build of 7e24123: see .ci/run"]
-fn a_group_of_7e24123_is_upgraded_rolled_back_and_upgraded_again() {
+#[ignore = "needs a build of that release: see .ci/run"]
+fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
     let former = std::env::var("FORMER_ORDERS")
-        .expect("FORMER_ORDERS is the path that `.ci/former 7e24123` prints");
+        .expect("FORMER_ORDERS is the path that `.ci/former RELEASE` prints");
     let shop = Shop::new(3);
     let mut servers = [0, 1, 2].map(|id| shop.start(&former, id, ""));
     (0..3).for_each(|id| _ = shop.await_ready(id));
