@@ -1,7 +1,7 @@
 //! The page in Chromium.
 
 use crate::{
-    http::{fund, get, sell_lamp, submit},
+    http::{await_value, fund, sell_lamp, submit},
     process::{CURRENT, Site},
 };
 use serde_json::{Value, json};
@@ -162,7 +162,7 @@ fn the_page_resumes_after_an_outage_or_is_reset() {
     site.keep_no_events();
     bid(400);
     bid(500);
-    assert_eq!(get(other, "/api/auctions")[0]["best"]["cents"], 500);
+    await_value(other, "/api/auctions", "/0/best/cents", 500);
     let _front = site.start_front(CURRENT, 0);
     await_text(&mut page, "article .price", "5.00");
     await_text(&mut page, "#balance", "50.00");
