@@ -1,5 +1,6 @@
 //! The protocol's integration tests, in one binary.
 
+mod capacity;
 mod codec;
 mod diagram;
 mod errors;

@@ -119,8 +119,11 @@ impl Diagram {
     }
 
     fn message(&mut self, from: usize, to: usize, message: &Message, moment: usize) -> usize {
-        let (name, text) =
-            (self.text(format!("{:?}", message.body.name())), self.text(describe(message)));
+        let name = self.text(match message.flow_kind() {
+            Some(kind) => format!("{kind:?}"),
+            None => format!("{:?}", message.body.name()),
+        });
+        let text = self.text(describe(message));
         self.messages.push([from, to, name, text, moment]);
         self.messages.len() - 1
     }

@@ -21,6 +21,7 @@
 
 #![deny(missing_docs)]
 
+pub mod capacity;
 pub mod checkers;
 pub mod client;
 pub mod diagram;

@@ -139,6 +139,10 @@ const SIGNS_OF_LIFE: [Nonce; 2] = [Nonce(u64::MAX), Nonce(u64::MAX - 2)];
 /// Formats a message for a trace, without nonces.
 #[must_use]
 pub fn describe(message: &Message) -> String {
+    if let Some(kind) = message.flow_kind() {
+        return format!("{kind:?} {}", message.view);
+    }
+
     let mut text = format!("{:?} {}", message.body.name(), message.view);
     let _ = match &message.body {
         Body::Prepare { entry, commit, .. } => {

@@ -99,7 +99,7 @@ impl World {
         }
         self.note_outcome(replica, out, None);
         result?;
-        self.checkers.on_sent(replica, self.hosts[replica].boots, now, &out.sent)?;
+        self.checkers.after_turn(replica, self.hosts[replica].boots, now)?;
         self.settle_turn(replica)
     }
 
@@ -145,7 +145,7 @@ impl World {
         let result = host.turn(now, &mut Vec::new(), out, &mut watch);
         self.note_outcome(replica, out, None);
         result?;
-        self.checkers.on_sent(replica, self.hosts[replica].boots, now, &out.sent)?;
+        self.checkers.after_turn(replica, self.hosts[replica].boots, now)?;
         self.settle_turn(replica)?;
         Ok(answer)
     }
@@ -171,7 +171,7 @@ impl World {
             self.forget_step();
         }
         result?;
-        self.checkers.on_sent(replica, self.hosts[replica].boots, now, &out.sent)?;
+        self.checkers.after_turn(replica, self.hosts[replica].boots, now)?;
         self.settle_turn(replica)
     }
 

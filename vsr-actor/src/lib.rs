@@ -90,6 +90,7 @@ pub use transport::security::{CertificateFiles, PeerProof, PeerSecurity, Secured
 pub use transport::{
     Transport,
     in_process::{InProcessNetwork, Rule, Verdict},
+    link::LinkSpeed,
     tcp::{
         AddressBook, AddressError, ConnectionError, Deliver, Delivery, DnsAddresses, FrameError,
         HandshakeError, PeerRefusal, Probe, Side, StaticAddresses, Tcp, TcpConfig, TcpConfigError,
@@ -100,7 +101,7 @@ pub use util::background_drop::free_aside;
 pub use vsr_core;
 pub use vsr_core::{
     Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber,
-    Place, ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
+    PeerFlow, Place, ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
 
 /// Spawns `future` on `runtime` and blocks until it has finished.

@@ -1,6 +1,7 @@
 //! The configuration of a replica, including all its limits.
 
 use crate::{
+    flow::SEGMENT_BYTES,
     id::{ClusterId, GroupId, ReplicaId},
     membership_extras::Extras,
 };
@@ -62,6 +63,10 @@ pub struct Config {
     /// The protocol rules that are switched off, for tests.
     #[cfg(feature = "inject")]
     pub mutations: crate::mutation::Mutations,
+    /// Scales all sizes of flow control, so that a test can fill a window with small operations. With 0, the
+    /// replica behaves like a release without flow control.
+    #[cfg(feature = "inject")]
+    pub segment_bytes: u64,
 }
 
 impl Config {
@@ -88,6 +93,8 @@ impl Config {
             identity_seed: None,
             #[cfg(feature = "inject")]
             mutations: crate::mutation::Mutations::default(),
+            #[cfg(feature = "inject")]
+            segment_bytes: SEGMENT_BYTES,
         }
     }
 
@@ -128,6 +135,13 @@ impl Config {
         }
         self.limits.validate()?;
         self.replicated.validate()
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        #[cfg(feature = "inject")]
+        return self.segment_bytes;
+        #[cfg(not(feature = "inject"))]
+        SEGMENT_BYTES
     }
 
     /// Returns how many times the heartbeat interval may double in an idle group.
@@ -205,7 +219,7 @@ pub struct Limits {
     pub transfer_bytes_max: usize,
     /// The maximum size of a snapshot that this replica accepts from another, in bytes.
     pub snapshot_bytes_max: u64,
-    /// The maximum size of the entries resent to one backup per heartbeat, in bytes.
+    /// The maximum size of the entries resent per heartbeat to a backup of release 0.1.4 or earlier, in bytes.
     pub retransmit_bytes_max: usize,
     /// How many operations may be committed before the primary notifies the backups immediately, instead of
     /// with its next proposal or heartbeat (rule B16).

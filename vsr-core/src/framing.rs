@@ -168,7 +168,14 @@ impl Message {
 }
 
 /// Estimates the encoded size of `operations` operations with `bytes` bytes of payload in total.
-fn size_hint(operations: usize, bytes: usize) -> usize {
+impl Suffix {
+    /// Returns about how many bytes the entries add to a message.
+    pub(crate) fn size_hint(&self) -> u64 {
+        self.entries.iter().map(|entry| size_hint(entry.len(), entry.bytes()) as u64).sum()
+    }
+}
+
+pub(crate) fn size_hint(operations: usize, bytes: usize) -> usize {
     128 + 48 * operations + bytes
 }
 

@@ -152,6 +152,7 @@ mod copy_on_write;
 mod effect;
 mod entry;
 mod event;
+mod flow;
 mod framing;
 mod heads;
 mod history;
@@ -189,6 +190,7 @@ pub use config::{Config, ConfigError, Limits, ReplicatedLimits};
 pub use effect::{Effect, Entries, Write};
 pub use entry::Entry;
 pub use event::{Event, Ignored, StatusName};
+pub use flow::frame::FlowKind;
 pub use heads::{Consecutive, Head, Origin};
 pub use history::History;
 pub use id::*;
@@ -203,8 +205,8 @@ pub use mutation::{Mutation, Mutations, RuleSwitch};
 #[cfg(feature = "inject")]
 pub use replica::Timer;
 pub use replica::{
-    DescriptionMessage, FaultTolerance, HandOverError, Remains, RemainsError, Replica, ReplyDigest,
-    Status, Unready,
+    DescriptionMessage, FaultTolerance, HandOverError, PeerFlow, Remains, RemainsError, Replica,
+    ReplyDigest, Status, Unready,
 };
 pub use run::{Request, Run, checksum};
 pub use session::{Lookup, Sessions};

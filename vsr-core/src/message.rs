@@ -243,7 +243,8 @@ impl Message {
     }
 
     /// Reads a snapshot chunk into memory. This may block on the disk, so do not call it on the replica's
-    /// task.
+    /// task. Then report it with [`Replica::chunk_loaded`](crate::Replica::chunk_loaded). A later
+    /// [mark or segment](Self::flow_kind) for the same peer should not overtake it, or it is sent twice.
     ///
     /// # Errors
     /// Returns an error if the chunk cannot be read. Drop the message in that case, and the receiver will ask

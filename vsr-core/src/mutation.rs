@@ -506,6 +506,28 @@ switches! {
     HeldFillsQueue = "held-fills-queue",
     /// P10: join a group with the configured limits instead of the group's.
     KeepOwnLimits = "keep-own-limits",
+    /// W1: send each new entry at once, however full the window is.
+    SendBeyondWindow = "send-beyond-window",
+    /// W2: repeat unacknowledged entries at each heartbeat, whatever their size.
+    RepeatEntries = "repeat-entries",
+    /// W2: repeat the log of a view change at each heartbeat, whatever its size.
+    RepeatLogs = "repeat-logs",
+    /// W2: forward each copy of a request.
+    RepeatRequests = "repeat-requests",
+    /// W2: answer a repeated state request although the first answer is on its way.
+    RepeatAnswers = "repeat-answers",
+    /// W3: never repeat a mark.
+    MarkOnce = "mark-once",
+    /// W3: do not resend the entries that a receipt shows to be lost.
+    IgnoreLostEntries = "ignore-lost-entries",
+    /// W3: do not forward requests again that a receipt shows to be lost.
+    IgnoreLostRequests = "ignore-lost-requests",
+    /// W5: send only one part of a log or a snapshot for each request.
+    OnePartPerRequest = "one-part-per-request",
+    /// W6: time out on a peer whose segments keep arriving.
+    SegmentsAreNoLife = "segments-are-no-life",
+    /// W7: send segments to a peer of an earlier release.
+    AssumeWindows = "assume-windows",
 }
 
 /// The rules that are switched off.

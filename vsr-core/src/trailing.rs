@@ -76,6 +76,21 @@ impl Trailing {
         Ok(())
     }
 
+    /// Removes and returns up to `bytes_max` leading bytes, without reading them.
+    pub(crate) fn split_to(&mut self, bytes_max: u64) -> Self {
+        let len = self.len.min(bytes_max);
+        self.len -= len;
+
+        let source = match &mut self.source {
+            Source::Here(bytes) => Source::Here(bytes.split_to(len as usize)),
+            Source::In { state, offset } => {
+                let start = core::mem::replace(offset, *offset + len);
+                Source::In { state: state.clone(), offset: start }
+            }
+        };
+        Self { source, len }
+    }
+
     pub(crate) fn attach(&mut self, bytes: Bytes) {
         self.source = Source::Here(bytes);
     }

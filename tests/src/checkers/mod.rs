@@ -26,8 +26,8 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeSet, fmt};
 use vsr_core::{
-    Answer, Asked, Entry, Event, Limits, Message, Now, OpNumber, Replica, ReplicaId, RequestNumber,
-    SessionId, Snapshot, Status, StopReason, Write,
+    Answer, Asked, Entry, Event, Limits, Message, Now, OpNumber, Replica, RequestNumber, SessionId,
+    Snapshot, Status, StopReason, Write,
 };
 
 /// A violated property.
@@ -206,24 +206,24 @@ impl Checkers {
         self.time.on_work(replica, boot, now, status, results);
     }
 
-    /// All that a replica sent in a turn that began at `now`.
-    pub(crate) fn on_sent(
+    /// A replica has ended a turn that began at `now`.
+    pub(crate) fn after_turn(
         &mut self,
         replica: usize,
         boot: u64,
         now: Now,
-        sent: &[(ReplicaId, Message)],
     ) -> Result<(), Violation> {
         if self.unchecked {
             return Ok(());
         }
-        sent.iter().try_for_each(|(_, message)| self.time.on_sent(replica, boot, now, message))
+        self.time.after_turn(replica, boot, now)
     }
 
     pub(crate) fn on_write(&mut self, replica: usize, write: &Write) -> Result<(), Violation> {
         if self.unchecked {
             return Ok(());
         }
+        self.time.on_write(write);
         self.uniqueness.on_write(write)?;
         match &write.snapshot {
             Some(snapshot) => self.sessions.on_snapshot(replica, snapshot),
@@ -241,6 +241,7 @@ impl Checkers {
         if self.unchecked {
             return Ok(());
         }
+        self.time.on_event(event);
         self.sessions.on_event(event);
         self.memory.on_event(replica, event)?;
         self.leadership.on_event(replica, boot, event)

@@ -3,7 +3,7 @@
 
 use super::Violation;
 use std::collections::BTreeMap;
-use vsr_core::{Body, Entry, Message, Now, OpNumber, Status, Time, ViewNumber};
+use vsr_core::{Entry, Event, Now, OpNumber, Status, Time, ViewNumber, Write};
 
 /// The last operation that a replica proposed.
 #[derive(Clone, Copy, Debug)]
@@ -30,11 +30,19 @@ struct Executions {
 pub(super) struct SteadyTime {
     proposed: Vec<Option<Proposed>>,
     executions: Vec<Executions>,
+    /// The first operations of the current turn's proposals, and their entries.
+    announced: Vec<OpNumber>,
+    written: Vec<Entry>,
 }
 
 impl SteadyTime {
     pub(super) fn new(replicas: usize) -> Self {
-        Self { proposed: vec![None; replicas], executions: vec![Executions::default(); replicas] }
+        Self {
+            proposed: vec![None; replicas],
+            executions: vec![Executions::default(); replicas],
+            announced: Vec::new(),
+            written: Vec::new(),
+        }
     }
 
     /// A replica has taken a work, whose results will follow the end of its log.
@@ -54,20 +62,38 @@ impl SteadyTime {
         executions.last = OpNumber(status.op.0 + results as u64);
     }
 
-    /// What a replica sent in a turn that began at `now`.
-    pub(super) fn on_sent(
+    pub(super) fn on_event(&mut self, event: &Event) {
+        if let Event::PrepareSent { first, .. } = event {
+            self.announced.push(*first);
+        }
+    }
+
+    /// An entry may wait for a window before it is sent, but it is written in the turn that proposes it.
+    pub(super) fn on_write(&mut self, write: &Write) {
+        let proposed = write.entries.iter().filter(|entry| self.announced.contains(&entry.first()));
+        self.written.extend(proposed.cloned());
+    }
+
+    pub(super) fn after_turn(
         &mut self,
         replica: usize,
         boot: u64,
         now: Now,
-        message: &Message,
     ) -> Result<(), Violation> {
-        let Body::Prepare { entry, .. } = &message.body else { return Ok(()) };
-        let view = message.view;
+        self.announced.clear();
+        let entries = std::mem::take(&mut self.written);
+        entries.iter().try_for_each(|entry| self.on_proposal(replica, boot, now, entry))
+    }
+
+    fn on_proposal(
+        &mut self,
+        replica: usize,
+        boot: u64,
+        now: Now,
+        entry: &Entry,
+    ) -> Result<(), Violation> {
+        let view = entry.view();
         let last = self.proposed[replica].filter(|last| last.boot == boot && last.view == view);
-        if entry.view() != view || last.is_some_and(|last| entry.first() <= last.op) {
-            return Ok(()); // It was proposed before, and is sent again.
-        }
 
         let at = self.executions[replica].time_of(boot, entry).unwrap_or(now.monotonic);
         self.proposed[replica] =

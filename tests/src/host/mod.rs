@@ -327,7 +327,7 @@ impl Host {
         let started = Replica::start(now, self.binary_config(), restored, &mut effects);
         self.effects = effects;
         match started {
-            Ok(core) => self.core = Some(core),
+            Ok(core) => drop(self.core.insert(core).take_streamed()),
             Err(StartError::Removed { replica, epoch }) => {
                 self.stopped = Some(StopReason::Removed { replica, epoch });
                 return Ok(());
@@ -463,8 +463,13 @@ impl Host {
     }
 
     fn check(&mut self, watch: &mut Watch<'_>) -> Result<(), Violation> {
-        match &self.core {
-            Some(core) => watch.checkers.after_step(self.index, core),
+        match &mut self.core {
+            Some(core) => {
+                for message in core.take_streamed() {
+                    watch.checkers.on_send(self.index, &message, &self.disk)?;
+                }
+                watch.checkers.after_step(self.index, core)
+            }
             None => Ok(()),
         }
     }

@@ -73,6 +73,17 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ),
     ("P6", HeldFillsQueue, "held_requests_give_way_to_the_missing_one", "c1 1 = 1"),
     ("P10", KeepOwnLimits, "newcomer_adopts_the_limits_of_its_group", "R1 sessions 2"),
+    ("W1", SendBeyondWindow, "full_window_holds_entries_back", "not sent R0->R2 Prepare op9"),
+    ("W2", RepeatAnswers, "repeated_request_does_not_restart_its_answer", "R0 resent 28"),
+    ("W2", RepeatEntries, "late_entry_is_not_sent_again", "not sent R0->* Prepare"),
+    ("W2", RepeatLogs, "large_log_is_sent_once", "not sent R2->R1 DoViewChange"),
+    ("W2", RepeatRequests, "request_in_flight_is_not_forwarded_again", "not sent R1->R0 Request"),
+    ("W3", IgnoreLostEntries, "receipt_shows_a_lost_entry", "c1 1 answered"),
+    ("W3", IgnoreLostRequests, "lost_request_is_forwarded_again", "c1 1 answered"),
+    ("W3", MarkOnce, "lost_mark_is_repeated", "c1 1 answered"),
+    ("W5", OnePartPerRequest, "one_request_brings_the_whole_log", "R2 op 5"),
+    ("W6", SegmentsAreNoLife, "slow_answer_outlasts_a_round_of_recovery", "R2 status Normal"),
+    ("W7", AssumeWindows, "rolled_back_binary_gets_whole_messages", "c1 5 answered"),
 ];
 
 /// The same for scenarios in which a checker notices first, with the name of its property.

@@ -142,6 +142,16 @@ pub const RULES: &[Rule] = &[
     rule("L3", "The requests behind a registration that may evict a session are executed only when it is applied. A request of an evicted session is not executed."),
     rule("L4", "A group begins to log results when it is new or activates a version, if all reachable members can. Every replica then takes a snapshot, and one that cannot log results stops."),
     rule("L5", "In a group that logs results, a primary whose version is not active hands over to a reachable voter with a lower version."),
+    // Flow control.
+    rule("W1", "The data for a peer leaves only while its window has room. Receipts free the window, and its size follows the measured rate of the link.")
+        .also(&["tests/it/capacity.rs: outages_end_after_their_causes"]),
+    rule("W2", "Timers and retries repeat only small messages. Larger data is not sent again while it may be on its way, or after it has arrived."),
+    rule("W3", "Data is sent again when the receipt for a later mark shows that it is lost. Marks are repeated until they are answered."),
+    rule("W4", "A receipt that is stale, belongs to another start, or names what was never sent changes nothing. No receipt counts as an acknowledgement.")
+        .also(&["vsr-core/src/flow/tests.rs: a_stale_or_malformed_receipt_changes_nothing"]),
+    rule("W5", "A large log or snapshot is sent part after part without further requests, until the receiver refuses a part."),
+    rule("W6", "A message whose segments keep arriving counts as a sign of life, however long it takes."),
+    rule("W7", "A peer whose binary has no flow control gets whole messages, which timers repeat. Its latest declaration counts."),
     // Decisions of this project.
     rule("P1", "There are two durability modes, DURABLE and VIEW-DURABLE. In both, a view is durable before any message refers to it."),
     rule("P2", "Leaving a view requires a quorum of pre-votes, which change no state, expire, and are cancelled by a heartbeat. A replica left in an older view is notified. A primary may also hand over."),

@@ -70,8 +70,8 @@ pub fn page() -> io::Result<String> {
         "# Protocol rules and their tests\n\n\
          Code comments cite rules by these ids. See also the [protocol](protocol.md) and [glossary](glossary.md). The\n\
          letter is the topic: A identity, B normal operation, C view change, D state transfer, E snapshots, F recovery,\n\
-         G reads, H clients, R reconfiguration, L results in the log, P design choices, X bugs of the Elixir original\n\
-         that must not recur.\n\n\
+         G reads, H clients, R reconfiguration, L results in the log, W windows, P design choices, X bugs of the Elixir\n\
+         original that must not recur.\n\n\
          A scenario is a scripted test in `tests/scenarios`. A switch disables a rule, which must make a scenario in\n\
          its row fail (see `vsr-test mutants`). `UPDATE_EXPECT=1 cargo test -p vsr-protocol-tests` generates this page.\n\n\
          | rule | statement | scenarios and tests | switches |\n|---|---|---|---|\n",

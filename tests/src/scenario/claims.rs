@@ -2,6 +2,7 @@
 //!
 //! - `R0 view 1`, `R0 log_view 1`, `R0 op 2`, `R0 commit 2`, `R0 applied 2`, `R0 sessions 1`,
 //!   `R0 snapshot 5`, `R0 log_ops 3`, `R0 version 2`
+//! - `R0 resent 28`: the bytes that R0 has sent again, to all peers.
 //! - `R0 hears R1 R2`: R0 considers exactly these replicas reachable.
 //! - `R0 survives 1`, `R0 misses link R1 R2`: the fault tolerance that R0 reports. Requires
 //!   `probes_links=yes`.
@@ -91,6 +92,11 @@ fn replica_claim(stage: &Stage, replica: usize, what: &[&str]) -> Result<(bool, 
             Ok((holds, format!("{found} ns")))
         }
         ["sessions", count] => number(|status| status.sessions as u64, count),
+        ["resent", bytes] => {
+            let flows = host.core.iter().flat_map(|core| core.flows());
+            let found = flows.map(|flow| flow.resent_bytes).sum::<u64>().to_string();
+            Ok((found == bytes, found))
+        }
         ["hears", ref names @ ..] => {
             let found = status.as_ref().map(|status| status.peers);
             let wanted = names

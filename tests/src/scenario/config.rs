@@ -55,6 +55,9 @@ pub(super) fn set(config: &mut Config, name: &str, value: &str) -> Result<(), St
         "version" => {
             config.version = value.parse().map_err(|_| format!("{value} is not a number"))?
         }
+        "segment_bytes" => {
+            config.segment_bytes = value.parse().map_err(|_| format!("{value} is not a number"))?
+        }
         "probes_links" => config.probes_links = value == "yes",
         "can_log_results" => config.can_log_results = value == "yes",
         "holds_version" => config.holds_version = value == "yes",
@@ -84,6 +87,9 @@ pub(crate) fn options(config: &Config) -> Vec<String> {
     }
     if config.version != usual.version {
         options.push(format!("version={}", config.version));
+    }
+    if config.segment_bytes != usual.segment_bytes {
+        options.push(format!("segment_bytes={}", config.segment_bytes));
     }
     if config.probes_links {
         options.push("probes_links=yes".into());

@@ -51,6 +51,9 @@
 //! binary has version 1. `work R0 manual` withholds them until `work R0 automatic`, and with `late-work` they
 //! arrive some turns later.
 //!
+//! With `cluster 3 segment_bytes=128`, the smallest window holds two small entries, and timers repeat no data. A
+//! replica with `segment_bytes=0` has no flow control. `Mark`, `Segment`, `Receipt` and `Invitation` select its messages.
+//!
 //! Recorded runs (see [`shrink`](crate::shrink)) use finer-grained commands:
 //! - `cluster 3 seed=7 manual-turns manual-storage manual-snapshots manual-stages
 //!   lenient` (or `at-once-storage`) sets the replicas' random seed and disables automatic progress. Inputs

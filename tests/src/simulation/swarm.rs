@@ -30,6 +30,9 @@ pub(super) struct Swarm {
     /// How often the primary of an idle group speaks at least, if it may become quieter.
     pub(super) idle_heartbeat_interval: Option<u64>,
     pub(super) limits: Limits,
+    pub(super) segment_bytes: u64,
+    /// The machine that runs a release without flow control.
+    pub(super) earlier_release: Option<usize>,
     pub(super) replicated: ReplicatedLimits,
     pub(super) storage: Storage,
     /// The run ends with drills, and its rollbacks may cross membership changes.
@@ -170,7 +173,14 @@ impl Swarm {
         // Version 1 cannot log results, so that an upgrade from it is a switch.
         let upgrades = [None, Some((1, 2)), Some((2, 3))];
         let versions = if draws_results && changes { programs.pick(&upgrades) } else { versions };
+        // Operations are tiny here, so windows must be too. In the other seeds all data counts as small.
+        let mut flow = Prng::new(programs.clone().bits());
+        let segment_bytes = if may_differ { flow.pick(&[128, 512, 4096]) } else { 1 << 40 };
+        let earlier_release =
+            (may_differ && flow.chance(200)).then(|| flow.index(replicas + newcomers));
         Self {
+            segment_bytes,
+            earlier_release,
             drills,
             pauses,
             results: draws_results || options.snapshot_interval_ops.is_some(),
@@ -230,6 +240,8 @@ impl Swarm {
             config.heartbeat_timeout = Duration::from_nanos(self.heartbeat_timeout);
             config.idle_heartbeat_interval = self.idle_heartbeat_interval.map(Duration::from_nanos);
             config.limits = self.limits.clone();
+            config.segment_bytes =
+                if self.earlier_release == Some(id.0 as usize) { 0 } else { self.segment_bytes };
             config.replicated = self.replicated;
             config.probes_links = self.drills;
             config.can_log_results = self.results;

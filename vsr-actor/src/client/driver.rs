@@ -1,9 +1,10 @@
 //! The background task of a session. It opens the session, chooses a replica, resends requests and enforces
 //! deadlines.
 //!
-//! A local client resends on a timer, because a copy costs it nothing. A remote client's copy would race the
-//! original on the line. So it resends only what cannot be answered otherwise: after a refusal, a view change
-//! or a broken connection, or when its [patience](ClientConfig::patience) has run out.
+//! A local client resends on a timer, because its replica drops a copy of what is still on its way.
+//! A remote client's copy would race the original on the line. So it resends only what cannot be answered
+//! otherwise: after a refusal, a view change or a broken connection, or when its
+//! [patience](ClientConfig::patience) has run out.
 
 use super::{
     PrimaryHint,

@@ -296,6 +296,7 @@ impl Meters {
         }
         self.status.take_all(0.0);
         self.peer_up.take_all(0.0);
+        self.peer_in_flight_bytes.take_all(0.0);
         self.link_missing.take_all(0.0);
         self.tolerated_failures.take(f64::NAN);
         self.forget_acknowledgements();
@@ -565,6 +566,12 @@ meters! {
     /// 1 while this replica or its primary receives messages from the peer, otherwise 0. NaN once the peer is
     /// no longer a member.
     peer_up: Gauge by "peer": ReplicaId;
+    /// Bytes of entries, snapshots and requests that were sent to a peer, and that it has not confirmed.
+    peer_in_flight_bytes: Gauge by "peer": ReplicaId;
+    /// The limit for `vsr_peer_in_flight_bytes`, which follows the measured rate of the link.
+    peer_window_bytes: Gauge by "peer": ReplicaId;
+    /// Bytes of entries, snapshots and requests that were sent to a peer again.
+    peer_resent_bytes_total: Counter by "peer": ReplicaId;
     /// Times a peer became unreachable.
     peers_lost_total: Counter;
 

@@ -11,8 +11,8 @@ use crate::{ErrorChain, Members, ReplicaError, storage::StorageEvents, util::clo
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{
-    BlobError, Body, GroupId, Message, OpNumber, Replica, ReplicaId, RequestNumber, SessionId,
-    Status, Time, TraceContext, ViewNumber,
+    BlobError, Body, GroupId, Message, OpNumber, PeerFlow, Replica, ReplicaId, RequestNumber,
+    SessionId, Status, Time, TraceContext, ViewNumber,
 };
 
 /// Reports the events of one replica to tracing, metrics and observers. If it is dropped while the replica
@@ -40,6 +40,8 @@ pub(crate) struct Telemetry {
     freezing: Option<(OpNumber, Time)>,
     /// Answered requests that arrived together and are not counted yet: their arrival time and their number.
     answered: Option<(Time, usize)>,
+    /// The last reported state of the data for each peer.
+    flows: Vec<PeerFlow>,
 }
 
 /// Only turns at least this long are recorded, because there are too many shorter ones.
@@ -79,6 +81,7 @@ impl Telemetry {
             left: None,
             freezing: None,
             answered: None,
+            flows: Vec::new(),
         }
     }
 
@@ -497,6 +500,34 @@ impl Telemetry {
                 self.meters.long_turn_duration_seconds.take(took);
             }
         }
+    }
+
+    /// Updates the metrics of the data for each peer.
+    #[inline]
+    pub(crate) fn flows(&mut self, flows: impl Iterator<Item = PeerFlow> + Clone) {
+        if !self.is_metered() || flows.clone().eq(self.flows.iter().copied()) {
+            return;
+        }
+
+        let meters = &mut self.meters;
+        for gone in
+            self.flows.iter().filter(|last| flows.clone().all(|flow| flow.peer != last.peer))
+        {
+            meters.peer_in_flight_bytes.take(gone.peer, f64::NAN);
+            meters.peer_window_bytes.take(gone.peer, f64::NAN);
+        }
+        for flow in flows.clone() {
+            let last = self.flows.iter().find(|last| last.peer == flow.peer);
+            let counted = last.map_or(0, |last| last.resent_bytes);
+            meters
+                .peer_resent_bytes_total
+                .take(flow.peer, flow.resent_bytes.saturating_sub(counted));
+            meters.peer_in_flight_bytes.take(flow.peer, flow.in_flight_bytes as f64);
+            meters.peer_window_bytes.take(flow.peer, flow.window_bytes as f64);
+        }
+
+        self.flows.clear();
+        self.flows.extend(flows);
     }
 
     /// Reports what a turn took from the mailboxes.

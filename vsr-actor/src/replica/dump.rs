@@ -1,7 +1,7 @@
 //! A replica's internal state, for tests and debugging.
 
 use serde::Serialize;
-use vsr_core::{ClusterId, GroupId, ReplicaId, Status};
+use vsr_core::{ClusterId, GroupId, PeerFlow, ReplicaId, Status};
 
 /// A replica's internal state at one moment, as returned by [`Handle::dump`](crate::Handle::dump). Later
 /// releases may add fields.
@@ -20,6 +20,8 @@ pub struct Dump {
     /// How many operations each other member is behind. Only the primary fills this in, and it omits
     /// unreachable members.
     pub behind: Vec<(ReplicaId, u64)>,
+    /// The data that is on its way to each peer.
+    pub flows: Vec<PeerFlow>,
     /// The lengths of the replica's queues.
     pub mailboxes: Depths,
     /// Requests that this replica has passed to the protocol, and not answered yet.

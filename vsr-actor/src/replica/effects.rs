@@ -31,9 +31,10 @@ impl ReplicaTask {
 
     fn carry_out_one(&mut self, effect: Effect) -> Result<(), ReplicaError> {
         match effect {
-            Effect::Send { to, message } if message.is_loaded() => self.send(to, message)?,
-            // A snapshot chunk, which must first be read from the storage.
-            Effect::Send { to, message } => self.background.chunks.read(to, message),
+            Effect::Send { to, message } if self.background.chunks.must_wait(to, &message) => {
+                self.background.chunks.read(to, message)
+            }
+            Effect::Send { to, message } => self.send(to, message)?,
             Effect::Append(write) => self.append(write)?,
             Effect::Commit { entry, range } => {
                 self.timed("handle_commit", self.user.machine.of_type.operation_name, |task| {

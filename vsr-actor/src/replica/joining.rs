@@ -504,6 +504,7 @@ impl JoiningReplica {
             members: Vec::new(),
             protocol: Status::not_joined(id),
             behind: Vec::new(),
+            flows: Vec::new(),
             mailboxes: depths(&self.mailbox, self.user.host.as_deref()),
             waiting_requests: 0,
             waiting_registrations: 0,

@@ -38,8 +38,7 @@ pub(super) struct Requests {
     /// When requests were last taken.
     taken_at: Time,
     operation_bytes_max: usize,
-    /// A turn takes no further request once it has taken this many bytes. The protocol reports its capacity
-    /// only as a count, and a request that it refuses stalls its session until the next retry.
+    /// A turn takes no further request once it has taken this many bytes.
     turn_bytes_max: usize,
     /// Consecutive requests of one session that were executed. Kept for its capacity.
     runs: Vec<(SessionId, Range<u64>)>,
@@ -79,7 +78,7 @@ impl Requests {
         telemetry: &mut Telemetry,
     ) -> usize {
         let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
-        let mut bytes = self.turn_bytes_max;
+        let mut bytes = self.turn_bytes_max.min(core.room_bytes());
         // Otherwise the session table is ahead of the replies.
         let saw_all = !effects
             .iter()

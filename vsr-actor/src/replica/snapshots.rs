@@ -125,7 +125,10 @@ impl ReplicaTask {
         }
         while let Some((to, message)) = self.background.chunks.take() {
             match message {
-                Ok(message) => self.send(to, message)?,
+                Ok(message) => {
+                    self.core.chunk_loaded(to, &message);
+                    self.send(to, message)?;
+                }
                 Err(reason) => {
                     self.telemetry.piece_unreadable(&self.core, to, &reason);
                     self.core.chunk_failed(to);

@@ -689,6 +689,7 @@ impl ReplicaTask {
     /// Publishes changes of the status to watchers and clients.
     fn publish_status(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
         self.adopt_limits();
+        self.telemetry.flows(self.core.flows());
         let status = self.core.status();
         if publisher.publish(&status, self.writes.stalled.as_ref().or(self.checkpoint_stalled())) {
             self.telemetry.status(&status);
@@ -716,6 +717,7 @@ impl ReplicaTask {
             members: self.members.ids().to_vec(),
             protocol: self.core.status(),
             behind: self.core.behind(),
+            flows: self.core.flows().collect(),
             mailboxes: depths(&self.inbox.mailbox, self.user.host.as_deref()),
             waiting_requests: self.requests.pending.len(),
             waiting_registrations: self.requests.pending.registrations().len(),

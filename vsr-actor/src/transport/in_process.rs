@@ -1,6 +1,9 @@
 //! The network between the replicas of one process, with fault injection for tests.
 
-use super::Transport;
+use super::{
+    Transport,
+    link::{Link, LinkSpeed},
+};
 use std::{
     collections::BTreeMap,
     fmt,
@@ -44,6 +47,17 @@ struct Table {
     rules: BTreeMap<u64, RuleFn>,
     next_rule: u64,
     delayed: JoinSet<()>,
+    /// The speed of each link that has none of its own.
+    speed: Option<LinkSpeed>,
+    /// By sender and receiver.
+    speeds: BTreeMap<(ReplicaId, ReplicaId), LinkSpeed>,
+    links: BTreeMap<(ReplicaId, ReplicaId), Link>,
+}
+
+impl Table {
+    fn are_connected(&self, from: ReplicaId, to: ReplicaId) -> bool {
+        self.sides.get(&from) == self.sides.get(&to)
+    }
 }
 
 impl Network {
@@ -81,6 +95,23 @@ impl Network {
         self.change(|table| table.sides.clear());
     }
 
+    pub(crate) fn set_links(&self, speed: LinkSpeed) {
+        self.change(|table| {
+            table.speed = Some(speed);
+            table.speeds.clear();
+            table.links.values().for_each(|link| link.set_speed(speed));
+        });
+    }
+
+    pub(crate) fn set_link(&self, from: ReplicaId, to: ReplicaId, speed: LinkSpeed) {
+        self.change(|table| {
+            table.speeds.insert((from, to), speed);
+            if let Some(link) = table.links.get(&(from, to)) {
+                link.set_speed(speed);
+            }
+        });
+    }
+
     pub(crate) fn add_rule(&self, rule: RuleFn) -> u64 {
         self.change(|table| {
             table.next_rule += 1;
@@ -108,16 +139,38 @@ impl Network {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn routes_of(&self, from: ReplicaId) -> (Vec<Route>, Vec<RuleFn>) {
-        let table = self.table();
-        let side = |id: &ReplicaId| table.sides.get(id).copied();
-        let own = side(&from);
-        let route = |(id, sender): (&ReplicaId, &mpsc::Sender<Message>)| Route {
-            to: *id,
-            sender: sender.clone(),
-        };
-        let routes = table.senders.iter().filter(|(id, _)| side(id) == own).map(route).collect();
+    fn routes_of(self: &Arc<Self>, from: ReplicaId) -> (Vec<Route>, Vec<RuleFn>) {
+        let mut table = self.table();
+        let mut routes = Vec::new();
+        for (to, sender) in table.senders.clone() {
+            if table.are_connected(from, to) {
+                routes.push(Route { to, sender, link: self.link(&mut table, from, to) });
+            }
+        }
         (routes, table.rules.values().cloned().collect())
+    }
+
+    /// Returns a link that has a speed, and starts it at its first use.
+    fn link(self: &Arc<Self>, table: &mut Table, from: ReplicaId, to: ReplicaId) -> Option<Link> {
+        let speed = table.speeds.get(&(from, to)).copied().or(table.speed)?;
+        let link = table.links.entry((from, to)).or_insert_with(|| {
+            let network = Arc::downgrade(self);
+            let (link, work) = Link::new(speed, move |message| {
+                if let Some(network) = network.upgrade() {
+                    network.arrive(from, to, message);
+                }
+            });
+            table.delayed.spawn(work);
+            link
+        });
+        Some(link.clone())
+    }
+
+    fn arrive(&self, from: ReplicaId, to: ReplicaId, message: Message) {
+        let table = self.table();
+        if let Some(sender) = table.senders.get(&to).filter(|_| table.are_connected(from, to)) {
+            _ = sender.try_send(message);
+        }
     }
 
     /// Delivers a message after `delay`, over the routes that exist at that time.
@@ -131,7 +184,7 @@ impl Network {
             if let Some(network) = network.upgrade() {
                 let (routes, _) = network.routes_of(from);
                 if let Some(route) = routes.iter().find(|route| route.to == to) {
-                    let _ = route.sender.try_send(message);
+                    route.send(message);
                 }
             }
         };
@@ -152,13 +205,17 @@ impl fmt::Debug for Network {
 struct Route {
     to: ReplicaId,
     sender: mpsc::Sender<Message>,
+    /// `None` unless the link was given a speed.
+    link: Option<Link>,
 }
 
 impl Route {
     /// Drops the message if the mailbox is full.
     #[inline]
     fn send(&self, message: Message) {
-        if let Ok(place) = self.sender.try_reserve() {
+        if let Some(link) = &self.link {
+            link.send(message);
+        } else if let Ok(place) = self.sender.try_reserve() {
             place.send(message);
         }
     }

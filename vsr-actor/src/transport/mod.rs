@@ -1,6 +1,7 @@
 //! The [`Transport`] trait, and the transports that the library provides.
 
 pub(crate) mod in_process;
+pub(crate) mod link;
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub mod pki;

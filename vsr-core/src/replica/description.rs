@@ -108,7 +108,7 @@ impl Replica {
         self.host_message(Body::NewState(Box::new(body)))
     }
 
-    fn host_message(&self, body: Body) -> Message {
+    pub(super) fn host_message(&self, body: Body) -> Message {
         Message {
             cluster: self.config.cluster,
             group: self.config.group,

@@ -6,29 +6,56 @@ use crate::{
     effect::Effect,
     event::{Event, Ignored},
     id::ReplicaId,
-    message::{Body, Message},
+    message::{Body, Message, MessageName},
     mutation::Mutation,
 };
 
 impl Replica {
     pub(super) fn on_message(&mut self, message: Message) {
-        let (from, name) = (message.from, message.body.name());
-        let result = match self.admit(&message) {
+        let from = message.from;
+        let name = message.body.name();
+        if let Body::Request(run) = &message.body
+            && self.admit(&message).is_ok()
+        {
+            self.note_arrived_requests(from, message.view, run);
+        }
+
+        let result = if message.flow_kind().is_some() && self.has_windows() {
+            self.on_frame(&message)
+        } else {
+            self.on_protocol_message(message)
+        };
+        self.report_ignored(from, name, result);
+    }
+
+    #[inline]
+    pub(super) fn on_protocol_message(&mut self, message: Message) -> Result<(), Ignored> {
+        match self.admit(&message) {
             Ok(sender) => {
                 self.note_heard(sender);
                 self.dispatch(sender, message)
             }
             Err(reason) => self.on_message_from_outside(message, reason),
-        };
+        }
+    }
+
+    #[inline]
+    pub(super) fn report_ignored(
+        &mut self,
+        from: ReplicaId,
+        message: MessageName,
+        result: Result<(), Ignored>,
+    ) {
         if let Err(reason) = result
             && !matches!(self.mode, Mode::Stopped)
         {
-            self.observe(Event::Ignored { from, message: name, reason });
+            self.observe(Event::Ignored { from, message, reason });
         }
     }
 
     /// Checks the sender and the view (rules A1, A5 and P12). Returns the sender's index.
-    fn admit(&self, message: &Message) -> Result<usize, Ignored> {
+    #[inline]
+    pub(super) fn admit(&self, message: &Message) -> Result<usize, Ignored> {
         let anybody = self.mutated(Mutation::AcceptStrangers);
         if message.cluster != self.config.cluster && !anybody {
             return Err(Ignored::OtherCluster);
@@ -86,7 +113,7 @@ impl Replica {
                 HeartbeatInfo { pace, heard: Some(heard) },
             ),
             Body::StartViewChange => self.on_start_view_change(sender, view),
-            Body::DoViewChange(body) => self.on_do_view_change(sender, view, *body),
+            Body::DoViewChange(body) => self.on_do_view_change(sender, view, Some(*body)),
             Body::StartView(body) => self.on_start_view(sender, view, *body),
             Body::GetState { view: wanted, after, hash, nonce, held } => {
                 self.on_get_state(sender, wanted, after, hash, nonce, held.as_deref())
@@ -112,12 +139,18 @@ impl Replica {
     }
 
     pub(super) fn send_to(&mut self, to: ReplicaId, body: Body) {
+        let message = self.message(body);
+        self.out.push(Effect::Send { to, message });
+    }
+
+    #[inline]
+    pub(super) fn message(&self, body: Body) -> Message {
         assert!(
             self.durability.view() >= self.view
                 || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
         );
-        let message = Message {
+        Message {
             cluster: self.config.cluster,
             group: self.config.group,
             epoch: self.epoch(),
@@ -125,8 +158,7 @@ impl Replica {
             from: self.config.replica,
             incarnation: self.incarnation,
             body,
-        };
-        self.out.push(Effect::Send { to, message });
+        }
     }
 
     pub(super) fn broadcast(&mut self, body: impl Fn() -> Body) {

@@ -4,6 +4,7 @@ mod checks;
 mod description;
 mod durability;
 mod failover;
+mod flow;
 mod formation;
 mod leases;
 mod messages;
@@ -52,6 +53,8 @@ use failover::{
     timers::Timers,
     view_change::{ViewChange, Votes},
 };
+use flow::lane::Lanes;
+pub use flow::lane::PeerFlow;
 pub use formation::force_new_group::{Remains, RemainsError};
 use formation::{
     bootstrap::Bootstrapping,
@@ -113,6 +116,7 @@ pub struct Replica {
     votes: Votes,
     peers: Peers,
     links: Links,
+    lanes: Lanes,
     /// Replicas of other histories that sent a message recently.
     foreign_replicas: Vec<ForeignReplica>,
     following: Following,
@@ -273,6 +277,7 @@ impl Replica {
             votes: Votes::new(config.members.len()),
             peers: Peers::default(),
             links: Links::new(config.members.len()),
+            lanes: Lanes::default(),
             foreign_replicas: Vec::new(),
             following: Following::default(),
             transfer: None,
@@ -390,6 +395,17 @@ impl Replica {
         }
     }
 
+    /// Returns how many more bytes of client requests the replica can accept now. The last request may reach
+    /// beyond them.
+    #[must_use]
+    #[inline]
+    pub fn room_bytes(&self) -> usize {
+        match &self.mode {
+            Mode::Primary(primary) => primary.queue.room_bytes(self.roles.me, &self.config.limits),
+            _ => self.credits.room_bytes(&self.config.limits),
+        }
+    }
+
     /// Looks up a request in the session table. `checksum` is the checksum of its operation.
     #[must_use]
     pub fn lookup(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Lookup {
@@ -471,6 +487,9 @@ impl Replica {
         }
         if self.ends_epoch {
             self.enter_next_epoch();
+        }
+        if self.lanes.await_storage {
+            self.deliver_waiting();
         }
     }
 

@@ -12,6 +12,9 @@ pub(super) const ANSWER: Nonce = Nonce(2);
 /// Marks a `NewState` as a host's report of crashes. No transfer has this nonce.
 pub(super) const CRASH_REPORT: Nonce = Nonce(0);
 
+/// Marks a `NewState` with entries that a primary sends unasked. The nonce 1 marks a [frame](crate::flow::frame).
+pub(super) const UNASKED: Nonce = Nonce(2);
+
 /// Random nonces are at least this large.
 pub(super) const RESERVED_NONCES: u64 = 3;
 

@@ -50,6 +50,9 @@ impl Replica {
             if matches!(replica.mode, Mode::Stopped) {
                 return;
             }
+            if replica.lanes.has_work {
+                replica.serve_lanes();
+            }
             replica.commit_operations();
             if !replica.reads.is_empty() {
                 replica.serve_reads();

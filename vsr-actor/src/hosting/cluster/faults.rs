@@ -1,7 +1,7 @@
 //! Fault injection for an in-process cluster.
 
 use super::{Cluster, storage::ReplicaStorage};
-use crate::{ClusterError, Rule, StateMachine, StorageError, Verdict};
+use crate::{ClusterError, LinkSpeed, Rule, StateMachine, StorageError, Verdict};
 use vsr_core::{Message, ReplicaId};
 
 /// Methods that inject faults, for tests.
@@ -131,6 +131,28 @@ impl<M: StateMachine> Cluster<M> {
     /// Removes all partitions and isolations. It does not remove [rules](Self::rule).
     pub fn heal(&self) {
         self.network.heal();
+    }
+
+    /// Sets the rate and the delay of all links between replicas, including those of later members. Each
+    /// direction of each link has the whole rate. Clients are not affected, and [`heal`](Self::heal) keeps the speeds.
+    pub fn set_links(&self, speed: LinkSpeed) {
+        self.network.set_links(speed);
+    }
+
+    /// Sets the rate and the delay of one direction of one link, until the next [`set_links`](Self::set_links).
+    ///
+    /// # Errors
+    /// If there is no such replica.
+    pub fn set_link(
+        &self,
+        from: ReplicaId,
+        to: ReplicaId,
+        speed: LinkSpeed,
+    ) -> Result<(), ClusterError> {
+        self.index_of(from)?;
+        self.index_of(to)?;
+        self.network.set_link(from, to, speed);
+        Ok(())
     }
 
     /// Pauses a replica until [`resume`](Self::resume) is called. The replica finishes its current work and

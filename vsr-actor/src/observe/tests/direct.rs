@@ -9,8 +9,9 @@ use crate::{
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use vsr_core::{
-    Asked, BlobError, ClientId, EpochNumber, Event, Ignored, MessageName, OpNumber, Refusal,
-    Replica, ReplicaId, RequestNumber, SessionId, StatusName, TraceContext, ViewNumber, WriteId,
+    Asked, BlobError, ClientId, EpochNumber, Event, Ignored, MessageName, OpNumber, PeerFlow,
+    Refusal, Replica, ReplicaId, RequestNumber, SessionId, StatusName, TraceContext, ViewNumber,
+    WriteId,
 };
 
 async fn replica(clock: Clock) -> Replica {
@@ -148,6 +149,7 @@ fn tell_all(telemetry: &mut Telemetry, core: &Replica) {
     telemetry.snapshot_slow(Duration::from_secs(1), false);
     telemetry.callback_slow("handle_call", "Get", Duration::from_secs(1));
     telemetry.mailbox_taken(core, 1, 2, 3, || 4);
+    telemetry.flows(std::iter::once(PeerFlow::default()));
     telemetry.handing_over(core, ViewNumber(1));
     let mut tolerance = FaultTolerance::default();
     tolerance.missing_links.push((ReplicaId(1), ReplicaId(2)));

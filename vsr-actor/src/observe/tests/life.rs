@@ -2,8 +2,8 @@
 
 use super::{Adder, Capture, POISON, agree, alone, capture::Series, metrics_fit};
 use crate::{
-    Client, Cluster, Config, Record, ReplicaError, ReplicaId, RequestError, TraceContext, Verdict,
-    observe::EVENTS, prelude::*,
+    Client, Cluster, Config, LinkSpeed, Record, ReplicaError, ReplicaId, RequestError,
+    TraceContext, Verdict, observe::EVENTS, prelude::*,
 };
 use std::{collections::BTreeMap, time::Duration};
 use vsr_core::Body;
@@ -378,4 +378,37 @@ async fn a_removed_replica_is_not_reported_as_down() {
         assert!(peer_up(replica, dead).is_some_and(f64::is_nan), "{:?}", peer_up(replica, dead));
         assert_eq!(peer_up(replica, other), Some(1.0));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_link_has_bytes_in_flight_and_a_lossy_one_has_resent_bytes() {
+    let _alone = alone().await;
+    let capture = Capture::default();
+    let _recorder = metrics::set_default_local_recorder(&capture);
+    let cluster = Cluster::in_process(3, Adder::default).await.unwrap();
+    let (primary, backups) = settled(&cluster).await;
+    let client = cluster.client_at(primary).unwrap();
+
+    let in_flight = |peer: ReplicaId| {
+        let labels = [("replica", &*primary.0.to_string()), ("peer", &*peer.0.to_string())];
+        capture.gauge("vsr_peer_in_flight_bytes", &labels).unwrap()
+    };
+    let resent = || capture.total("vsr_peer_resent_bytes_total");
+    let pause = || tokio::time::sleep(Duration::from_millis(300));
+
+    cluster.set_link(primary, backups[0], LinkSpeed::megabits(0)).unwrap();
+    add(&client, 100).await;
+    pause().await;
+    assert!(in_flight(backups[0]) >= 800.0);
+    assert_eq!(in_flight(backups[1]), 0.0);
+
+    cluster.set_links(LinkSpeed::default());
+    pause().await;
+    assert_eq!((in_flight(backups[0]), resent()), (0.0, 0));
+
+    cluster.isolate(backups[0]).unwrap();
+    add(&client, 100).await;
+    cluster.heal();
+    pause().await;
+    assert!(resent() >= 100);
 }

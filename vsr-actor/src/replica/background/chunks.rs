@@ -1,16 +1,19 @@
 //! Reads the chunks of a snapshot from disk before they are sent, so that transports never wait for a disk.
 
 use crate::util::panics::caught;
-use std::future::pending;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    future::pending,
+};
 use tokio::task::JoinSet;
-use vsr_core::{BlobError, Message, ReplicaId};
+use vsr_core::{BlobError, FlowKind, Message, ReplicaId};
 
 /// Reads at most one chunk at a time for each replica, so that requests do not pile up on a slow disk.
 #[derive(Default)]
 pub(crate) struct ChunkReader {
     reading: JoinSet<Loaded>,
-    /// The replicas that wait for a chunk.
-    asking: Vec<ReplicaId>,
+    /// The replicas that wait for a chunk, each with the segments behind that.
+    asking: BTreeMap<ReplicaId, VecDeque<Message>>,
     /// A result that `done` has received, and `take` has not returned yet.
     arrived: Option<Loaded>,
 }
@@ -19,13 +22,27 @@ pub(crate) struct ChunkReader {
 type Loaded = (ReplicaId, Result<Message, BlobError>);
 
 impl ChunkReader {
-    /// Loads the chunk for `message`. Drops the message if the recipient already waits for a chunk; it will
-    /// ask again.
-    pub(crate) fn read(&mut self, to: ReplicaId, mut message: Message) {
-        if self.asking.contains(&to) {
-            return;
+    /// Whether a message must pass through this reader. A mark that overtook a segment would report it as lost.
+    #[inline]
+    pub(crate) fn must_wait(&self, to: ReplicaId, message: &Message) -> bool {
+        !message.is_loaded()
+            || matches!(message.flow_kind(), Some(FlowKind::Mark | FlowKind::Segment))
+                && self.asking.contains_key(&to)
+    }
+
+    pub(crate) fn read(&mut self, to: ReplicaId, message: Message) {
+        let Some(waiting) = self.asking.get_mut(&to) else {
+            self.asking.insert(to, VecDeque::new());
+            return self.start(to, message);
+        };
+
+        // The window bounds the segments. Marks and the chunks outside of it are repeated anyway.
+        if message.flow_kind() == Some(FlowKind::Segment) {
+            waiting.push_back(message);
         }
-        self.asking.push(to);
+    }
+
+    fn start(&mut self, to: ReplicaId, mut message: Message) {
         self.reading.spawn_blocking(move || {
             let loaded =
                 caught(|| message.load()).unwrap_or_else(|panic| Err(BlobError::new(panic)));
@@ -49,11 +66,17 @@ impl ChunkReader {
         }
     }
 
-    /// Returns a message whose chunk has been read.
+    /// Returns a message whose chunk has been read, or that has waited behind one.
     pub(crate) fn take(&mut self) -> Option<(ReplicaId, Result<Message, BlobError>)> {
         let (to, message) =
             self.arrived.take().or_else(|| self.reading.try_join_next().and_then(Result::ok))?;
-        self.asking.retain(|asking| *asking != to);
+
+        // After an error the protocol gives up the rest of the snapshot too.
+        match self.asking.get_mut(&to).filter(|_| message.is_ok()).and_then(VecDeque::pop_front) {
+            Some(next) if next.is_loaded() => self.arrived = Some((to, Ok(next))),
+            Some(next) => self.start(to, next),
+            None => drop(self.asking.remove(&to)),
+        }
         Some((to, message))
     }
 }

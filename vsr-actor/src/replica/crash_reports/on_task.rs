@@ -2,7 +2,7 @@
 
 use super::{CrashReports, REPORT_INTERVAL};
 use crate::{ReplicaError, replica::task::ReplicaTask};
-use vsr_core::{Body, Message, ReplicaId};
+use vsr_core::{Body, FlowKind, Message, ReplicaId};
 
 impl ReplicaTask {
     /// Sends a report ahead of `message` if one is due. A new primary has it before its view begins.
@@ -21,7 +21,7 @@ impl ReplicaTask {
         let is_view_change = matches!(
             message.body,
             Body::StartViewChange | Body::DoViewChange(_) | Body::StartView(_)
-        );
+        ) || message.flow_kind() == Some(FlowKind::Invitation);
         if !is_view_change && due.get(&to).is_some_and(|due| now < *due) {
             return Ok(());
         }

@@ -11,8 +11,8 @@ use super::TypeCheck;
 use crate::{ReplicaError, StorageError, codec::Description, replica::machine::Machine};
 use std::collections::BTreeMap;
 use vsr_core::{
-    Body, ClusterId, DescriptionMessage, Effect, GroupId, Message, Nonce, Replica, ReplicaId,
-    ViewNumber,
+    Body, ClusterId, DescriptionMessage, Effect, FlowKind, GroupId, Message, Nonce, Replica,
+    ReplicaId, ViewNumber,
 };
 
 /// How many messages an unverified replica holds back. The protocol repeats those that are dropped.
@@ -121,7 +121,7 @@ impl Exchange {
                     messages,
                     effects,
                 )?,
-                _ if is_own_group && !self.is_verified && has_entries(&message.body) => {
+                _ if is_own_group && !self.is_verified && has_entries(&message) => {
                     let request = core.first_description_request(&message);
                     effects.push(Effect::Send { to: message.from, message: request });
                     if self.waiting.len() < WAITING_MAX {
@@ -174,12 +174,12 @@ fn is_member(message: &Message, core: &Replica, founders: &[ReplicaId]) -> bool 
     }
 }
 
-/// Returns whether a message brings entries that the receiver has not asked for.
-fn has_entries(body: &Body) -> bool {
-    match body {
+/// Returns whether a message may bring entries that the receiver has not asked for.
+fn has_entries(message: &Message) -> bool {
+    match &message.body {
         Body::Prepare { .. } => true,
         Body::StartView(body) => !body.suffix.entries.is_empty(),
         Body::DoViewChange(body) => !body.suffix.entries.is_empty(),
-        _ => false,
+        _ => message.flow_kind() == Some(FlowKind::Segment),
     }
 }

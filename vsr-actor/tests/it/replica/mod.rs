@@ -13,6 +13,7 @@ mod reconfiguration;
 mod recovery;
 mod replays;
 mod seeded_groups;
+mod slow_links;
 mod statuses;
 mod threads;
 mod traces;

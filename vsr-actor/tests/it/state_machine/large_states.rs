@@ -281,7 +281,7 @@ async fn catches_up(replica: &Handle<Large>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_than_a_few_chunks_of_a_state_are_in_memory() {
+async fn no_more_than_a_window_of_a_state_is_in_memory() {
     let mut group = Group::new();
     let (replicas, client) = group.with_one_behind().await;
     let late = group.start(IDS[2], &IDS, config()).await;
@@ -301,7 +301,8 @@ async fn no_more_than_a_few_chunks_of_a_state_are_in_memory() {
     catches_up(&late).await;
     for id in 0..3 {
         let most = group.disks(id).most.load(Ordering::Relaxed);
-        assert!(most <= 4 * PIECE_BYTES, "{most} bytes of {STATE_BYTES}");
+        let chunks_max = if id == 2 { 4 } else { 33 };
+        assert!(most <= chunks_max * PIECE_BYTES, "{most} bytes of {STATE_BYTES}");
     }
     drop((replicas, late));
 }

@@ -3,6 +3,7 @@
 
 use crate::{
     id::{Nonce, OpNumber, Time},
+    message::Message,
     replica::{Mode, Replica},
     rng::Rng,
 };
@@ -58,6 +59,7 @@ impl Replica {
             votes,
             peers: _,
             links: _,
+            lanes,
             foreign_replicas: _,
             following: _,
             transfer,
@@ -91,8 +93,15 @@ impl Replica {
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served)
             .hash(hasher);
         log_source.hash(hasher);
+        lanes.fingerprint(hasher);
         (durability, credits, reads, pause).hash(hasher);
         (timers.failure_at.is_some(), next_tick, leaving, appended).hash(hasher);
+    }
+
+    /// Returns the messages that were cut into segments since the last call, so that checkers can read them.
+    /// The first call starts the recording.
+    pub fn take_streamed(&mut self) -> Vec<Message> {
+        self.lanes.streamed.replace(Vec::new()).unwrap_or_default()
     }
 
     /// Returns the nonce of the current state transfer. Responses with any other nonce are ignored.

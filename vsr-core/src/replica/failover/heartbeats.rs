@@ -181,8 +181,9 @@ impl Replica {
         }
     }
 
-    /// Resends the entries that a backup has not acknowledged within a heartbeat interval (rule B11). A
-    /// backup that is far behind uses state transfer instead, and a silent one gets only heartbeats.
+    /// Resends the entries that a backup has not acknowledged within a heartbeat interval (rule B11), if they
+    /// are small. Otherwise a receipt must show first that they are lost (rule W2). A silent backup gets only
+    /// heartbeats.
     fn retransmit(&mut self) {
         let op = self.log.op();
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -196,9 +197,15 @@ impl Replica {
             let after = self.log.point_at(acked).filter(|after| after.op < until);
             let after = after.filter(|after| !self.snapshot_replaces_requests(after.op));
             let Some(after) = after.filter(|_| self.is_awaited(to)) else { continue };
+            if !self.may_repeat_entries(self.id_of(to), acked) {
+                self.check_arrival(self.id_of(to), until);
+                continue;
+            }
+
             let lost = self.log.suffix(after, until, self.config.limits.retransmit_bytes_max);
             self.observe(Event::Retransmitted { to: self.id_of(to), after: acked });
             for entry in lost.entries {
+                self.count_resent(self.id_of(to), entry.bytes());
                 let commit = self.commit.min(entry.last());
                 self.send(to, Body::Prepare { entry, commit, beat });
             }

@@ -109,20 +109,26 @@ impl Replica {
             && primary.execution.is_idle()
             && self.reads.is_empty()
             && self.transfer.is_none()
+            && self.lanes.are_drained()
             && !self.digests.are_unsent()
             && self.durability.waiting_since().is_none()
     }
 
     /// Returns to the normal interval if the turn has brought work.
+    #[inline]
     pub(crate) fn resume_heartbeats_if_busy(&mut self) {
         let wakes = match &self.mode {
             Mode::Primary(primary) => primary.pace.doublings > 0 && !self.is_idle(),
             Mode::Backup(backup) => backup.pace > 0 && self.has_pending_work(),
             _ => false,
         };
-        if !wakes {
-            return;
+        if wakes {
+            self.end_idle_time();
         }
+    }
+
+    #[cold]
+    fn end_idle_time(&mut self) {
         if matches!(self.mode, Mode::Primary(_)) {
             return self.resume_heartbeats();
         }
@@ -228,6 +234,7 @@ impl Replica {
                     || self.credits.are_used()
                     || !self.reads.is_empty()
                     || self.transfer.is_some()
+                    || self.lanes.are_busy
                     || self.incoming.is_some()
                     || self.arrived.is_some()
                     || self.votes.has(self.roles.me)

@@ -89,6 +89,7 @@ impl Replica {
             self.forget_overtaken_snapshots();
             self.repeat_gossip();
             self.on_repeat();
+            self.repeat_marks();
         }
         if self.timers.snapshot_at.is_some_and(|snapshot_at| now >= snapshot_at) {
             self.take_snapshot_again();

@@ -1,7 +1,8 @@
 //! The view change, with a pre-vote (rules C1–C15 and P2).
 //!
-//! Votes and logs are resent at every heartbeat interval. A backup installs `StartView` only for a higher
-//! view, or for its own view while it is still in the view change.
+//! Votes and small logs are resent at every heartbeat interval. A large log is sent once, and only to the
+//! next primary. An invitation is repeated in its place (rule W2). A backup installs `StartView` only for a
+//! higher view, or for its own view while it is still in the view change.
 //!
 //! With one-way links, a view survives if its primary has a working link in both directions to a quorum. The
 //! next primary sends its own log to the replicas whose logs it lacks, so that they learn of the view. A
@@ -13,9 +14,10 @@
 
 use crate::{
     event::{Event, Ignored, StatusName},
+    flow::frame::Frame,
     id::{Hash, OpNumber, Time, ViewNumber},
     message::{Body, DoViewChange, StartView},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     quorum::{ReplicaSet, logs_needed},
     replica::{Mode, Replica, operation::normal::Backup},
     suffix::Suffix,
@@ -33,6 +35,8 @@ pub(crate) struct ViewChange {
     pub(crate) chosen: Option<usize>,
     /// Whether this replica announces the view by sending its log to all voters, as in a handover (rule R12).
     pub(crate) calls_all: bool,
+    /// Whether a large log is on its way to the next primary, or has arrived there.
+    has_streamed_log: bool,
     #[cfg(feature = "inject")]
     received: usize,
     #[cfg(feature = "inject")]
@@ -46,6 +50,7 @@ impl ViewChange {
             without_log: ReplicaSet::default(),
             chosen: None,
             calls_all: false,
+            has_streamed_log: false,
             #[cfg(feature = "inject")]
             received: 0,
             #[cfg(feature = "inject")]
@@ -313,7 +318,20 @@ impl Replica {
             // The next primary may have just started, and must not jump to a wrong clock of its own (rule B8).
             self.send(to, self.version_message(crate::replica::nonces::ANSWER));
         }
-        self.send(to, Body::DoViewChange(Box::new(log)));
+
+        if self.may_repeat(self.id_of(to), log.suffix.size_hint())
+            || self.switched_off(RuleSwitch::RepeatLogs)
+        {
+            return self.send(to, Body::DoViewChange(Box::new(log)));
+        }
+
+        self.send(to, Frame::Invitation.into_body());
+        if to == self.primary_of(self.view)
+            && let Mode::ViewChange(change) = &mut self.mode
+            && !core::mem::replace(&mut change.has_streamed_log, true)
+        {
+            self.stream_to(self.id_of(to), Body::DoViewChange(Box::new(log)));
+        }
     }
 
     fn own_log(&self) -> DoViewChange {
@@ -332,7 +350,7 @@ impl Replica {
         }
         let while_bound = self.mutated(Mutation::AnswerWhileBound);
         match &self.mode {
-            Mode::Primary(primary) if primary.announced => self.send_start_view(from),
+            Mode::Primary(primary) if primary.announced => self.send_start_view(from, true),
             _ if self.votes.has(self.roles.me) && self.may_vote() => {
                 self.send(from, Body::StartViewChange)
             }
@@ -343,13 +361,14 @@ impl Replica {
         }
     }
 
+    /// Handles a `DoViewChange`, or an invitation, which has no log.
     pub(crate) fn on_do_view_change(
         &mut self,
         from: usize,
         view: ViewNumber,
-        body: DoViewChange,
+        body: Option<DoViewChange>,
     ) -> Result<(), Ignored> {
-        if !body.suffix.is_intact() || body.log_view >= view {
+        if body.as_ref().is_some_and(|body| !body.suffix.is_intact() || body.log_view >= view) {
             return Err(Ignored::Malformed);
         }
         if view < self.view {
@@ -376,6 +395,7 @@ impl Replica {
             }
             Mode::Primary(_) => Err(Ignored::NotDurable),
             Mode::ViewChange(_) if self.primary_of(view) == self.roles.me => {
+                let Some(body) = body else { return Ok(()) };
                 self.observe(Event::DoViewChangeReceived {
                     from: self.id_of(from),
                     log_view: body.log_view,
@@ -388,7 +408,13 @@ impl Replica {
             Mode::Backup(_) => Err(Ignored::AlreadyStarted),
             // The next primary is calling for logs. This replica's log is in flight, or goes out at the next
             // interval.
-            Mode::ViewChange(_) if self.primary_of(view) == from => Ok(()),
+            Mode::ViewChange(_) if self.primary_of(view) == from => {
+                let is_in_flight = self.is_streaming_to(self.id_of(from));
+                if let Mode::ViewChange(change) = &mut self.mode {
+                    change.has_streamed_log &= is_in_flight;
+                }
+                Ok(())
+            }
             _ => Err(Ignored::NotPrimary),
         }
     }
@@ -525,16 +551,27 @@ impl Replica {
         // An epoch's first view needs no `StartView`, because its log is the one that the epoch began with
         // (rule R3).
         if view.in_epoch() > 0 {
-            self.others().for_each(|to| self.send_start_view(to));
+            self.others().for_each(|to| self.send_start_view(to, false));
         }
     }
 
-    fn send_start_view(&mut self, to: usize) {
+    fn send_start_view(&mut self, to: usize, is_repeat: bool) {
         let Mode::Primary(primary) = &self.mode else { return };
         let commit = self.log.point_at(self.commit).unwrap_or_else(|| self.log.end());
         let from = primary.announce_from;
         let from = if self.log.point_at(from.op).is_some() { from } else { commit };
-        let suffix = self.log.suffix(from, self.log.op(), self.config.limits.transfer_bytes_max);
+        let mut suffix =
+            self.log.suffix(from, self.log.op(), self.config.limits.transfer_bytes_max);
+
+        let peer = self.id_of(to);
+        let bytes = suffix.size_hint();
+        let has_room = self.may_repeat(peer, bytes) || !is_repeat && self.reserve(peer, bytes);
+        if !has_room {
+            // The hash is enough for a backup that has these entries. Any other fetches them.
+            let start = self.log.point_at(self.start_op).unwrap_or(commit);
+            suffix = Suffix { base: start.op, base_hash: start.hash, entries: Vec::new() };
+        }
+
         self.observe(Event::StartViewSent { to: self.id_of(to), op: suffix.op() });
         let body = StartView { start_op: self.start_op, commit: self.commit, suffix };
         self.send(to, Body::StartView(Box::new(body)));

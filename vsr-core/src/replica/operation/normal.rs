@@ -478,6 +478,9 @@ impl Replica {
             // A learner may come back with a shorter log, because no quorum relies on it.
             primary.progress[from].must_hold = if from < voters { op } else { OpNumber(0) };
         }
+        if op == self.log.op() {
+            self.note_all_acknowledged(self.id_of(from));
+        }
         self.count_each_ack_if_mutated(op);
         self.observe_step(Event::PrepareOkReceived { from: self.id_of(from), op });
         if fresh {

@@ -6,7 +6,6 @@ use crate::{
     entry::Entry,
     event::Event,
     id::{OpNumber, Time},
-    message::Body,
     mutation::Mutation,
     replica::{Mode, Replica},
     run::Run,
@@ -56,7 +55,9 @@ impl Replica {
         self.append(entry.clone());
         let (first, last, commit) = (entry.first(), entry.last(), self.commit);
         self.observe_step(Event::PrepareSent { first, last, commit });
-        self.broadcast(|| Body::Prepare { entry: entry.clone(), commit, beat });
+        for to in self.others() {
+            self.send_entry(to, &entry, beat);
+        }
     }
 
     /// Takes as many queued requests as the entry, the pipeline, the log and the storage have capacity for.

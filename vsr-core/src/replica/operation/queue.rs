@@ -74,8 +74,9 @@ pub(crate) fn is_in_window(
 }
 
 impl Waiting {
-    pub(crate) fn has_room(self, bytes: usize, ops_max: usize, bytes_max: usize) -> bool {
-        self.ops < ops_max && (self.bytes == 0 || self.bytes + bytes <= bytes_max)
+    /// The last request may exceed the limit, because a host learns its size only by taking it.
+    pub(crate) fn has_room(self, ops_max: usize, bytes_max: usize) -> bool {
+        self.ops < ops_max && self.bytes < bytes_max
     }
 
     fn add(&mut self, bytes: usize) {
@@ -209,7 +210,7 @@ impl RequestQueue {
             let Origin::Request { session: of, request, acked_below, .. } = *origin else { break };
             let is_next = of == session && request.0 == highest.0 + 1;
             let fits = operation.len() <= limits.operation_bytes_max
-                && waiting.has_room(operation.len(), limits.queue_ops_max, limits.queue_bytes_max);
+                && waiting.has_room(limits.queue_ops_max, limits.queue_bytes_max);
             if !is_next || !fits || !is_in_window(request, acked_below, window) {
                 break;
             }
@@ -259,19 +260,14 @@ impl RequestQueue {
         last
     }
 
-    pub(crate) fn has_room(&self, from: usize, bytes: usize, own: bool, limits: &Limits) -> bool {
+    pub(crate) fn has_room(&self, from: usize, own: bool, limits: &Limits) -> bool {
         let waiting = self.waiting[from];
         let (ops_max, bytes_max) = if own {
             (limits.queue_ops_max, limits.queue_bytes_max)
         } else {
-            // Allow one extra operation, because the last one that a backup forwards may exceed its byte
-            // limit.
-            (
-                limits.forward_ops_max,
-                limits.forward_bytes_max.saturating_add(limits.operation_bytes_max),
-            )
+            (limits.forward_ops_max, limits.forward_bytes_max)
         };
-        waiting.has_room(bytes, ops_max, bytes_max)
+        waiting.has_room(ops_max, bytes_max)
     }
 
     pub(crate) fn has_admitted(&self) -> bool {
@@ -327,20 +323,17 @@ impl RequestQueue {
         Some(Asked::Request(session, request))
     }
 
-    /// Drops requests that were held for too long, and returns those that came from replica `me`.
+    /// Drops the held requests that are too old, and returns each with the index of its sender.
     pub(crate) fn expire_held(
         &mut self,
-        is_too_long: impl Fn(Time) -> bool,
-        me: usize,
-    ) -> Vec<Asked> {
+        is_too_old: impl Fn(&HeldRequest) -> bool,
+    ) -> Vec<(Asked, usize)> {
         let mut discarded = Vec::new();
         self.held.retain(|(session, request), held| {
-            let keep = !is_too_long(held.since);
+            let keep = !is_too_old(held);
             if !keep {
                 self.waiting[held.from].remove(held.request.operation.len());
-                if held.from == me {
-                    discarded.push(Asked::Request(*session, *request));
-                }
+                discarded.push((Asked::Request(*session, *request), held.from));
             }
             keep
         });
@@ -382,6 +375,10 @@ impl RequestQueue {
             .iter()
             .flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
         ready.chain(run).chain(self.held.values().map(|held| (held.request.origin, held.from)))
+    }
+
+    pub(crate) fn room_bytes(&self, me: usize, limits: &Limits) -> usize {
+        limits.queue_bytes_max.saturating_sub(self.waiting[me].bytes)
     }
 
     /// How many more requests the clients of the primary `me` may have waiting.

@@ -3,8 +3,9 @@
 //!
 //! A backup forwards requests in one hop, and spends a *credit* on each, so that it never sends more than the
 //! primary has capacity for. It keeps no copy of the request. The credit returns when the request is
-//! committed, when the view ends, or after a timeout. Clients resend their unanswered requests when a view
-//! starts, and use their own backoff timers only as a last resort.
+//! committed, when the view ends, or a timeout after the request may have been lost. Clients resend their
+//! unanswered requests when a view starts, and on their own timers. A backup forwards such a copy only if it is
+//! small, or if a receipt has shown a loss (rule W2).
 
 use super::queue::{HeldRequest, RequestQueue, is_in_window};
 use crate::{
@@ -12,6 +13,7 @@ use crate::{
     config::Limits,
     entry::Entry,
     event::{Event, Ignored},
+    framing::size_hint,
     heads::Origin,
     id::{RequestNumber, SessionId, Time, ViewNumber},
     message::Body,
@@ -37,6 +39,10 @@ impl Credits {
             return 0;
         }
         limits.forward_ops_max.saturating_sub(self.used.len())
+    }
+
+    pub(crate) fn room_bytes(&self, limits: &Limits) -> usize {
+        limits.forward_bytes_max.saturating_sub(self.bytes)
     }
 
     pub(crate) fn are_used(&self) -> bool {
@@ -139,6 +145,14 @@ impl Replica {
         view: ViewNumber,
         run: &Run,
     ) -> Result<(), Ignored> {
+        let result = self.admit_forwarded(from, view, run);
+        if result.is_err() {
+            self.note_dropped_request(self.id_of(from));
+        }
+        result
+    }
+
+    fn admit_forwarded(&mut self, from: usize, view: ViewNumber, run: &Run) -> Result<(), Ignored> {
         if view < self.view {
             return Err(Ignored::OldView);
         }
@@ -173,8 +187,10 @@ impl Replica {
                 result = Err(Ignored::TooLarge);
                 continue;
             }
-            if let Err(Refusal::Overloaded) = self.enqueue(&request, from) {
-                result = Err(Ignored::Full);
+            match self.enqueue(&request, from) {
+                Ok(()) => {}
+                Err(Refusal::Overloaded) => result = Err(Ignored::Full),
+                Err(_) => self.note_dropped_request(self.id_of(from)),
             }
         }
         result
@@ -201,10 +217,16 @@ impl Replica {
     fn drop_a_held_request(&mut self, from: usize) -> Result<(), Refusal> {
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
         let dropped = primary.queue.drop_last_held(from).ok_or(Refusal::Overloaded)?;
-        if from == self.roles.me {
-            self.refuse(dropped, Refusal::Overloaded);
-        }
+        self.report_dropped(dropped, from);
         Ok(())
+    }
+
+    fn report_dropped(&mut self, of: Asked, from: usize) {
+        if from == self.roles.me {
+            self.refuse(of, Refusal::Overloaded);
+        } else {
+            self.note_dropped_request(self.id_of(from));
+        }
     }
 
     /// Admits, holds or refuses a request. A copy of a request in flight is dropped, because the commit will
@@ -243,8 +265,7 @@ impl Replica {
         let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
         let (queue, own) = (&primary.queue, from == self.roles.me);
         let has_room = || {
-            queue.has_room(from, asked.operation.len(), own, &self.config.limits)
-                || self.mutated(Mutation::UnboundedQueue)
+            queue.has_room(from, own, &self.config.limits) || self.mutated(Mutation::UnboundedQueue)
         };
         let again = self.mutated(Mutation::ForgetSessions);
         let (session, request, acked_below) = match asked.origin {
@@ -306,26 +327,54 @@ impl Replica {
     }
 
     fn add_to_forward(&mut self, of: Asked, request: &Request) {
-        let view_is_durable = self.durability.view() >= self.view;
-        let without_credit = self.mutated(Mutation::ForwardWithoutCredit);
-        let credits = &mut self.credits;
-        if credits.used.contains_key(&of) {
-            // While the view is not durable, the first copy is still unsent. Otherwise it may have been lost,
-            // so forward this one.
-            if !view_is_durable {
+        let bytes = request.operation.len();
+        if self.credits.used.contains_key(&of) {
+            if !self.takes_copy(of) {
                 return;
             }
+            self.count_resent(self.id_of(self.primary_of(self.view)), bytes);
         } else {
-            if credits.room(&self.config.limits) == 0 && !without_credit {
+            if self.credits.room(&self.config.limits) == 0
+                && !self.mutated(Mutation::ForwardWithoutCredit)
+            {
                 return self.refuse(of, Refusal::Overloaded);
             }
-            credits.bytes += request.operation.len();
-            credits.used.insert(of, (request.operation.len(), self.now.monotonic));
+            self.credits.bytes += bytes;
+            self.credits.used.insert(of, (bytes, self.now.monotonic));
         }
-        credits.pending.push(request);
-        if credits.pending.bytes() >= self.config.limits.entry_bytes_max {
+
+        self.credits.pending.push(request);
+        if self.credits.pending.bytes() >= self.config.limits.entry_bytes_max {
             self.forward();
         }
+    }
+
+    /// Decides whether to forward a request again. One loss allows one copy.
+    fn takes_copy(&mut self, of: Asked) -> bool {
+        // While the view is not durable, the first copy is still unsent.
+        if self.durability.view() < self.view {
+            return false;
+        }
+        if self.may_repeat_requests() {
+            return true;
+        }
+
+        let primary = self.id_of(self.primary_of(self.view));
+        let lost_until = self.requests_lost_until(primary);
+        let Some((_, since)) = self.credits.used.get_mut(&of) else { return false };
+        let may_be_lost = Some(*since) <= lost_until;
+        if may_be_lost {
+            *since = self.now.monotonic;
+        } else if self.has_bytes_in_flight_to(primary) {
+            self.ask_for_receipt(primary);
+        }
+        may_be_lost
+    }
+
+    fn may_repeat_requests(&self) -> bool {
+        let bytes = size_hint(self.credits.used.len(), self.credits.bytes) as u64;
+        self.may_repeat(self.id_of(self.primary_of(self.view)), bytes)
+            || self.switched_off(RuleSwitch::RepeatRequests)
     }
 
     /// Sends the requests of the turn to the primary, in one message.
@@ -335,7 +384,7 @@ impl Replica {
             let run = self.credits.pending.finish();
             let to = self.primary_of(self.view);
             self.observe_step(Event::Forwarded { to: self.id_of(to), requests: run.len() });
-            self.send(to, Body::Request(run));
+            self.send_requests(self.id_of(to), run);
         }
     }
 
@@ -345,23 +394,51 @@ impl Replica {
             if let Asked::Register(client) = of {
                 primary.queue.registering.remove(&client);
             }
-        } else {
+        } else if self.credits.are_used() {
             self.credits.give_back(&of);
+            if !self.credits.are_used() {
+                self.note_all_acknowledged(self.id_of(self.primary_of(self.view)));
+            }
         }
     }
 
-    /// Releases the credits of requests that were not committed within a timeout. Their clients will resend
-    /// them.
+    /// Releases the credits of requests that no commit will settle. Their clients will resend them.
     pub(crate) fn expire_credits(&mut self) {
-        let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
-        let Credits { used, bytes, .. } = &mut self.credits;
-        used.retain(|_, (size, since)| {
-            let keep = now < since.after(timeout);
-            if !keep {
-                *bytes -= *size;
-            }
-            keep
-        });
+        if !self.credits.are_used() {
+            return;
+        }
+
+        let now = self.now.monotonic;
+        let primary = self.id_of(self.primary_of(self.view));
+        let lost_until = if self.may_repeat_requests() {
+            Some(now)
+        } else {
+            self.ask_for_receipt(primary);
+            self.requests_lost_until(primary)
+        };
+
+        let is_over = |of: Asked, since: Time| {
+            now >= since.after(self.config.heartbeat_timeout)
+                && (Some(since) <= lost_until || self.is_decided(of))
+        };
+        let used = self.credits.used.iter();
+        let expired: Vec<_> =
+            used.filter(|(of, (_, since))| is_over(**of, *since)).map(|(of, _)| *of).collect();
+        for of in &expired {
+            self.credits.give_back(of);
+        }
+    }
+
+    /// Whether the session table has the outcome of a request, as after an eviction or a snapshot.
+    fn is_decided(&self, of: Asked) -> bool {
+        match of {
+            // A registration is small, and leaves no trace once its session is evicted.
+            Asked::Register(_) => true,
+            Asked::Request(session, request) => match self.sessions.last(session) {
+                Some(last) => request <= last,
+                None => session.number <= self.commits.last_applied(),
+            },
+        }
     }
 
     /// Refuses the requests that were never proposed or forwarded, because the view has ended.
@@ -394,12 +471,17 @@ impl Replica {
     }
 
     /// Drops requests whose predecessors did not arrive within a timeout. The client resends all of them in
-    /// order.
+    /// order. A backup's requests stay while its segments arrive, because the predecessor may be behind those.
     pub(crate) fn expire_held(&mut self) {
-        let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.roles.me);
         let Mode::Primary(primary) = &mut self.mode else { return };
-        for of in primary.queue.expire_held(|since| now >= since.after(timeout), me) {
-            self.refuse(of, Refusal::Overloaded);
+        let is_too_old = |held: &HeldRequest| {
+            let since =
+                held.since.max(self.lanes.last_segment_from(self.config.members[held.from]));
+            self.now.monotonic >= since.after(self.config.heartbeat_timeout)
+        };
+
+        for (of, from) in primary.queue.expire_held(is_too_old) {
+            self.report_dropped(of, from);
         }
     }
 

@@ -2,6 +2,7 @@
 //! [`change_guards`](super::change_guards).
 
 use super::change_guards::Presence;
+use super::versions::HAS_WINDOWS;
 use crate::{
     change::{Change, ChangeError},
     codec::encode_value,
@@ -173,6 +174,7 @@ impl Replica {
         if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
             self.time.hear(time.0 - HAS_TIME, self.now.monotonic);
         }
+        self.note_release(self.id_of(from), said.0 & HAS_WINDOWS != 0);
         self.on_row(from, nonce, said);
         if nonce != QUESTION {
             self.on_build(self.id_of(from), said);

@@ -518,6 +518,10 @@ impl Replica {
             view: ViewNumber::first_of(self.epoch()),
             after,
         });
+        if self.feed_covers(to, (wanted, nonce), after, held) {
+            return Ok(());
+        }
+
         let since = self.since();
         let first = (ViewNumber::first_of(self.epoch()), since, since);
         let own = (self.log_view, self.start_op, self.commit);
@@ -539,17 +543,7 @@ impl Replica {
             (own, Part::Entries(self.entries_for(to, after, hash, true)?))
         };
         let (view, start_op, commit) = of;
-        self.send_to(
-            to,
-            Body::NewState(Box::new(NewState {
-                view,
-                nonce,
-                normal: true,
-                start_op,
-                commit,
-                part,
-            })),
-        );
+        self.send_state(to, NewState { view, nonce, normal: true, start_op, commit, part });
         Ok(())
     }
 

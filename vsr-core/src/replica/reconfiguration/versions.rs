@@ -38,6 +38,9 @@ const REPLAYS_REQUESTS: u128 = 1 << 34;
 /// The bit of such a binary whose release is later than `7e24123`, and so reads more kinds of results.
 const READS_LATER_RESULTS: u128 = 1 << 35;
 
+/// The bit of a binary that has flow control (rule W7).
+pub(super) const HAS_WINDOWS: u128 = 1 << 36;
+
 /// The version that executes the operations after `since`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Activation {
@@ -90,6 +93,7 @@ impl Replica {
         let flag = |flag, is_set| if is_set { flag } else { 0 };
         flag(HOLDS, self.config.holds_version)
             | flag(CAN_LOG_RESULTS | READS_LATER_RESULTS, self.config.can_log_results)
+            | flag(HAS_WINDOWS, self.has_windows())
             | flag(REPLAYS_REQUESTS, self.replays_requests())
     }
 

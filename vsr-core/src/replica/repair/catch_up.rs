@@ -111,6 +111,8 @@ impl Replica {
     /// Reports that the host could not read a chunk for `to`. If a newer snapshot exists, that replica gets it
     /// next, because a [checkpoint](Snapshot::with_whole_state) that was replaced cannot be read again.
     pub fn chunk_failed(&mut self, to: ReplicaId) {
+        self.give_up_unreadable_feed(to);
+
         let failed =
             self.served.pins.iter().find(|pin| pin.to == to).and_then(|pin| pin.snapshot.clone());
         let Some((failed, _)) = failed else { return };
@@ -121,7 +123,7 @@ impl Replica {
 
     /// Returns how long a transfer that has got this far may pause. It would otherwise start again, because no other
     /// replica has the same checkpoint.
-    pub(super) fn patience(&self, bytes: u64) -> core::time::Duration {
+    pub(crate) fn patience(&self, bytes: u64) -> core::time::Duration {
         self.transfer_timeout() * (1 + bytes / BYTES_PER_TIMEOUT).min(GRACE_TIMEOUTS.into()) as u32
     }
 

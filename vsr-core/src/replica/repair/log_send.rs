@@ -3,7 +3,8 @@
 use crate::{
     event::{Event, Ignored},
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
-    message::{Body, NewState, Part},
+    log::{Log, Point},
+    message::{NewState, Part},
     mutation::Mutation,
     replica::{
         Mode, Replica,
@@ -12,7 +13,6 @@ use crate::{
     snapshot::Held,
     suffix::Suffix,
 };
-use alloc::boxed::Box;
 
 impl Replica {
     /// Answers a state request. Committed entries are final and always served. Uncommitted entries are served
@@ -63,6 +63,10 @@ impl Replica {
             self.remind_if_behind(from, after);
         }
         let to = self.id_of(from);
+        if self.feed_covers(to, (view, nonce), after, held) {
+            return Ok(());
+        }
+
         let part = match self.piece_for(to, (after, hash), held) {
             Some(piece) => {
                 let (op, offset) = (piece.header.op, piece.offset);
@@ -72,10 +76,7 @@ impl Replica {
             None => Part::Entries(self.entries_for(to, after, hash, normal)?),
         };
         let (start_op, commit) = (self.start_op, self.commit);
-        self.send(
-            from,
-            Body::NewState(Box::new(NewState { view, nonce, normal, start_op, commit, part })),
-        );
+        self.send_state(to, NewState { view, nonce, normal, start_op, commit, part });
         Ok(())
     }
 
@@ -86,11 +87,7 @@ impl Replica {
         hash: Hash,
         normal: bool,
     ) -> Result<Suffix, Ignored> {
-        let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
-        let any = self.mutated(Mutation::AnswerAnyHash);
-        let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
-        let (log, start) =
-            start.or_else(|| self.trimmed_log(after, hash)).ok_or(Ignored::ChainBroken)?;
+        let (log, start) = self.log_behind(after, hash).ok_or(Ignored::ChainBroken)?;
         let until = if normal { self.log.op() } else { self.commit };
         let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
         if !normal && suffix.entries.is_empty() {
@@ -99,6 +96,14 @@ impl Replica {
         self.observe(Event::NewStateSent { to, after, op: suffix.op() });
         self.keep_for(to, after, None);
         Ok(suffix)
+    }
+
+    /// Returns the log that continues one which ends at `after`, and that point in it.
+    pub(crate) fn log_behind(&self, after: OpNumber, hash: Hash) -> Option<(&Log, Point)> {
+        let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
+        let any = self.mutated(Mutation::AnswerAnyHash);
+        let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
+        start.or_else(|| self.trimmed_log(after, hash))
     }
 
     /// Whether the replica is normal in its view and has made that durable, so it may serve the view's log.

@@ -1,6 +1,6 @@
 //! Receives a snapshot in chunks, which the code calls pieces (rule D6). The protocol part is collected in
 //! memory. The state may be larger than memory, so each chunk of it goes to the host, and the next is
-//! requested once the host has stored it.
+//! taken once the host has stored it.
 //!
 //! A request states how much of which snapshot the replica has, so any replica with the same snapshot can
 //! continue the transfer. A different snapshot is accepted only after no chunk has arrived for a while.
@@ -113,6 +113,29 @@ impl Replica {
             self.fetch();
         }
         Ok(())
+    }
+
+    /// Takes a chunk of the snapshot that is arriving, although the transfer that asked for it has ended.
+    pub(crate) fn continue_snapshot(
+        &mut self,
+        from: ReplicaId,
+        piece: &Piece,
+    ) -> Result<(), Ignored> {
+        if self.incoming.as_ref().is_none_or(|incoming| incoming.header != piece.header) {
+            return Err(Ignored::StaleNonce);
+        }
+        self.check_piece(piece)?;
+        self.take_piece(from, piece)
+    }
+
+    /// Keeps a partial snapshot from being replaced while its next chunk is arriving.
+    pub(crate) fn note_arriving_chunk(&mut self) {
+        let feeder = self.feeder();
+        if let Some(incoming) =
+            self.incoming.as_mut().filter(|incoming| Some(incoming.from) == feeder)
+        {
+            incoming.since = self.now.monotonic;
+        }
     }
 
     /// Records the sender of entries or of a whole snapshot, which keeps the entries that follow.

@@ -19,6 +19,14 @@ impl Replica {
         self.config.heartbeat_timeout.max(round)
     }
 
+    /// Returns the newest snapshot or a pinned one, by its digest.
+    pub(crate) fn snapshot_with(&self, digest: u128) -> Option<&Arc<Snapshot>> {
+        let newest = self.snapshot.as_ref().map(Snapshot::whole);
+        newest
+            .filter(|snapshot| snapshot.header().digest == digest)
+            .or_else(|| self.served.with_digest(digest))
+    }
+
     /// Returns the next chunk for a replica whose log ends at `after`, if it needs a snapshot. It continues
     /// the snapshot that the replica has begun if that is still available, and otherwise starts the newest.
     pub(crate) fn piece_for(
@@ -28,9 +36,7 @@ impl Replica {
         held: Option<&Held>,
     ) -> Option<Piece> {
         let begun = held.and_then(|held| {
-            let same = |snapshot: &&Arc<Snapshot>| snapshot.header().digest == held.digest;
-            let newest = self.snapshot.as_ref().map(Snapshot::whole).filter(same);
-            let snapshot = newest.or_else(|| self.served.with_digest(held.digest))?;
+            let snapshot = self.snapshot_with(held.digest)?;
             (held.offset < snapshot.header().bytes()).then(|| (snapshot.clone(), held.offset))
         });
         let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none()

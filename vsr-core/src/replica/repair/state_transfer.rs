@@ -12,14 +12,11 @@
 use super::transfer::{Added, Purpose, Transfer};
 use crate::{
     event::{Event, Ignored},
-    id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
+    id::{Hash, OpNumber, ReplicaId, ViewNumber},
     log::Point,
     message::{Body, NewState, Part},
     mutation::{Mutation, RuleSwitch},
-    replica::{
-        Mode, Replica,
-        nonces::{FETCHING, RESERVED_NONCES},
-    },
+    replica::{Mode, Replica, nonces::FETCHING},
     snapshot::Arrived,
     stop::StopReason,
     suffix::Suffix,
@@ -73,7 +70,7 @@ impl Replica {
         let asked_last = self.asked_last.filter(|_| !self.mutated(Mutation::AskFromTheFirst));
         let mut transfer = Transfer {
             view,
-            nonce: Nonce(self.draw_identity().max(RESERVED_NONCES)),
+            nonce: self.draw_transfer_nonce(),
             source,
             other: asked_last.unwrap_or(source),
             asked_at: None,
@@ -120,7 +117,7 @@ impl Replica {
         let end = self.log.end();
         let purpose = self.purpose();
         let has_room = self.has_room_to_stage() || self.mutated(Mutation::AskForLogWithoutRoom);
-        let fresh = self.mutated(Mutation::NonceEachRequest).then(|| Nonce(self.draw_identity()));
+        let fresh = self.mutated(Mutation::NonceEachRequest).then(|| self.draw_transfer_nonce());
         let Some(transfer) = &mut self.transfer else { return };
         transfer.asked_at = Some(now);
         transfer.nonce = fresh.unwrap_or(transfer.nonce);
@@ -163,7 +160,8 @@ impl Replica {
         let Some(mut transfer) = self.transfer.take_if(|it| is_due(it)) else { return };
         transfer.compares = doubtful && !transfer.compares && transfer.staged.entries.is_empty();
         let host_is_busy = self.host_is_busy() && !self.mutated(Mutation::GiveUpBusyHost);
-        if transfer.view.epoch() > self.epoch() && !host_is_busy {
+        let feeder = self.feeder();
+        if transfer.view.epoch() > self.epoch() && !host_is_busy && feeder.is_none() {
             transfer.failed_attempts += 1;
             if transfer.failed_attempts > 4 * self.places() {
                 // No replica may have that view's log any more, but some replica has the log that its epoch
@@ -171,7 +169,9 @@ impl Replica {
                 return self.forget_what_was_fetched();
             }
         }
-        if transfer.asked_at.is_some() {
+        if let Some(feeder) = feeder {
+            transfer.source = feeder;
+        } else if transfer.asked_at.is_some() {
             self.ask_another(&mut transfer);
         }
         self.transfer = Some(transfer);
@@ -273,6 +273,30 @@ impl Replica {
         {
             suffix.entries.retain(|entry| entry.last() <= chosen.base);
         }
+    }
+
+    /// Appends entries of the current view from a feed. After `Full`, the caller offers them again.
+    pub(crate) fn append_fed(
+        &mut self,
+        from: ReplicaId,
+        commit: OpNumber,
+        suffix: &Suffix,
+    ) -> Result<(), Ignored> {
+        if !self.has_no_room() {
+            if !suffix.is_intact() {
+                return Err(Ignored::Malformed);
+            }
+
+            let result = self.append_missing(from, commit, suffix.clone());
+            if result.is_err() || self.log.op() >= suffix.op() {
+                return result;
+            }
+            if self.writes_at_once {
+                // No input will report that this turn's write has made room.
+                self.timers.repeat_at = self.now.monotonic;
+            }
+        }
+        Err(Ignored::Full)
     }
 
     /// Appends missing entries of the current view (rule D1).
