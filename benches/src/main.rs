@@ -24,6 +24,7 @@ mod reads;
 #[path = "../../tests/src/resp_client.rs"]
 mod resp_client;
 mod servers;
+mod slow_link;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
@@ -102,7 +103,7 @@ enum Command {
     /// Three servers whose gateway gets the largest bodies, reads of the largest states and slow calls, on all
     /// its connections: failovers and memory.
     GatewayLimits(gateway_limits::Options),
-    /// One server of `gateway-limits`.
+    /// One server of `gateway-limits` or `slow-link`.
     #[command(hide = true)]
     Serve {
         #[arg(allow_hyphen_values = true)]
@@ -133,6 +134,8 @@ enum Command {
     ManyGroupsNode(many_groups::NodeOptions),
     /// A replica catches up, from a 1 GiB snapshot on disk.
     CatchUp(catch_up::Options),
+    /// Three servers with actors on disk, behind a throttle: a stall, an import and a new replica, against etcd.
+    SlowLink(slow_link::Options),
     /// The machine itself: CPU and disk latencies, and stalls under load.
     Machine(machine::Options),
     /// Runs the benchmarks of docs/performance.md, and writes its tables, results and plots.
@@ -215,6 +218,7 @@ fn main() -> ExitCode {
             many_groups::node(&options).map_err(|error| error.to_string())
         }
         Command::CatchUp(options) => on_runtime(catch_up::run(options)),
+        Command::SlowLink(options) => slow_link::run(&options).map_err(|error| error.to_string()),
         Command::Machine(options) => machine::run(&options),
         Command::All(options) => all::run(&options).map_err(|error| error.to_string()),
         Command::Plot(options) => plot::run(&options),

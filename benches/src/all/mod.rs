@@ -31,6 +31,9 @@ pub(crate) struct Options {
     /// Passed on to `deployed`.
     #[arg(long)]
     hiqlite: Option<PathBuf>,
+    /// Passed on to `slow-link`.
+    #[arg(long)]
+    against: Option<PathBuf>,
 }
 
 impl Options {
@@ -103,6 +106,9 @@ fn measure(bench: &Bench, options: &Options) -> Fallible<Run> {
     let mut arguments = bench.arguments(options.quick);
     if let Some(program) = options.hiqlite.as_ref().filter(|_| bench.name == "deployed") {
         arguments.push(format!("--hiqlite={}", program.display()));
+    }
+    if let Some(program) = options.against.as_ref().filter(|_| bench.name == "slow-link") {
+        arguments.push(format!("--against={}", program.display()));
     }
 
     println!("\n=== {}", bench.name);

@@ -241,4 +241,11 @@ pub(super) const BENCHES: &[Bench] = &[
             Figure::new("p99, times the usual", "p99_ratio"),
         ])],
     },
+    Bench {
+        name: "slow-link",
+        command: "slow-link",
+        size: "--rounds 2",
+        quick_size: "--rounds 1 --megabytes 5",
+        tables: &[],
+    },
 ];

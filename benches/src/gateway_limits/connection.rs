@@ -10,34 +10,34 @@ use tokio::{
 const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
-pub(super) struct Request(Bytes);
+pub(crate) struct Request(Bytes);
 
 impl Request {
-    pub(super) fn get(path: &str) -> Self {
+    pub(crate) fn get(path: &str) -> Self {
         Self(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").into())
     }
 
-    pub(super) fn post(path: &str, body: &str) -> Self {
+    pub(crate) fn post(path: &str, body: &str) -> Self {
         let headers = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
         Self(format!("POST {path} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}").into())
     }
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     stream: BufReader<TcpStream>,
     port: u16,
     is_reusable: bool,
 }
 
 impl Connection {
-    pub(super) async fn open(port: u16) -> io::Result<Self> {
+    pub(crate) async fn open(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
         stream.set_nodelay(true)?;
         Ok(Self { stream: BufReader::with_capacity(BUFFER_BYTES, stream), port, is_reusable: true })
     }
 
     /// Returns the status, and writes the body of the answer.
-    pub(super) async fn ask(
+    pub(crate) async fn ask(
         &mut self,
         request: &Request,
         body: &mut (impl AsyncWrite + Unpin),
@@ -59,7 +59,7 @@ impl Connection {
         Ok(status)
     }
 
-    pub(super) async fn send(&mut self, request: &Request) -> io::Result<()> {
+    pub(crate) async fn send(&mut self, request: &Request) -> io::Result<()> {
         if !self.is_reusable {
             _ = self.stream.shutdown().await;
             *self = Self::open(self.port).await?;
@@ -69,7 +69,7 @@ impl Connection {
         self.stream.write_all(&request.0).await
     }
 
-    pub(super) async fn read_status(&mut self) -> io::Result<u16> {
+    pub(crate) async fn read_status(&mut self) -> io::Result<u16> {
         let line = self.read_line().await?;
         line.split(' ')
             .nth(1)

@@ -1,6 +1,6 @@
 //! The gateway at its limits: no load that it allows may cause a failover, or take much memory.
 
-mod connection;
+pub(crate) mod connection;
 mod phases;
 mod servers;
 pub(crate) mod service;

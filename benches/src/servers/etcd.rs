@@ -52,6 +52,16 @@ struct StatusResponse {
     leader: u64,
     #[prost(uint64, tag = "5")]
     raft_index: u64,
+    #[prost(uint64, tag = "7")]
+    raft_applied_index: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Message)]
+struct MemberAddRequest {
+    #[prost(string, repeated, tag = "1")]
+    peer_urls: Vec<String>,
+    #[prost(bool, tag = "2")]
+    is_learner: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
@@ -99,7 +109,7 @@ pub(super) async fn start(directory: &Path, timers: Option<Timers>) -> Result<Me
 }
 
 /// Which member leads, by its own word.
-pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
+pub(crate) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
     for (member, endpoint) in endpoints.iter().enumerate() {
         let status = status(*endpoint).await?;
         if status.leader != 0 && status.header.map(|header| header.member) == Some(status.leader) {
@@ -119,17 +129,32 @@ pub(super) async fn ready(endpoint: u16, endpoints: &[u16]) -> Result<(), String
     }
 }
 
+pub(crate) async fn applied(endpoint: u16) -> Result<u64, String> {
+    Ok(status(endpoint).await?.raft_applied_index)
+}
+
+pub(crate) async fn add_learner(endpoint: u16, address: &str) -> Result<(), String> {
+    let request =
+        MemberAddRequest { peer_urls: vec![format!("http://{address}")], is_learner: true };
+    call(&mut connect(endpoint).await?, "/etcdserverpb.Cluster/MemberAdd", request).await
+}
+
 async fn status(endpoint: u16) -> Result<StatusResponse, String> {
     call(&mut connect(endpoint).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await
 }
 
 /// One client of its own connection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Client(Grpc<Channel>);
 
 impl Client {
-    pub(super) async fn connect(port: u16) -> Result<Self, String> {
+    pub(crate) async fn connect(port: u16) -> Result<Self, String> {
         connect(port).await.map(Self)
+    }
+
+    pub(crate) async fn put_bytes(&self, key: u64, bytes: usize) -> Result<(), String> {
+        let request = PutRequest { key: key.to_string().into_bytes(), value: vec![b'v'; bytes] };
+        call(&mut self.0.clone(), "/etcdserverpb.KV/Put", request).await
     }
 
     pub(super) async fn put(&mut self, number: u64) -> Result<(), String> {

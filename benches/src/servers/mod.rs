@@ -1,6 +1,6 @@
 //! The servers that are measured, each started as its manual describes for a group on one machine.
 
-mod etcd;
+pub(crate) mod etcd;
 mod floor;
 mod group;
 mod members;
