@@ -59,7 +59,11 @@ pub struct Context<S: StateMachine> {
     status: Status,
     clock: Clock,
     server: ServerRef<S>,
-    local_client: Arc<LocalClient<S>>,
+    pub(super) local_client: Arc<LocalClient<S>>,
+    /// The calls of `request_info` whose info is not handled yet.
+    pub(super) infos_due: usize,
+    /// False during the last infos of a shutdown.
+    pub(super) reports_outcomes: bool,
     pub(super) timers: Timers<Turn>,
     /// Spawned work. It is aborted when the server stops, and each result is queued as a callback.
     pub(super) spawned: Tasks<Option<Turn>>,
@@ -90,6 +94,8 @@ impl<S: StateMachine> Context<S> {
             clock,
             server,
             local_client,
+            infos_due: 0,
+            reports_outcomes: true,
             timers: Timers::new(),
             spawned: Tasks::new(),
             go_on: false,
@@ -131,8 +137,9 @@ impl<S: StateMachine> Context<S> {
     ///
     /// The requests from one replica's callbacks are executed in the order in which they were submitted. They
     /// share one session with [`Handle::try_submit_to`](crate::Handle::try_submit_to). If that session's
-    /// window is full, the caller immediately receives [`Overloaded`](RequestError::Overloaded). The deadline
-    /// is [`ClientConfig::deadline`](crate::ClientConfig::deadline).
+    /// window is full, the caller immediately receives [`Overloaded`](RequestError::Overloaded). After
+    /// [`ClientConfig::deadline`](crate::ClientConfig::deadline), [`Handle::resolve`](crate::Handle::resolve) finds
+    /// the outcome.
     pub fn request<A: Send + 'static>(
         &mut self,
         operation: S::Operation,
@@ -142,10 +149,13 @@ impl<S: StateMachine> Context<S> {
         self.submit(operation, move |reply| from.finish(reply.map(map).map_err(CallError::Request)))
     }
 
-    /// Submits an operation to the group, and discards its reply or error.
+    /// Submits an operation to the group, and discards its reply.
+    ///
+    /// There is no caller to refuse, so the request has no deadline, and waits if the window is full. The server
+    /// meanwhile handles no call, cast or info, which slows their senders down. Any other error, such as a stop of the
+    /// replica, is logged.
     pub fn request_detached(&mut self, operation: S::Operation) -> Next {
-        // Callers that need the error use `request` or `request_info`.
-        let _ = self.local_client.submit(operation, ReplyTo::Nobody);
+        self.local_client.own().submit_detached(operation);
         Next::Wait
     }
 
@@ -159,12 +169,22 @@ impl<S: StateMachine> Context<S> {
     where
         S: super::HandleInfo<I>,
     {
+        if !self.reports_outcomes {
+            return Next::Wait;
+        }
+
         let (tell, outcome) = oneshot::channel();
         let next = self.submit(operation, move |reply| drop(tell.send(reply)));
         // The sender is dropped only if the session disappears with its replica. `map` runs in the server's
         // spawned work, because a panic in the session would also affect its other callers.
-        self.spawned
-            .spawn(async move { outcome.await.ok().map(|reply| info_turn::<_, S>(map(reply))) });
+        self.spawned.spawn(async move {
+            let info = outcome.await.ok().map(map);
+            Some(Turn::new::<I, S, Self>("handle_info", move |server, ctx| {
+                ctx.infos_due -= 1;
+                info.map_or(Next::Wait, |info| server.handle_info(info, ctx))
+            }))
+        });
+        self.infos_due += 1;
         next
     }
 
@@ -174,7 +194,7 @@ impl<S: StateMachine> Context<S> {
         told: impl FnOnce(Result<S::Reply, RequestError>) + Send + 'static,
     ) -> Next {
         let to = ReplyTo::Waiter(Waiting::callback(told));
-        if let Err((to, error)) = self.local_client.submit(operation, to) {
+        if let Err((to, error)) = self.local_client.own().try_submit_to(operation, to) {
             to.send(Err(error));
         }
         Next::Wait

@@ -44,6 +44,12 @@ pub(crate) trait Host: Send {
     /// Returns the number of messages that are waiting.
     fn waiting(&self) -> usize;
 
+    /// Refuses messages from other tasks, and fires no more timers. Messages that were accepted are still handled.
+    fn stop_accepting(&mut self);
+
+    /// Returns whether no message and no outcome of a request is left to handle. None can follow then.
+    fn close_if_idle(&mut self) -> bool;
+
     fn dump(&self) -> Callbacks;
 
     /// Is ready when a message or the result of spawned work has arrived. Both stay here.

@@ -22,7 +22,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::{sync::mpsc, task::JoinError, time::timeout};
-use vsr_core::{Message, ReplicaId, Status, Time};
+use vsr_core::{Message, ReplicaId, Status, StatusName, Time};
 
 /// The sources of messages.
 #[derive(Clone, Copy)]
@@ -38,16 +38,24 @@ enum Source {
 const SOURCES: [(Source, usize); 4] =
     [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
 
+/// A reply wakes the replica, but a request that expires does not. So held messages are also checked this often.
+const HELD_CHECK: Duration = Duration::from_millis(100);
+
 struct ServerHost<M: VsrServer> {
     mailbox: mpsc::Receiver<Turn>,
     /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
     /// capacity also bounds a busy server.
     received: Option<Turn>,
+    /// When to check again, while a detached request waits for the window. Holding the messages bounds such requests.
+    held_until: Option<Time>,
+    /// What `role_changed` has reported last.
+    is_primary: bool,
+    is_stopping: bool,
     /// The result of spawned work that woke the task.
     done: Option<Turn>,
     /// Unreported changes of the peers' states. Two opposite changes cancel out.
     peers: Vec<(ReplicaId, PeerState)>,
-    /// The index in [`SOURCES`] where the next run starts. After a `Continue` it is the source that follows
+    /// The index in [`SOURCES`] where the next run starts. After a `Continue` or a hold it is the source that follows
     /// the interrupted one.
     source: usize,
     context: Context<M>,
@@ -105,6 +113,9 @@ async fn init<M: VsrServer>(
     let host = ServerHost {
         mailbox,
         received: None,
+        held_until: None,
+        is_primary: false,
+        is_stopping: false,
         done: None,
         peers: Vec::new(),
         source: 0,
@@ -144,12 +155,29 @@ impl<M: VsrServer> Host for ServerHost<M> {
         self.mailbox.len() + usize::from(self.received.is_some())
     }
 
+    fn stop_accepting(&mut self) {
+        self.is_stopping = true;
+        self.context.server().refuse_other_tasks();
+    }
+
+    fn close_if_idle(&mut self) -> bool {
+        // Unlike the length, the capacity also counts a sender that has got its place, and not used it yet.
+        let is_empty = |mailbox: &mpsc::Receiver<_>| mailbox.capacity() == mailbox.max_capacity();
+        let is_idle = !self.has_work() && self.received.is_none() && self.context.infos_due == 0;
+        if is_idle && is_empty(&self.mailbox) {
+            self.mailbox.close();
+        }
+
+        // Another thread may have got a place just before the mailbox was closed.
+        self.stop.is_some() || (is_idle && is_empty(&self.mailbox))
+    }
+
     fn dump(&self) -> Callbacks {
         Callbacks { timers: self.context.timers.len(), spawned: self.context.spawned.len() }
     }
 
     fn poll_next(&mut self, context: &mut task::Context<'_>) -> Poll<()> {
-        if self.stop.is_some() || self.has_work() {
+        if self.stop.is_some() || self.has_work() || self.held_until.is_some() {
             return Poll::Pending;
         }
         let spawned = &mut self.context.spawned;
@@ -162,7 +190,11 @@ impl<M: VsrServer> Host for ServerHost<M> {
             }
             return Poll::Ready(());
         }
-        self.mailbox.poll_recv(context).map(|message| self.received = message)
+        if let Poll::Ready(Some(message)) = self.mailbox.poll_recv(context) {
+            self.received = Some(message);
+            return Poll::Ready(());
+        }
+        Poll::Pending
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -173,7 +205,8 @@ impl<M: VsrServer> Host for ServerHost<M> {
         if self.has_work() {
             return Some(Time(0));
         }
-        [self.context.timers.next(), self.idle_at].into_iter().flatten().min()
+        let timer = self.context.timers.next().filter(|_| !self.is_stopping);
+        self.held_until.or([timer, self.idle_at].into_iter().flatten().min())
     }
 
     fn run(
@@ -199,8 +232,14 @@ impl<M: VsrServer> Host for ServerHost<M> {
                 telemetry,
             )?;
         }
+        self.report_role(server, &status, now, telemetry)?;
         self.run_sources(server, now, telemetry)?;
-        if self.stop.is_none() && self.idle_at.take_if(|at| *at <= now).is_some() {
+
+        self.held_until = self.is_held().then(|| now.after(HELD_CHECK));
+        if self.stop.is_none()
+            && self.held_until.is_none()
+            && self.idle_at.take_if(|at| *at <= now).is_some()
+        {
             self.call(
                 Turn::new::<(), M, _>("handle_idle", M::handle_idle),
                 server,
@@ -236,7 +275,33 @@ impl<M: VsrServer> ServerHost<M> {
     /// Returns whether a callback or an error is already pending.
     fn has_work(&self) -> bool {
         let Self { continuing, received, done, peers, failed, .. } = self;
-        *continuing || received.is_some() || done.is_some() || !peers.is_empty() || failed.is_some()
+        let has_message = (received.is_some() || done.is_some()) && self.held_until.is_none();
+        *continuing || has_message || !peers.is_empty() || failed.is_some()
+    }
+
+    fn is_held(&self) -> bool {
+        self.context.local_client.has_backlog()
+    }
+
+    fn report_role(
+        &mut self,
+        server: &mut M,
+        status: &Status,
+        now: Time,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
+        let is_primary = status.is_primary && status.status == StatusName::Normal;
+        if is_primary == self.is_primary || self.stop.is_some() {
+            return Ok(());
+        }
+        self.is_primary = is_primary;
+
+        // This is no message, so a server that waits to become idle goes on waiting.
+        let idle_at = self.idle_at;
+        let report = move |server: &mut M, ctx: &mut _| server.role_changed(is_primary, ctx);
+        self.call(Turn::new::<bool, M, _>("role_changed", report), server, now, telemetry)?;
+        self.idle_at = self.idle_at.or(idle_at);
+        Ok(())
     }
 
     /// Handles pending messages until a callback returns `Continue`, which takes priority over them.
@@ -246,6 +311,7 @@ impl<M: VsrServer> ServerHost<M> {
         now: Time,
         telemetry: &mut Telemetry,
     ) -> Result<(), ReplicaError> {
+        let was_held = self.is_held();
         for _ in SOURCES {
             let (source, share) = SOURCES[self.source];
             for _ in 0..share {
@@ -254,14 +320,16 @@ impl<M: VsrServer> ServerHost<M> {
                 }
                 let Some(turn) = self.take(source, now)? else { break };
                 self.call(turn, server, now, telemetry)?;
-                if self.continuing {
+                if self.continuing || (!was_held && self.is_held()) {
                     self.source = (self.source + 1) % SOURCES.len();
                     return Ok(());
                 }
             }
             self.source = (self.source + 1) % SOURCES.len();
         }
-        self.source = 0;
+        if !was_held {
+            self.source = 0;
+        }
         Ok(())
     }
 
@@ -275,6 +343,7 @@ impl<M: VsrServer> ServerHost<M> {
                     server.monitor_node(peer, state, ctx)
                 }))
             }
+            _ if self.is_held() => None,
             Source::Spawned => match self.done.take() {
                 Some(done) => Some(done),
                 None => match self.context.spawned.try_join_next() {
@@ -282,6 +351,7 @@ impl<M: VsrServer> ServerHost<M> {
                     None => None,
                 },
             },
+            Source::Timers if self.is_stopping => None,
             // An interval clones its info, which runs user code.
             Source::Timers => {
                 panics::called("send_interval", || self.context.timers.take_due(now))?
@@ -316,12 +386,33 @@ impl<M: VsrServer> ServerHost<M> {
         Ok(())
     }
 
+    /// Runs the infos of the requests that the stop has failed.
+    async fn report_last_outcomes(&mut self, server: &mut M) {
+        // Otherwise a server that repeats a failed request would never stop.
+        self.context.reports_outcomes = false;
+
+        while self.context.infos_due > 0 {
+            let turn = match self.done.take() {
+                Some(turn) => Some(turn),
+                None => self.context.spawned.join_next().await.and_then(Result::ok).flatten(),
+            };
+            let Some(Turn { run, .. }) = turn else { return };
+            _ = run(server, &mut self.context);
+        }
+    }
+
     async fn stop(
         &mut self,
         server: &mut M,
         error: Option<&ReplicaError>,
         telemetry: &mut Telemetry,
     ) {
+        let takes_infos = self.stop.is_none()
+            && matches!(error, None | Some(ReplicaError::Fenced(_) | ReplicaError::Storage(_)));
+        if let count @ 1.. = self.waiting() {
+            tracing::warn!(target: "vsr::callback", count, "the server stops with unhandled messages");
+        }
+
         let why = match (error, self.stop.take()) {
             (Some(error), _) => Stop::because(error),
             (None, Some(stop)) => stop,
@@ -330,17 +421,22 @@ impl<M: VsrServer> ServerHost<M> {
         // These hold user values, whose `Drop` may panic. That must not hide why the replica stops.
         let let_go = || {
             self.mailbox.close();
-            (self.received, self.done) = (None, None);
+            self.received = None;
             while self.mailbox.try_recv().is_ok() {}
         };
         drop(panics::caught(let_go));
+        let bound = self.terminate_timeout;
         let last = async {
+            if takes_infos {
+                drop(panics::caught_future(self.report_last_outcomes(server)).await);
+            }
+            drop(panics::caught(|| self.done = None));
             self.context.spawned.shutdown().await;
             // A panic in `terminate` must not hide why the replica stops.
             drop(panics::caught_future(async { server.terminate(&why).await }).await);
         };
-        if timeout(self.terminate_timeout, last).await.is_err() {
-            telemetry.callback_slow("terminate", type_name::<M>(), self.terminate_timeout);
+        if timeout(bound, last).await.is_err() {
+            telemetry.callback_slow("terminate", type_name::<M>(), bound);
         }
     }
 }

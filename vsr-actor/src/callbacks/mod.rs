@@ -157,6 +157,17 @@ pub trait VsrServer: StateMachine {
         Next::Wait
     }
 
+    /// Called with `true` when this replica becomes the primary, and with `false` when it no longer is. The calls
+    /// alternate, and also come between two [continuations](Next::Continue).
+    /// If the replica stops as the primary, [`terminate`](Self::terminate) follows instead.
+    ///
+    /// A primary that is cut off learns late that it was replaced, so two replicas can briefly both have got `true`. Use
+    /// this to start and stop work, not as a lock.
+    fn role_changed(&mut self, is_primary: bool, ctx: &mut Context<Self>) -> Next {
+        let _ = (is_primary, ctx);
+        Next::Wait
+    }
+
     /// Called when the replica stops because of a shutdown, a [`Next::Stop`] or a failure.
     ///
     /// It is not called when the task is aborted: by [`Cluster::crash`](crate::Cluster::crash), because the

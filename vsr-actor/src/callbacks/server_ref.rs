@@ -2,11 +2,17 @@
 
 use super::{CallError, HandleCall, HandleCast, HandleInfo, Turn};
 use crate::{StateMachine, util::timers::Timers};
-use std::{fmt, marker::PhantomData, time::Duration};
+use std::{
+    fmt,
+    marker::PhantomData,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::sync::{
     mpsc::{self, error::TrySendError},
     oneshot,
 };
+use tokio::task;
 
 /// Sends messages to the [`VsrServer`](super::VsrServer) of one replica. It is cheap to clone, and does not
 /// keep the replica alive.
@@ -62,6 +68,8 @@ use tokio::sync::{
 pub struct ServerRef<S: StateMachine> {
     /// `None` for a plain state machine.
     queue: Option<mpsc::Sender<Turn>>,
+    /// The replica's task, once it is stopping. Its callbacks may still send, to finish what was accepted.
+    only_sender: Arc<OnceLock<task::Id>>,
     deadline: Duration,
     timers: Timers,
     server: PhantomData<fn(&mut S)>,
@@ -73,7 +81,7 @@ impl<S: StateMachine> ServerRef<S> {
         deadline: Duration,
         timers: Timers,
     ) -> Self {
-        Self { queue, deadline, timers, server: PhantomData }
+        Self { queue, only_sender: Arc::default(), deadline, timers, server: PhantomData }
     }
 
     /// Sends a call and waits for the answer, for at most
@@ -213,7 +221,15 @@ impl<S: StateMachine> ServerRef<S> {
         self.push_within(info_turn::<I, S>(info), time).await
     }
 
+    /// Refuses the messages of all tasks but the current one.
+    pub(super) fn refuse_other_tasks(&self) {
+        self.only_sender.get_or_init(task::id);
+    }
+
     fn queue(&self) -> Result<&mpsc::Sender<Turn>, CallError> {
+        if self.only_sender.get().is_some_and(|only| Some(*only) != task::try_id()) {
+            return Err(CallError::Stopped);
+        }
         self.queue.as_ref().ok_or(CallError::NotAServer)
     }
 
@@ -260,6 +276,7 @@ impl<S: StateMachine> Clone for ServerRef<S> {
     fn clone(&self) -> Self {
         Self {
             queue: self.queue.clone(),
+            only_sender: self.only_sender.clone(),
             deadline: self.deadline,
             timers: self.timers.clone(),
             server: PhantomData,

@@ -135,6 +135,9 @@ impl<R: Send + 'static> Driver<R> {
             self.deliver_errors(released).await;
             let (wake_at, queue) = {
                 let state = self.session.state();
+                if state.is_closed() {
+                    return;
+                }
                 (
                     state.wake_at,
                     (notified == Notified::Full).then(|| state.notifications().cloned()).flatten(),
@@ -363,6 +366,7 @@ impl<R: Send + 'static> Driver<R> {
     }
 
     async fn deliver_errors(&self, released: Released<R>) {
+        released.warn_of_detached();
         for (to, error) in released.errors {
             match (to, &self.custom) {
                 (to @ ReplyTo::Custom(_), Some(deliver)) => {

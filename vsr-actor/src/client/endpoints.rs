@@ -14,6 +14,7 @@ use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
 
 /// The queues through which one replica receives requests and reads.
+#[derive(Clone)]
 pub(crate) struct Endpoint {
     pub(crate) id: ReplicaId,
     /// The queue for requests. `None` while the replica is not running.

@@ -260,6 +260,15 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
+    /// Queues a request that has no caller and no deadline.
+    pub(crate) fn submit_detached(&self, operation: M::Operation) {
+        let patient = self.with_deadline(Duration::MAX);
+        match patient.enqueue(operation, ReplyTo::Nobody, None, Instant::now(), None) {
+            Ok((_, cancels_on_drop)) => std::mem::forget(cancels_on_drop),
+            Err((_, error)) => queue::warn_of_detached(1, &error),
+        }
+    }
+
     fn try_claim(&self) -> Result<Place<'_, M::Reply>, RequestError> {
         self.owner.session.try_claim().ok_or(RequestError::Overloaded { waited: Duration::ZERO })
     }

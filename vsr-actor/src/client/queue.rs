@@ -12,8 +12,7 @@ use super::{
     source::Rejection,
 };
 use crate::{
-    Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
-    state_machine::replies::{ReplyReceiver, Waiting},
+    Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, state_machine::replies::ReplyReceiver,
 };
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -123,6 +122,14 @@ impl<R> Released<R> {
         }
     }
 
+    /// Logs the errors that no caller receives.
+    pub(crate) fn warn_of_detached(&self) {
+        let mut detached = self.errors.iter().filter(|(to, _)| matches!(to, ReplyTo::Nobody));
+        if let Some((_, error)) = detached.next() {
+            warn_of_detached(1 + detached.count(), error);
+        }
+    }
+
     pub(super) fn and(mut self, more: Self) -> Self {
         self.errors.extend(more.errors);
         self.woken.extend(more.woken);
@@ -172,6 +179,10 @@ impl<R> RequestQueue<R> {
 
     pub(super) fn is_empty(&self) -> bool {
         self.window.is_empty()
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        self.backlog.earliest_deadline().is_some()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -466,8 +477,7 @@ impl<R> RequestQueue<R> {
                 return false;
             }
             if let Some(to) = request.to.take() {
-                if to.is_caller() {
-                    let (waiting, late) = Waiting::caller();
+                if let Some((waiting, late)) = to.late_recipient() {
                     request.to = Some(ReplyTo::Waiter(waiting));
                     released.outdated.extend(late_replies.keep_reply(request.serial, late));
                 }
@@ -535,6 +545,10 @@ impl<R> RequestQueue<R> {
         }
         released
     }
+}
+
+pub(super) fn warn_of_detached(count: usize, error: &RequestError) {
+    tracing::warn!(target: "vsr::client", count, %error, "requests without a caller have failed");
 }
 
 /// Gives a request that leaves the queue its error, and keeps the error for `resolve`.

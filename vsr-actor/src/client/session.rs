@@ -302,14 +302,23 @@ impl<R> Session<R> {
         released
     }
 
-    /// Ends the session permanently.
-    pub(super) fn close(&self) -> Released<R> {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state().queue.is_empty()
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.state().queue.has_backlog()
+    }
+
+    /// Ends the session and its driver permanently.
+    pub(crate) fn close(&self) -> Released<R> {
         let (released, _notifications) = {
             let mut state = self.state();
             (state.closed, state.sent) = (true, 0);
             state.generation = state.generation.wrapping_add(1);
             (state.queue.close(), state.notifications.take())
         };
+        self.nudge.notify_one();
         released
     }
 }

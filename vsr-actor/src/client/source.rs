@@ -193,7 +193,11 @@ impl SessionRef {
     }
 
     pub(crate) fn has_same_source(&self, other: &Self) -> bool {
-        std::ptr::addr_eq(Arc::as_ptr(&self.source), Arc::as_ptr(&other.source))
+        self.has_source(&*other.source)
+    }
+
+    pub(crate) fn has_source(&self, source: &dyn Source) -> bool {
+        std::ptr::addr_eq(Arc::as_ptr(&self.source), source)
     }
 
     /// See [`Source::complete`].

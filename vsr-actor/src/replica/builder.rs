@@ -1,6 +1,7 @@
 //! Configures and starts one replica.
 
 use super::{
+    companion::{self, Companion},
     control::Pause,
     handle::Inner,
     joining::{JoiningReplica, Spawned},
@@ -21,6 +22,7 @@ use crate::{
 };
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use vsr_core::{GroupId, Message, ReplicaId};
 
 /// How long `start` waits for the check of the replay. A later failure is returned by `Handle::join`.
@@ -59,6 +61,7 @@ pub struct ReplicaBuilder<M: StateMachine> {
     replies: Option<Box<dyn Replies<M::Reply>>>,
     storage: Option<Box<dyn LogStorage>>,
     pub(crate) hooks: Option<&'static Hooks<M>>,
+    pub(crate) companion: Option<Companion<M>>,
     listeners: Listeners,
     pub(crate) place: Option<Place>,
 }
@@ -93,6 +96,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             replies: None,
             storage: None,
             hooks: None,
+            companion: None,
             listeners: Listeners::default(),
             place: None,
         }
@@ -238,7 +242,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     /// returned, and stops with that error.
     pub async fn start(self) -> Result<Handle<M>, ReplicaError> {
         let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
-        let Self { hooks, listeners, place, joins, .. } = self;
+        let Self { hooks, companion, listeners, place, joins, .. } = self;
         config.validate()?;
         let holds_deliveries = config.hold_deliveries;
         let mut storage = storage.unwrap_or_else(|| Box::new(MemoryStorage::default()));
@@ -279,6 +283,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
                 machine: Machine::new(machine),
                 sends_without_machine: host.is_none(),
                 host,
+                own_session: local_client.clone(),
                 transport: transport.unwrap_or_else(|| Box::new(NoTransport)),
             },
             outbox: Outbox::new::<M>(
@@ -304,6 +309,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             runtime: local_client.runtime.clone(),
         };
         let Spawned { status, members, task, replayed } = joining.spawn(id, members).await?;
+        let stop_companion = companion.is_some().then(CancellationToken::new);
         let handle = Handle::new(Inner {
             group,
             peers,
@@ -315,7 +321,12 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             clock: place.clock,
             holds_deliveries,
             task,
+            stop_companion: stop_companion.clone(),
         });
+        if let Some((companion, stop)) = companion.zip(stop_companion) {
+            companion::spawn(companion, &handle, stop);
+        }
+
         // A long replay must not keep the caller from serving its health checks.
         if let Some(replayed) = replayed
             && let Ok(Err(_)) = tokio::time::timeout(REPLAY_WAIT, replayed).await

@@ -1,8 +1,8 @@
 //! The handle through which the owner controls a replica.
 
 use crate::{
-    Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine,
-    Status, StatusStream, WatchStatus,
+    Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, RequestId, ServerRef,
+    StateMachine, Status, StatusStream, WatchStatus,
     replica::{
         control::{Control, Done, Pause},
         local_client::LocalClient,
@@ -19,6 +19,7 @@ use tokio::{
     sync::{mpsc, oneshot},
     task::AbortHandle,
 };
+use tokio_util::sync::CancellationToken;
 use vsr_core::{Message, ReplicaId};
 
 /// A handle to one running replica. Clones refer to the same replica.
@@ -46,8 +47,12 @@ use vsr_core::{Message, ReplicaId};
 /// # }
 /// ```
 pub struct Handle<M: StateMachine> {
+    /// `None` in the handle of the replica's companion, which must not keep it alive.
+    ownership: Option<Arc<AbortOnDrop>>,
     inner: Arc<Inner<M>>,
 }
+
+struct AbortOnDrop(AbortHandle);
 
 pub(crate) struct Inner<M: StateMachine> {
     pub(crate) group: vsr_core::GroupId,
@@ -60,20 +65,21 @@ pub(crate) struct Inner<M: StateMachine> {
     pub(crate) clock: Clock,
     pub(crate) holds_deliveries: bool,
     pub(crate) task: AbortHandle,
+    pub(crate) stop_companion: Option<CancellationToken>,
 }
 
 /// A handle that does not keep the replica alive.
-pub(crate) struct WeakHandle<M: StateMachine>(Weak<Inner<M>>);
+pub(crate) struct WeakHandle<M: StateMachine>(Weak<Inner<M>>, Weak<AbortOnDrop>);
 
 impl<M: StateMachine> WeakHandle<M> {
     pub(crate) fn upgrade(&self) -> Option<Handle<M>> {
-        self.0.upgrade().map(|inner| Handle { inner })
+        Some(Handle { inner: self.0.upgrade()?, ownership: Some(self.1.upgrade()?) })
     }
 }
 
-impl<M: StateMachine> Drop for Inner<M> {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
-        self.task.abort();
+        self.0.abort();
     }
 }
 
@@ -83,7 +89,12 @@ impl<M: StateMachine> Handle<M> {
     }
 
     pub(crate) fn new(inner: Inner<M>) -> Self {
-        Self { inner: Arc::new(inner) }
+        let ownership = Some(Arc::new(AbortOnDrop(inner.task.clone())));
+        Self { inner: Arc::new(inner), ownership }
+    }
+
+    pub(super) fn without_ownership(&self) -> Self {
+        Self { inner: self.inner.clone(), ownership: None }
     }
 
     /// Returns the replica's id.
@@ -258,14 +269,23 @@ impl<M: StateMachine> Handle<M> {
     /// [`TooLarge`](RequestError::TooLarge), or [`Stopped`](RequestError::Stopped). The operation was then
     /// not executed, and `to` was dropped without an answer.
     ///
-    /// Later errors go to [`Replies`](crate::Replies) while the replica runs. Operations that are in flight
-    /// when it stops get no answer, and may or may not be executed.
+    /// Later errors go to [`Replies`](crate::Replies) like replies. Only a crash or a panic of the replica
+    /// leaves an operation without either.
     pub fn try_submit_to(
         &self,
         operation: M::Operation,
         to: ReplyTo<M::Reply>,
     ) -> Result<(), RequestError> {
-        self.inner.local_client.submit(operation, to).map_err(|(_to, error)| error)
+        self.inner.local_client.try_submit(operation, to)
+    }
+
+    /// Waits for the outcome of a request of [`try_submit_to`](Self::try_submit_to) or of a
+    /// [callback](crate::Context::request) that has failed with [`Deadline`](RequestError::Deadline).
+    ///
+    /// # Errors
+    /// Those of [`Client::resolve`].
+    pub async fn resolve(&self, request: RequestId) -> Result<M::Reply, RequestError> {
+        self.inner.local_client.own().resolve(request).await
     }
 
     /// The former name of [`try_submit_to`](Self::try_submit_to).
@@ -283,11 +303,15 @@ impl<M: StateMachine> Handle<M> {
         self.try_submit_to(operation, to)
     }
 
-    /// Stops the replica gracefully, and returns when its task has exited. A primary first hands its role to
-    /// another replica, and waits up to two heartbeat timeouts for that. The replica then takes a
-    /// snapshot, if that is quick, so that its next start replays no log. A [paused](crate::Cluster::pause)
-    /// replica is resumed first. A second call waits for the same shutdown. Cancel-safe: once begun, the
-    /// shutdown continues.
+    /// Stops the replica gracefully, and returns when its task has exited.
+    ///
+    /// Once its [effects](crate::ReplicaBuilder::effects) have finished, the replica accepts nothing new. It answers
+    /// what it has accepted, and a primary then hands its role over. Each of these ends after two heartbeat timeouts
+    /// without progress, and the remaining requests fail with [`Stopped`](RequestError::Stopped). The replica also takes
+    /// a snapshot, if that is quick, so that its next start replays no log.
+    ///
+    /// A [paused](crate::Cluster::pause) replica is resumed first. A second call waits for the same shutdown.
+    /// Cancel-safe: once begun, the shutdown continues.
     ///
     /// # Errors
     /// If the replica failed before it could be shut down, returns the reason.
@@ -312,8 +336,10 @@ impl<M: StateMachine> Handle<M> {
     /// Stops the task, with or without a handover.
     pub(crate) async fn end(&self, hand_over: bool) -> Result<(), ReplicaError> {
         self.inner.pause.resume();
-        // The queue is closed only if the task has exited.
-        let _ = self.inner.local_client.control.send(Control::Shutdown { hand_over }).await;
+        match &self.inner.stop_companion {
+            Some(stop) if hand_over => stop.cancel(),
+            _ => self.tell(Control::Shutdown { hand_over }).await,
+        }
         self.join().await
     }
 
@@ -339,7 +365,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     pub(crate) fn downgrade(&self) -> WeakHandle<M> {
-        WeakHandle(Arc::downgrade(&self.inner))
+        let ownership = self.ownership.as_ref().map_or_else(Weak::new, Arc::downgrade);
+        WeakHandle(Arc::downgrade(&self.inner), ownership)
     }
 
     pub(crate) fn pause(&self) -> &Pause {
@@ -349,7 +376,7 @@ impl<M: StateMachine> Handle<M> {
 
 impl<M: StateMachine> Clone for Handle<M> {
     fn clone(&self) -> Self {
-        Self { inner: self.inner.clone() }
+        Self { inner: self.inner.clone(), ownership: self.ownership.clone() }
     }
 }
 

@@ -398,7 +398,9 @@ impl JoiningReplica {
         let (id, members, done) = match self.wait(id, &mut telemetry).await {
             Ok(JoinRequest::Join(id, members, done)) => (id, members, done),
             ended => {
-                let ended = ended.map(|_| ());
+                let commands = &mut self.mailbox.control;
+                let ended =
+                    self.user.fail_unanswered(ended.map(drop), commands, &mut self.outbox).await;
                 self.user.terminate(ended.as_ref().err(), &mut telemetry).await;
                 let dropped = called("drop", || drop(self));
                 publisher.end(ended.and(dropped).map_or_else(Health::Failed, |()| Health::Stopped));

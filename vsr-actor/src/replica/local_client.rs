@@ -1,13 +1,19 @@
 //! Clients that use a single replica, for that replica's handles and callbacks.
 
-use super::control::Control;
+use super::{control::Control, own_session::OwnSession};
 use crate::{
-    Client, Config, ReplyTo, RequestError, StateMachine,
-    client::{CustomErrors, Preference, endpoints::EndpointsView},
+    Client, Config, Outcome, ReplyTo, RequestError, StateMachine,
+    client::{
+        CustomErrors, Preference, SessionRef, endpoints::EndpointsView, source::FailedRequests,
+    },
     util::timers::Timers,
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, Ordering, fence},
+};
 use tokio::{runtime::Handle as Runtime, sync::mpsc};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use vsr_core::ReplicatedLimits;
 
 pub(crate) struct LocalClient<M: StateMachine> {
@@ -20,6 +26,9 @@ pub(crate) struct LocalClient<M: StateMachine> {
     pub(crate) control: mpsc::Sender<Control>,
     /// The replica's own client, created on first use.
     own: OnceLock<Client<M>>,
+    is_stopping: AtomicBool,
+    /// Cancelled when the driver of `own` has ended.
+    has_reported: CancellationToken,
 }
 
 impl<M: StateMachine> LocalClient<M> {
@@ -38,6 +47,8 @@ impl<M: StateMachine> LocalClient<M> {
             runtime: Runtime::current(),
             control,
             own: OnceLock::new(),
+            is_stopping: AtomicBool::new(false),
+            has_reported: CancellationToken::new(),
         }
     }
 
@@ -54,20 +65,46 @@ impl<M: StateMachine> LocalClient<M> {
         self.start(None)
     }
 
-    /// Submits an operation on the replica's own session. On an error, returns `to` unanswered.
-    pub(crate) fn submit(
+    /// Returns the client of the replica's own session.
+    pub(crate) fn own(&self) -> &Client<M> {
+        self.own.get_or_init(|| {
+            let reporting = self.has_reported.clone().drop_guard();
+            self.start(Some(custom_errors(self.control.clone(), reporting)))
+        })
+    }
+
+    /// Submits an operation on the replica's own session, unless that is full or stopping.
+    pub(crate) fn try_submit(
         &self,
         operation: M::Operation,
         to: ReplyTo<M::Reply>,
-    ) -> Result<(), (ReplyTo<M::Reply>, RequestError)> {
-        let own = self.own.get_or_init(|| self.start(Some(custom_errors(self.control.clone()))));
-        own.try_submit_to(operation, to)
+    ) -> Result<(), RequestError> {
+        let own = self.own();
+        // With the fence in `stop_accepting`: either this sees the stop, or the stop sees a new session.
+        fence(Ordering::SeqCst);
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });
+        }
+        own.try_submit_to(operation, to).map_err(|(_to, error)| error)
+    }
+
+    /// Returns whether a detached request waits for a place in the window.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.own.get().is_some_and(|own| own.session().has_backlog())
+    }
+
+    /// Creates a client with this replica's settings, for whichever replica is the first of `endpoints`.
+    pub(crate) fn client_of(&self, endpoints: EndpointsView) -> Client<M> {
+        Client::start(&self.client_config(), endpoints, Preference::Only(0), &self.runtime, None)
+    }
+
+    fn client_config(&self) -> Config {
+        Config { replicated: self.limits(), ..self.config.clone() }
     }
 
     fn start(&self, custom: Option<CustomErrors>) -> Client<M> {
-        let config = Config { replicated: self.limits(), ..self.config.clone() };
         Client::start(
-            &config,
+            &self.client_config(),
             self.endpoints.clone(),
             Preference::Only(self.index),
             &self.runtime,
@@ -76,8 +113,30 @@ impl<M: StateMachine> LocalClient<M> {
     }
 }
 
-fn custom_errors(control: mpsc::Sender<Control>) -> CustomErrors {
+impl<M: StateMachine> OwnSession for LocalClient<M> {
+    fn is(&self, session: &SessionRef) -> bool {
+        self.own.get().is_some_and(|own| session.has_source(&**own.session()))
+    }
+
+    fn is_idle(&self) -> bool {
+        self.own.get().is_none_or(|own| own.session().is_idle())
+    }
+
+    fn stop_accepting(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        fence(Ordering::SeqCst);
+    }
+
+    fn close(&self) -> Option<(Option<FailedRequests>, CancellationToken)> {
+        let released = self.own.get()?.session().close();
+        released.warn_of_detached();
+        Some((FailedRequests::new(released.errors), self.has_reported.clone()))
+    }
+}
+
+fn custom_errors(control: mpsc::Sender<Control>, reporting: DropGuard) -> CustomErrors {
     Box::new(move |failed| {
+        let _until_the_driver_ends = &reporting;
         let control = control.clone();
         // A replica that has stopped has no clients left to answer.
         Box::pin(async move { drop(control.send(Control::Fail(failed)).await) })

@@ -165,6 +165,7 @@ impl<R: Send + 'static> Lists for Typed<R> {
             for (to, reply) in outgoing.by_ref() {
                 match (to, *through_server, &mut server) {
                     (None, ..) => {}
+                    (Some(to), ..) if to.is_kept() => to.send(reply),
                     (Some(to), Some(send), Some(server)) => {
                         send(*server, to, reply, &mut **default)
                     }

@@ -119,6 +119,13 @@ impl PendingRequests {
         Ok(())
     }
 
+    /// Returns the highest number of a session that is pending.
+    pub(crate) fn last_of(&self, session: SessionId) -> Option<u64> {
+        let slot =
+            self.slots.get(session.slot as usize).filter(|slot| slot.session == session.number)?;
+        slot.waiting.back().map(|last| last.request.0)
+    }
+
     pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef> {
         self.registrations.remove(&client).map(|it| it.session_ref)
     }

@@ -4,6 +4,7 @@ use super::{
     inbox::CLIENTS_MAX,
     machine::Machine,
     outbox::{Fate, Outbox},
+    own_session::OwnSession,
     pending_requests::{Opened, PendingRequest, PendingRequests},
 };
 use crate::{
@@ -14,7 +15,7 @@ use crate::{
     },
     observe::Telemetry,
 };
-use std::{mem::take, ops::Range, time::Duration};
+use std::{mem::take, ops::Range, sync::Arc, time::Duration};
 use vsr_core::{
     Answer, Asked, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request, RequestNumber,
     SessionId, Time,
@@ -33,6 +34,8 @@ const PENDING_WINDOWS_MAX: usize = 4;
 pub(super) struct Requests {
     pub(super) pending: PendingRequests,
     pub(super) outbox: Outbox,
+    /// During a shutdown, all other sessions may only repeat requests that are pending here.
+    pub(super) only_new_of: Option<Arc<dyn OwnSession>>,
     /// The requests of one session on their way to the protocol. Kept for its capacity.
     batch: Vec<Request>,
     /// When requests were last taken.
@@ -49,6 +52,7 @@ impl Requests {
         Self {
             pending: PendingRequests::new(config.replicated.sessions_max),
             outbox,
+            only_new_of: None,
             batch: Vec::new(),
             taken_at: Time(0),
             operation_bytes_max: config.limits.operation_bytes_max,
@@ -129,7 +133,12 @@ impl Requests {
             Some(Origin::Tick | Origin::Change) | None => return false,
         };
         let numbers = requests.iter().filter_map(|request| number(request.origin));
-        if let Some(refusal) = self.refusal(session, core) {
+        let is_too_late = self.only_new_of.as_ref().is_some_and(|own| {
+            !own.is(&session_ref) && numbers.clone().next() > self.pending.last_of(session)
+        });
+        if let Some(refusal) =
+            self.refusal(session, core).or(is_too_late.then_some(Refusal::NoPrimary))
+        {
             numbers.for_each(|number| session_ref.notify(Report::Refused(number, refusal)));
             return false;
         }

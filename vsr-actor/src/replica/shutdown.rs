@@ -1,4 +1,4 @@
-//! Tracks a graceful shutdown: a primary waits for its successor, and then the replica takes a snapshot.
+//! Tracks a graceful shutdown: the replica waits for its requests and its successor, and then takes a snapshot.
 
 use crate::{ReplicaError, StorageError};
 use std::time::Duration;
@@ -22,22 +22,39 @@ pub(super) fn hangs() -> ReplicaError {
 
 /// A shutdown in progress.
 pub(crate) struct Shutdown {
-    /// The view in which the shutdown began.
-    from: ViewNumber,
-    /// When the current phase ends at the latest. It is never extended.
+    phase: Phase,
+    /// When the current phase ends at the latest.
     until: Time,
-    /// The operation that the snapshot must cover, once it was requested.
-    snapshot: Option<OpNumber>,
+    /// How long each of the first two phases may take. Zero skips both.
+    patience: Duration,
+    /// The fewest messages that the server's mailbox has had.
+    waiting_min: usize,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    /// This comes first, because a replica that is leaving submits nothing.
+    Answering,
+    /// With the view that a primary leaves.
+    Leaving(Option<ViewNumber>),
+    /// With the operation that the snapshot must cover.
+    Snapshot(OpNumber),
 }
 
 impl Shutdown {
-    pub(crate) fn new(status: &Status, now: Time, wait: Duration) -> Self {
-        Self { from: status.view, until: now.after(wait), snapshot: None }
+    pub(crate) fn new(now: Time, patience: Duration) -> Self {
+        Self {
+            phase: Phase::Answering,
+            until: now.after(patience),
+            patience,
+            waiting_min: usize::MAX,
+        }
     }
 
-    /// Ends the wait for a successor.
+    /// Ends the wait for requests and for a successor.
     pub(crate) fn hurry(&mut self, now: Time) {
-        if self.snapshot.is_none() {
+        self.patience = Duration::ZERO;
+        if !matches!(self.phase, Phase::Snapshot(_)) {
             self.until = now;
         }
     }
@@ -46,17 +63,42 @@ impl Shutdown {
         self.until
     }
 
+    /// Extends the first phase while the mailbox shrinks, because the sender of a cast cannot be told of its loss.
+    pub(crate) fn note_waiting(&mut self, waiting: usize, now: Time) {
+        if self.phase == Phase::Answering && waiting < self.waiting_min {
+            self.waiting_min = waiting;
+            self.until = now.after(self.patience);
+        }
+    }
+
+    /// Ends the first phase once the replica is idle. Returns whether it must now hand its role over.
+    pub(crate) fn begin_leaving(&mut self, status: &Status, now: Time, is_idle: bool) -> bool {
+        if self.phase != Phase::Answering || (!is_idle && now < self.until) {
+            return false;
+        }
+
+        let is_primary = status.is_primary && status.status == StatusName::Normal;
+        let hands_over = is_primary && status.replicas > 1 && !self.patience.is_zero();
+        self.phase = Phase::Leaving(hands_over.then_some(status.view));
+        self.until = now.after(self.patience);
+        hands_over
+    }
+
     /// Returns whether the replica may stop. With a snapshot, its next binary has no log to replay.
     pub(crate) fn advance(&mut self, core: &mut Replica, now: Time, wants_snapshot: bool) -> bool {
         let status = core.status();
-        if let Some(op) = self.snapshot {
-            return status.snapshot >= op || self.until <= now || !wants_snapshot;
-        }
-        let taken_over =
-            status.status == StatusName::Normal && status.view > self.from && !status.is_primary;
-        if !taken_over && now < self.until {
+        let is_backup = status.status == StatusName::Normal && !status.is_primary;
+        let has_left = match self.phase {
+            Phase::Answering => return false,
+            Phase::Leaving(view) => view.is_none_or(|view| is_backup && status.view > view),
+            Phase::Snapshot(op) => {
+                return status.snapshot >= op || self.until <= now || !wants_snapshot;
+            }
+        };
+        if !has_left && now < self.until {
             return false;
         }
+
         if !wants_snapshot
             || status.applied <= status.snapshot
             || core.snapshot_bytes() > QUICK_BYTES
@@ -64,7 +106,8 @@ impl Shutdown {
             return true;
         }
         core.take_last_snapshot();
-        (self.snapshot, self.until) = (Some(status.applied), now.after(SNAPSHOT_WAIT));
+        self.phase = Phase::Snapshot(status.applied);
+        self.until = now.after(SNAPSHOT_WAIT);
         false
     }
 }

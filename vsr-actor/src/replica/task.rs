@@ -144,8 +144,9 @@ pub(crate) async fn run(ready: ReadyToRun) {
     let result = result.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }));
     // `terminate` needs the state machine, and it must be gone when the publisher ends.
     let returned = caught_future(task.end_loan()).await;
-    let mut result =
-        result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
+    let result = result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
+    let commands = &mut task.inbox.mailbox.control;
+    let mut result = task.user.fail_unanswered(result, commands, &mut task.requests.outbox).await;
     // A caller that has removed this replica waits to see the new membership.
     publisher.members(Members::of(&task.core));
     task.user.terminate(result.as_ref().err(), &mut task.telemetry).await;
@@ -573,11 +574,6 @@ impl ReplicaTask {
             return Ok(true);
         }
         self.note_applied(now.monotonic)?;
-        let wants_snapshot = self.shutdown.is_some() && self.wants_last_snapshot();
-        let is_over = self
-            .shutdown
-            .as_mut()
-            .is_some_and(|it| it.advance(&mut self.core, now.monotonic, wants_snapshot));
         // Only now does the state reflect the op that the protocol reports as applied.
         if !self.user.machine.is_lent() {
             self.enter_version_after(self.core.last_applied());
@@ -591,7 +587,26 @@ impl ReplicaTask {
                 self.begin_shutdown(now, true);
             }
         }
-        Ok(!is_over)
+        Ok(self.shutdown.is_none() || !self.advance_shutdown(now)?)
+    }
+
+    /// Returns whether the replica may stop.
+    fn advance_shutdown(&mut self, now: Now) -> Result<bool, ReplicaError> {
+        let status = self.core.status();
+        let is_idle = self.requests.pending.len() == 0 && self.user.close_if_idle();
+        let wants_snapshot = self.wants_last_snapshot();
+        let Some(shutdown) = &mut self.shutdown else { return Ok(false) };
+        shutdown.note_waiting(self.user.host.as_deref().map_or(0, Host::waiting), now.monotonic);
+        if !shutdown.begin_leaving(&status, now.monotonic, is_idle) {
+            return Ok(shutdown.advance(&mut self.core, now.monotonic, wants_snapshot));
+        }
+
+        self.telemetry.handing_over(&self.core, status.view);
+        self.follow_ups.push(Input::Leave);
+        if self.restoring.is_none() {
+            self.settle(now)?;
+        }
+        Ok(false)
     }
 
     /// Carries out effects and steps their follow-ups until none are left, or a restore intervenes.
@@ -646,7 +661,8 @@ impl ReplicaTask {
         !self.writes.are_relied_on && !may_drop_fields && !has_failed
     }
 
-    /// With `hand_over`, a primary first waits up to two heartbeat timeouts for another replica to take over.
+    /// With `hand_over`, the replica first waits up to two heartbeat timeouts for the requests that it has accepted,
+    /// and a primary as long again for another replica to take over.
     fn begin_shutdown(&mut self, now: Now, hand_over: bool) {
         if let Some(shutdown) = &mut self.shutdown {
             if !hand_over {
@@ -654,17 +670,12 @@ impl ReplicaTask {
             }
             return;
         }
-        let status = self.core.status();
-        let has_peers = status.replicas > 1;
-        let wait =
-            if hand_over && has_peers && status.is_primary && status.status == StatusName::Normal {
-                self.telemetry.handing_over(&self.core, status.view);
-                self.core.step(now, Input::Leave, &mut self.effects);
-                self.config.heartbeat_timeout * 2
-            } else {
-                Duration::ZERO
-            };
-        self.shutdown = Some(Shutdown::new(&status, now.monotonic, wait));
+
+        self.user.stop_accepting();
+        self.requests.only_new_of = Some(self.user.own_session.clone());
+
+        let patience = if hand_over { self.config.heartbeat_timeout * 2 } else { Duration::ZERO };
+        self.shutdown = Some(Shutdown::new(now.monotonic, patience));
     }
 
     pub(super) fn is_shutting_down(&self) -> bool {

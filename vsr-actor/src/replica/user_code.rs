@@ -1,13 +1,21 @@
 //! The code that the user gives a replica. Only the replica's task calls it.
 
-use super::{machine::Machine, outbox::Outbox};
+use super::{
+    control::Control,
+    machine::Machine,
+    outbox::Outbox,
+    own_session::{self, OwnSession},
+};
 use crate::{ReplicaError, Transport, callbacks::Host, observe::Telemetry, util::panics::called};
+use std::sync::Arc;
+use tokio::sync::mpsc;
 use vsr_core::{Message, ReplicaId, Status, Time};
 
 pub(crate) struct UserCode {
     pub(crate) machine: Machine,
     /// The callbacks of a [`VsrServer`](crate::VsrServer). A plain state machine has none.
     pub(crate) host: Option<Box<dyn Host>>,
+    pub(crate) own_session: Arc<dyn OwnSession>,
     pub(crate) transport: Box<dyn Transport>,
     /// Whether messages go straight to the transport. For a server, that is known after its first message.
     pub(crate) sends_without_machine: bool,
@@ -15,7 +23,7 @@ pub(crate) struct UserCode {
 
 impl UserCode {
     pub(super) fn send_vsr(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
-        let Self { machine, host, transport, sends_without_machine } = self;
+        let Self { machine, host, transport, sends_without_machine, .. } = self;
         called("send_vsr", || match host {
             Some(host) if !*sends_without_machine => {
                 *sends_without_machine =
@@ -43,6 +51,38 @@ impl UserCode {
     ) -> Result<bool, ReplicaError> {
         let Some(host) = &mut self.host else { return Ok(false) };
         host.run(self.machine.get_mut().state_mut(), now, status(), telemetry)
+    }
+
+    /// Refuses new calls, casts, infos and operations.
+    pub(super) fn stop_accepting(&mut self) {
+        self.own_session.stop_accepting();
+        if let Some(host) = &mut self.host {
+            host.stop_accepting();
+        }
+    }
+
+    /// Returns whether all that were accepted are handled and answered. The server's mailbox is then closed.
+    pub(super) fn close_if_idle(&mut self) -> bool {
+        self.own_session.is_idle() && self.host.as_deref_mut().is_none_or(Host::close_if_idle)
+    }
+
+    /// Sends an error for each unanswered request of a replica that has `ended`, and returns its final result.
+    pub(super) async fn fail_unanswered(
+        &mut self,
+        ended: Result<(), ReplicaError>,
+        commands: &mut mpsc::Receiver<Control>,
+        outbox: &mut Outbox,
+    ) -> Result<(), ReplicaError> {
+        use ReplicaError::{Fenced, Stopped, Storage};
+
+        // After a panic, the server and the outbox may be in any state.
+        if !matches!(ended, Ok(()) | Err(Fenced(_) | Stopped { .. } | Storage(_))) {
+            return ended;
+        }
+        for failed in own_session::close(&*self.own_session, commands).await {
+            outbox.push_failed(Some(failed));
+        }
+        ended.and(self.send_replies(outbox))
     }
 
     pub(super) async fn terminate(

@@ -25,15 +25,28 @@ impl<R> ReplyTo<R> {
     /// Returns whether the recipient may still want the reply.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
-            Self::Waiter(Waiting(Recipient::Caller(caller))) => !caller.is_closed(),
+            Self::Waiter(Waiting(Recipient::Caller(caller) | Recipient::Kept(caller))) => {
+                !caller.is_closed()
+            }
             Self::Waiter(Waiting(Recipient::Callback(_))) | Self::Custom(_) => true,
             Self::Nobody => false,
         }
     }
 
-    /// Returns whether the recipient is the caller of a client, which can resolve the request later.
-    pub(crate) fn is_caller(&self) -> bool {
-        matches!(self, Self::Waiter(Waiting(Recipient::Caller(_))))
+    /// Returns the recipient that keeps the reply for `resolve`, once this one has got a timeout instead.
+    pub(crate) fn late_recipient(&self) -> Option<(Waiting<R>, ReplyReceiver<R>)> {
+        let recipient = match self {
+            Self::Waiter(Waiting(Recipient::Caller(_))) => Recipient::Caller,
+            Self::Waiter(_) | Self::Custom(_) => Recipient::Kept,
+            Self::Nobody => return None,
+        };
+        let (sender, reply) = oneshot::channel();
+        Some((Waiting(recipient(sender)), ReplyReceiver(reply)))
+    }
+
+    /// Returns whether the reply must not go through `send_reply`, which gets one answer for each request.
+    pub(crate) fn is_kept(&self) -> bool {
+        matches!(self, Self::Waiter(Waiting(Recipient::Kept(_))))
     }
 
     /// Sends the reply to a [`Waiter`](Self::Waiter). Does nothing for the other variants, or if the caller
@@ -50,6 +63,7 @@ pub struct Waiting<R>(Recipient<R>);
 
 enum Recipient<R> {
     Caller(oneshot::Sender<Compact<R>>),
+    Kept(oneshot::Sender<Compact<R>>),
     Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
 }
 
@@ -68,7 +82,9 @@ impl<R> Waiting<R> {
     /// Sends the reply, unless the caller is no longer waiting.
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
-            Recipient::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
+            Recipient::Caller(caller) | Recipient::Kept(caller) => {
+                drop(caller.send(reply.map_err(Box::new)))
+            }
             Recipient::Callback(told) => told(reply),
         }
     }
@@ -152,8 +168,8 @@ pub trait Replies<R>: Send + 'static {
     /// Delivers the reply to one request.
     ///
     /// This runs on the replica's task and must not block. A panic stops the replica. It is called at most
-    /// once for each request that was submitted through this replica. It is not called for
-    /// [`Custom`](ReplyTo::Custom) requests that are still in flight when the replica stops.
+    /// once for each request that was submitted through this replica. Each [`Custom`](ReplyTo::Custom) request
+    /// gets its reply or an error, unless the replica crashes or panics.
     fn send_reply(&mut self, to: ReplyTo<R>, reply: Result<R, RequestError>) {
         to.send(reply);
     }

@@ -21,7 +21,7 @@ use super::{
     state::effects::Kind,
     workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
 };
-use crate::{Cluster, Handle, Status, TraceContext, util::timers::after};
+use crate::{Cluster, Handle, ReplicaBuilder, Status, TraceContext, util::timers::after};
 use function::{Function, Typed};
 use runner::Runner;
 use shape::EffectFunction;
@@ -230,8 +230,8 @@ impl Effects {
         self.functions.values().map(|registered| registered.name)
     }
 
-    /// Runs effects whenever `replica` is the primary, until the replica stops. Spawn this beside every
-    /// replica. It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
+    /// Runs effects whenever `replica` is the primary, until the replica stops. Every replica needs
+    /// this, or [`ReplicaBuilder::effects`]. It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
     pub async fn run<T: ActorTypes, const VERSION: u32>(self, replica: Handle<Actors<T, VERSION>>) {
         self.run_until(replica, pending()).await;
     }
@@ -286,6 +286,20 @@ impl Effects {
     ) -> impl Future<Output = ()> + Send + use<T, VERSION> {
         let client = cluster.client();
         async move { Runner::new(self, client).lead().await }
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> ReplicaBuilder<Actors<T, VERSION>> {
+    /// Runs these effects and workflows whenever the replica is the primary. They start and stop with it, so a
+    /// [`Supervisor`](crate::Supervisor) restarts both. A second call replaces the first.
+    ///
+    /// [`Handle::shutdown`] first lets the attempts in flight [finish](Effects::shutdown_timeout). A supervisor's
+    /// [own timeout](crate::SupervisorConfig::shutdown_timeout) should leave time for that.
+    pub fn effects(mut self, effects: Effects) -> Self {
+        self.companion = Some(Box::new(move |replica, stop| {
+            Box::pin(effects.run_until(replica, stop.cancelled_owned()))
+        }));
+        self
     }
 }
 

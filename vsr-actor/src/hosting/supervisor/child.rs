@@ -1,10 +1,16 @@
 //! The reference to a supervised replica.
 
 use super::SupervisorError;
-use crate::{Handle, ReplicaError, StateMachine, util::changes::Changes};
+use crate::{
+    Client, Handle, ReplicaError, ReplicaId, StateMachine,
+    client::endpoints::{Endpoint, Endpoints, EndpointsView, endpoints},
+    util::changes::Changes,
+};
 use futures_core::Stream;
 use std::{
+    convert::Infallible,
     fmt,
+    future::pending,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -40,6 +46,7 @@ use tokio::sync::watch;
 pub struct Child<M: StateMachine> {
     name: Arc<str>,
     state: watch::Receiver<ChildState<M>>,
+    endpoints: EndpointsView,
 }
 
 /// The published state of a child.
@@ -53,7 +60,12 @@ impl<M: StateMachine> Child<M> {
     /// Creates a child that is not running yet, and the publisher of its state.
     pub(super) fn new(name: Arc<str>) -> (Self, ChildPublisher<M>) {
         let (shown, state) = watch::channel(ChildState { handle: None, restarts: 0, error: None });
-        (Self { name, state }, ChildPublisher(shown))
+        // The id is replaced before any client exists.
+        let endpoints = endpoints([ReplicaId(0)]);
+        (
+            Self { name, state, endpoints: endpoints.subscribe() },
+            ChildPublisher { state: shown, endpoints },
+        )
     }
 
     /// Returns the name that the child was started with.
@@ -100,6 +112,17 @@ impl<M: StateMachine> Child<M> {
         }
     }
 
+    /// Waits until the child is running, and creates a client that stays valid when it restarts.
+    ///
+    /// Requests wait for the restart until their deadline, and none is executed twice. The client belongs to the
+    /// child's group, so the factory must open the same storage each time.
+    ///
+    /// # Errors
+    /// [`ChildEnded`](SupervisorError::ChildEnded) if the child has stopped permanently.
+    pub async fn client(&self) -> Result<Client<M>, SupervisorError> {
+        Ok(self.await_running().await?.local_client().client_of(self.endpoints.clone()))
+    }
+
     /// Waits until the child has stopped permanently. This method is cancel safe.
     pub async fn await_end(&self) {
         let mut state = self.state.clone();
@@ -132,34 +155,62 @@ impl<M: StateMachine> Stream for Handles<M> {
 }
 
 /// Publishes the state of a child. Dropping it aborts the running replica.
-pub(super) struct ChildPublisher<M: StateMachine>(watch::Sender<ChildState<M>>);
+pub(super) struct ChildPublisher<M: StateMachine> {
+    state: watch::Sender<ChildState<M>>,
+    /// A copy of the current replica's endpoint, for the clients of the child.
+    endpoints: Endpoints,
+}
 
 impl<M: StateMachine> ChildPublisher<M> {
     pub(super) fn runs(&self, handle: Handle<M>) {
-        self.0.send_modify(|life| life.handle = Some(handle));
+        self.copy_endpoint(&handle);
+        self.state.send_modify(|life| life.handle = Some(handle));
+    }
+
+    /// Passes each change of the replica's endpoint on to the clients.
+    pub(super) async fn follow(&self, replica: &Handle<M>) -> Infallible {
+        let mut original = replica.local_client().endpoints.clone();
+        loop {
+            self.copy_endpoint(replica);
+            if original.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+    }
+
+    fn copy_endpoint(&self, replica: &Handle<M>) {
+        let local = replica.local_client();
+        let original = local.endpoints.borrow()[local.index].clone();
+        let version = original.version.max(self.endpoints.borrow()[0].version);
+
+        // The old queues lock their sessions when they are dropped, so that happens outside the lock of the list.
+        let mut copy = Endpoint { version, ..original };
+        self.endpoints.send_modify(|endpoints| std::mem::swap(&mut endpoints[0], &mut copy));
     }
 
     /// Records that the replica has stopped.
     pub(super) fn ended(&self, error: Option<ReplicaError>) {
         let mut old = None;
-        self.0.send_modify(|life| {
+        self.state.send_modify(|life| {
             old = life.handle.take();
             life.error = error.or(life.error.take());
         });
-        // Drop it outside the lock, because it may be the last handle of its replica.
-        drop(old);
+        // It is dropped outside the lock, because it may be the last handle of its replica.
+        if let Some(stopped) = old {
+            self.copy_endpoint(&stopped);
+        }
     }
 
     /// Counts a restart, and returns the new total.
     pub(super) fn again(&self) -> u64 {
-        self.0.send_modify(|life| life.restarts += 1);
-        self.0.borrow().restarts
+        self.state.send_modify(|life| life.restarts += 1);
+        self.state.borrow().restarts
     }
 }
 
 impl<M: StateMachine> Drop for ChildPublisher<M> {
     fn drop(&mut self) {
-        let left = self.0.borrow().handle.clone();
+        let left = self.state.borrow().handle.clone();
         if let Some(handle) = left {
             // Abort explicitly, because other handles would keep an unsupervised replica alive.
             handle.abort();
@@ -170,7 +221,11 @@ impl<M: StateMachine> Drop for ChildPublisher<M> {
 
 impl<M: StateMachine> Clone for Child<M> {
     fn clone(&self) -> Self {
-        Self { name: self.name.clone(), state: self.state.clone() }
+        Self {
+            name: self.name.clone(),
+            state: self.state.clone(),
+            endpoints: self.endpoints.clone(),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_core::checksum;
 
-/// When a supervisor restarts a child.
+/// When a supervisor restarts a child. A replica that its group has removed is never restarted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restart {
     /// The child is restarted whenever it stops.
@@ -51,9 +51,9 @@ pub struct SupervisorConfig {
     /// the delays of those restarts, or the limit is never reached. Default: 60 s.
     #[serde(with = "humantime_serde")]
     pub period: Duration,
-    /// How long a child may take to shut down before it is aborted. A primary's handover takes up to two
-    /// heartbeat timeouts, and a `VsrServer`'s `terminate` takes up to
-    /// [`Config::terminate_timeout`](crate::Config::terminate_timeout). Default: 10 s.
+    /// How long a child may take to shut down before it is aborted. That includes its
+    /// [effects](crate::actors::Effects::shutdown_timeout), its requests in flight, the handover,
+    /// and [`terminate`](crate::Config::terminate_timeout). Default: 30 s.
     #[serde(with = "humantime_serde")]
     pub shutdown_timeout: Duration,
     /// The seed for the jitter of restart delays, or `None` for a random seed. Default: `None`.
@@ -67,7 +67,7 @@ impl Default for SupervisorConfig {
             backoff_max: Duration::from_secs(10),
             restarts_max: 5,
             period: Duration::from_secs(60),
-            shutdown_timeout: Duration::from_secs(10),
+            shutdown_timeout: Duration::from_secs(30),
             seed: None,
         }
     }

@@ -5,9 +5,10 @@ use crate::{
     Handle, ReplicaError, StateMachine, Stop,
     util::{backoff::Backoff, panics},
 };
-use std::{collections::VecDeque, future::Future, sync::Arc};
+use std::{collections::VecDeque, future::Future, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use vsr_core::{StartError, StopReason};
 
 pub(super) struct Runner<M: StateMachine, F> {
     pub(super) name: Arc<str>,
@@ -21,7 +22,7 @@ pub(super) struct Runner<M: StateMachine, F> {
 
 /// Why a child stopped permanently.
 pub(super) enum ChildExit {
-    /// Its policy does not ask for a restart.
+    /// Its policy does not ask for a restart, or its group has removed it.
     Over,
     /// The supervisor shut it down.
     ShutDown { in_time: bool },
@@ -52,7 +53,7 @@ where
                 RunOutcome::ShutDown { in_time } => return ChildExit::ShutDown { in_time },
             };
             self.shown.ended(error.clone());
-            if !self.restart.follows(error.is_some()) {
+            if error.as_ref().is_some_and(is_removal) || !self.restart.follows(error.is_some()) {
                 events::over(&self.name, error.as_ref());
                 return ChildExit::Over;
             }
@@ -80,12 +81,31 @@ where
             },
         };
         self.shown.runs(handle.clone());
+        let supervised = Self::supervise(&handle, &self.stop, self.history.config.shutdown_timeout);
+        let outcome = tokio::select! {
+            biased;
+            outcome = supervised => outcome,
+            never = self.shown.follow(&handle) => match never {},
+        };
+
+        if let RunOutcome::ShutDown { .. } = outcome {
+            self.shown.ended(None);
+        }
+        outcome
+    }
+
+    /// Waits until the replica stops, or shuts it down within `bound` once `stop` is cancelled.
+    async fn supervise(
+        handle: &Handle<M>,
+        stop: &CancellationToken,
+        bound: Duration,
+    ) -> RunOutcome {
         tokio::select! {
             biased;
-            () = self.stop.cancelled() => {}
+            () = stop.cancelled() => {}
             ended = handle.join() => return RunOutcome::Ended(ended.err()),
         }
-        let bound = self.history.config.shutdown_timeout;
+
         // An error of a replica that failed at the same moment is ignored: it has stopped either way.
         let in_time = timeout(bound, handle.shutdown()).await.is_ok();
         if !in_time {
@@ -93,7 +113,6 @@ where
             // Blocking code cannot be aborted, so this wait needs a timeout too.
             let _ = timeout(bound, handle.join()).await;
         }
-        self.shown.ended(None);
         RunOutcome::ShutDown { in_time }
     }
 }
@@ -108,6 +127,15 @@ where
     let panicked = |reason| ReplicaError::Callback { callback: "factory", reason };
     let start = panics::caught(factory).map_err(panicked)?;
     panics::caught_future(start).await.map_err(panicked)?.map_err(Into::into)
+}
+
+/// A removal is planned, and no restart can undo it.
+fn is_removal(error: &ReplicaError) -> bool {
+    matches!(
+        error,
+        ReplicaError::Fenced(StopReason::Removed { .. })
+            | ReplicaError::Start(StartError::Removed { .. })
+    )
 }
 
 /// An `init` that returns `Stop::Normal` is not a failure.

@@ -1,5 +1,6 @@
 //! The GenServer-style API.
 
+mod accepted;
 mod busy;
 mod calls;
 mod desk;

@@ -2,6 +2,7 @@
 
 mod ends;
 mod limits;
+mod members;
 mod restarts;
 
 use crate::common::Journal;

@@ -1,0 +1,29 @@
+//! A task that starts and stops with its replica, such as the effects of actors.
+
+use super::control::Control;
+use crate::{
+    Handle, StateMachine,
+    util::{panics::caught_future, tasks::Work},
+};
+use tokio_util::sync::CancellationToken;
+
+/// Its work returns when the replica has stopped, or soon after the token is cancelled.
+pub(crate) type Companion<M> = Box<dyn FnOnce(Handle<M>, CancellationToken) -> Work + Send>;
+
+/// A graceful shutdown cancels `stop`, and reaches the replica once the companion no longer needs it.
+pub(super) fn spawn<M: StateMachine>(
+    companion: Companion<M>,
+    replica: &Handle<M>,
+    stop: CancellationToken,
+) {
+    let replica = replica.without_ownership();
+    let work = companion(replica.clone(), stop);
+
+    tokio::spawn(async move {
+        match caught_future(work).await {
+            Ok(()) => replica.tell(Control::Shutdown { hand_over: true }).await,
+            // A primary without its effects would look healthy, and run nothing.
+            Err(_panic) => replica.abort(),
+        }
+    });
+}
