@@ -47,7 +47,7 @@ impl Subscription {
 
         let key = format!("{}/{}", cx.key(), self.renewals);
         let renewal = Renewal { customer: cx.key().into() };
-        cx.send::<Run<Renewal>>(key, WorkflowMessage::Start(renewal));
+        cx.start(key, renewal);
     }
 }
 

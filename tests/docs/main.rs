@@ -80,6 +80,7 @@ fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
         // A chapter shows these as a diff, which the next test checks.
         .filter(|path| !path.parent().is_some_and(|parent| parent.ends_with("next")))
         .chain([root().join("examples/accounts.rs")])
+        .chain(files(&root().join("examples/billing/src"), ".rs"))
         .map(|path| (path.canonicalize().expect("it was listed"), read(&path)))
         .collect();
     let mut unshown: BTreeMap<&PathBuf, Vec<&str>> =
@@ -193,7 +194,7 @@ fn the_readmes_show_the_examples_as_they_are() {
         [("README.md", "accounts"), ("README.md", "counter"), ("vsr-actor/README.md", "counter")]
     {
         let source = read(root().join(format!("examples/{example}.rs")));
-        let code = &source[source.find("use vsr_actor").expect("the first line of code")..];
+        let code = &source[source.find("use vsr_").expect("the first line of code")..];
         assert!(read(root().join(page)).contains(code), "{page} and examples/{example}.rs differ");
     }
 }

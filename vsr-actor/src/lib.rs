@@ -104,6 +104,76 @@ pub use vsr_core::{
     PeerFlow, Place, ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
 
+/// Makes the marked methods of an `impl` block an [actor](actors::Actor).
+///
+/// ```
+/// use vsr_actor::actors::{TestActor, prelude::*};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Ledger { cents: u64 }
+///
+/// #[vsr_actor::actor(name = "ledger")]
+/// impl Ledger {
+///     #[message]
+///     fn post(&mut self, cents: u64) -> Result<u64, String> {
+///         self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+///         Ok(self.cents)
+///     }
+///
+///     #[query]
+///     fn total(&self) -> u64 { self.cents }
+/// }
+///
+/// assert_eq!(TestActor::<Ledger>::new("ada").invoke(Post { cents: 5 }), Ok(Ok(5)));
+/// ```
+///
+/// Each marked method gets a struct with its name, its parameters and its visibility, such as `Post { cents }`.
+/// If that name is taken, give the mark another, as in `#[query(struct = GetStatus)]`.
+///
+/// | mark | signature | its struct is for | options |
+/// |---|---|---|---|
+/// | `#[message]` | `&mut self`, optionally `cx: &mut ActorContext<Self>`, and owned values | [`invoke`](actors::ActorRef::invoke) and [`tell`](actors::ActorContext::tell) | `name`, `since`, `positional` |
+/// | `#[query]` | `&self`, and owned values | [`query`](actors::ActorRef::query) | `name`, `positional` |
+/// | `#[index]` | `&self`, and optionally `key: &str`. It returns the [keys](actors::reads::Index::keys) | [`find`](actors::ActorSystem::find) | `name`, `revision` |
+///
+/// A message is stored as a variant of the enum `LedgerMessage`, with the names of its parameters. `name = "Post"`
+/// keeps the stored name of a renamed method, and `since = 2` is the version that introduces it. `positional` stores a
+/// tuple or unit variant, as a hand-written actor may have. Attributes of serde on a parameter apply to its field.
+///
+/// The block needs a [`name`](actors::Actor::NAME). It may have `event = T` for [`Publish`](actors::Publish),
+/// `derive(…)` for the structs and the enum, and `crate = path` if this crate was renamed. Its constants and the
+/// unmarked functions `upgrade`, `introduced_in` and `reads` belong to the trait `Actor`.
+pub use vsr_macros::actor;
+
+/// Makes an `impl` block with an `async fn run` a [workflow](actors::workflows).
+///
+/// ```
+/// use vsr_actor::actors::{prelude::*, workflows::*};
+///
+/// struct App { sender: String }
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Welcome { to: String }
+///
+/// #[vsr_actor::workflow(name = "welcome")]
+/// impl Welcome {
+///     async fn run(self, cx: WorkflowContext<Self>, app: &'static App) -> Result<(), WorkflowError> {
+///         cx.step_with("mail", self.to, async move |to, _| Ok(println!("{} greets {to}", app.sender))).await
+///     }
+/// }
+///
+/// let app: &'static App = Box::leak(Box::new(App { sender: "the shop".into() }));
+/// let effects: Effects = Actors::<Run<Welcome>>::workflows(app);
+/// ```
+///
+/// The third parameter is optional, and receives the [resources](actors::Actors::workflows). The options are `name`,
+/// `state = T`, `signal = T`, and `derive(…)` and `crate` as for an [actor](macro@actor).
+///
+/// `#[update]` marks an [update](actors::workflows::WorkflowUpdate), which takes `state: &mut T` and returns a `Result`.
+/// `#[query]` and `#[index]` take `run: &Run<Self>`. Constants and the unmarked functions `introduced_in`,
+/// `signal_introduced_in` and `reads` belong to the trait [`Workflow`](actors::workflows::Workflow).
+pub use vsr_macros::workflow;
+
 /// Spawns `future` on `runtime` and blocks until it has finished.
 ///
 /// # Panics

@@ -5,8 +5,7 @@ mod payouts;
 #[cfg(test)]
 mod tests;
 
-use vsr_actor::actors::Effects;
-use vsr_server::Server;
+use vsr_server::prelude::*;
 
 fn main() -> std::process::ExitCode {
     Server::<account::Bank>::with_actors("bank", Effects::new().on(payouts::pay_out)).run()

@@ -1,20 +1,10 @@
 //! Chapter 6 of the guide: state, updates and typed failures.
 
 use std::{fmt, time::Duration};
-use vsr_actor::actors::{prelude::*, reads::Reads, workflows::*};
+use vsr_server::prelude::*;
 
 #[derive(Serialize, Deserialize)]
 struct Review;
-
-impl Workflow for Review {
-    const NAME: &str = "review";
-    type Signal = ();
-    type Output = ();
-
-    fn reads() -> Reads<Run<Self>> {
-        Reads::new().update::<Verdict>()
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 enum Verdict {
@@ -27,16 +17,11 @@ struct Case {
     verdict: Option<Verdict>,
 }
 
-impl WorkflowState for Review {
-    type State = Case;
-}
-
-impl WorkflowUpdate<Verdict> for Review {
-    const UPDATE: &str = "decide";
-    type Accepted = ();
-    type Refused = Verdict; // the one that came first
-
-    fn update(case: &mut Case, verdict: Verdict) -> Result<(), Verdict> {
+#[workflow(name = "review", state = Case)]
+impl Review {
+    /// A refusal has the verdict that came first.
+    #[update]
+    fn decide(case: &mut Case, verdict: Verdict) -> Result<(), Verdict> {
         if let Some(first) = case.verdict {
             return Err(first);
         }
@@ -44,23 +29,23 @@ impl WorkflowUpdate<Verdict> for Review {
         case.verdict = Some(verdict);
         Ok(())
     }
-}
 
-async fn review(_: Review, cx: WorkflowContext<Review>) -> Result<(), WorkflowError> {
-    cx.wait_until(Duration::from_secs(3600), |case| case.verdict.is_some()).await?;
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+        cx.wait_until(Duration::from_secs(3600), |case| case.verdict.is_some()).await?;
 
-    match cx.state(|case| case.verdict) {
-        Some(Verdict::Approve) => cx.step("wire", async |_| Ok(())).await,
-        Some(Verdict::Reject) => Err(Unpaid::Rejected.into()),
-        None => Err(Unpaid::Expired.into()),
+        match cx.state(|case| case.verdict) {
+            Some(Verdict::Approve) => cx.step("wire", async |_| Ok(())).await,
+            Some(Verdict::Reject) => Err(Unpaid::Rejected.into()),
+            None => Err(Unpaid::Expired.into()),
+        }
     }
 }
 
 #[test]
 fn a_rejection_after_the_approval_is_refused() {
-    let mut test = TestWorkflow::start("17", Review, review);
-    assert_eq!(test.update(Verdict::Approve), Ok(Ok(())));
-    assert_eq!(test.update(Verdict::Reject), Ok(Err(Verdict::Approve)));
+    let mut test = TestWorkflow::start("17", Review, Review::run);
+    assert_eq!(test.update(Decide { verdict: Verdict::Approve }), Ok(Ok(())));
+    assert_eq!(test.update(Decide { verdict: Verdict::Reject }), Ok(Err(Verdict::Approve)));
     assert_eq!(test.state().unwrap().verdict, Some(Verdict::Approve));
 }
 
@@ -82,7 +67,7 @@ impl fmt::Display for Unpaid {
 
 #[test]
 fn a_review_without_a_verdict_expires() {
-    let mut test = TestWorkflow::start("17", Review, review);
+    let mut test = TestWorkflow::start("17", Review, Review::run);
     test.advance(Duration::from_secs(3600));
     assert_eq!(test.result().unwrap().unwrap_err().reason(), Some(Unpaid::Expired));
 }

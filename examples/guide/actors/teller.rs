@@ -2,8 +2,8 @@
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod account;
 
-use account::{Account, Bank, Message};
-use vsr_actor::{ClientSecurity, RemoteClient, actors::prelude::*};
+use account::{Account, Bank, Deposit};
+use vsr_server::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -15,7 +15,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         RemoteClient::<Bank>::connect(addresses.split(','), ClientSecurity::none()).await?;
     let account = ActorSystem::remote(client).actor::<Account>(name);
     for cents in deposits {
-        account.request(Message::Deposit(cents.parse()?)).await??;
+        account.invoke(Deposit { cents: cents.parse()? }).await?;
     }
     println!("{name} has {}", account.state().await?.0.cents);
     Ok(())

@@ -1,7 +1,7 @@
 //! Chapter 5: tests of one account, and a simulation of the bank.
-use crate::account::{Account, Bank, Message, Payout};
+use crate::account::*;
 use std::{error::Error, time::Duration};
-use vsr_actor::actors::TestActor;
+use vsr_server::prelude::*;
 use vsr_test::{ActorRequest, ActorSimulation, Prng};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -9,17 +9,14 @@ const DAY: Duration = Duration::from_secs(86_400);
 #[test]
 fn the_rent_is_paid_when_it_is_due() -> Result<(), Box<dyn Error>> {
     let mut ada = TestActor::<Account>::new("ada");
-    ada.request(Message::Deposit(500))??;
-    ada.request(Message::PayLater {
-        name: "rent".into(),
-        after: 30 * DAY,
-        to: "bob".into(),
-        cents: 100,
-    })??;
+    ada.invoke(Deposit { cents: 500 })?;
+    let payment = Pay { to: "bob".into(), cents: 100 };
+    ada.invoke(PayLater { name: "rent".into(), after: 30 * DAY, payment })?;
+
     ada.advance(29 * DAY)?;
     assert!(ada.take_sent::<Account>().is_empty());
     ada.advance(DAY)?;
-    assert_eq!(ada.take_sent::<Account>(), [("bob".into(), Message::Credit(100))]);
+    assert_eq!(ada.take_sent::<Account>(), [("bob".into(), AccountMessage::Credit { cents: 100 })]);
     assert_eq!(ada.take_events().last().map(|balance| balance.0), Some(400));
     Ok(())
 }
@@ -27,9 +24,9 @@ fn the_rent_is_paid_when_it_is_due() -> Result<(), Box<dyn Error>> {
 #[test]
 fn only_a_rejected_payout_is_refunded() -> Result<(), Box<dyn Error>> {
     let mut ada = TestActor::<Account>::new("ada");
-    ada.request(Message::Deposit(500))??;
+    ada.invoke(Deposit { cents: 500 })?;
     for cents in [200, 30] {
-        ada.request(Message::Withdraw { iban: "DE02".into(), cents })??;
+        ada.invoke(Withdraw { iban: "DE02".into(), cents })??;
     }
     let payouts = ada.effects::<Payout>();
     ada.finish_effect::<Payout>(payouts[0].0, false)?;
@@ -40,14 +37,16 @@ fn only_a_rejected_payout_is_refunded() -> Result<(), Box<dyn Error>> {
 
 fn random_request(random: &mut Prng, _client: usize) -> ActorRequest {
     let names = ["ada", "bob", "eve"];
-    let (from, to, cents) = (random.pick(&names), random.pick(&names).into(), random.range(1, 50));
-    let message = match random.below(4) {
-        0 => Message::Deposit(2 * cents),
-        1 => Message::Pay { to, cents },
-        2 => Message::PayLater { name: "rent".into(), after: DAY, to, cents },
-        _ => Message::Withdraw { iban: "DE02".into(), cents },
-    };
-    ActorRequest::new::<Account>(from, message)
+    let from = random.pick(&names);
+    let cents = random.range(1, 50);
+    let payment = Pay { to: random.pick(&names).into(), cents };
+
+    match random.below(4) {
+        0 => ActorRequest::invoke(from, Deposit { cents: 2 * cents }),
+        1 => ActorRequest::invoke(from, payment),
+        2 => ActorRequest::invoke(from, PayLater { name: "rent".into(), after: DAY, payment }),
+        _ => ActorRequest::invoke(from, Withdraw { iban: "DE02".into(), cents }),
+    }
 }
 
 fn money_is_conserved(bank: &Bank) -> Result<(), String> {
@@ -57,7 +56,7 @@ fn money_is_conserved(bank: &Bank) -> Result<(), String> {
         found += account.cents + account.paid_out;
     }
     for (_key, message) in bank.undelivered::<Account>() {
-        if let Message::Credit(cents) = message {
+        if let AccountMessage::Credit { cents } = message {
             found += cents;
         }
     }

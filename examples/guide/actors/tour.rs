@@ -3,9 +3,9 @@
 mod account;
 mod payouts;
 
-use account::{Account, Balance, Bank, Message};
+use account::{Account, Balance, Bank, Deposit, Pay, PayLater, Withdraw};
 use std::time::Duration;
-use vsr_actor::actors::prelude::*;
+use vsr_server::prelude::*;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -14,9 +14,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let ada = ActorSystem::new(cluster.client()).actor::<Account>("ada");
     let (_account, position) = ada.state().await?;
 
-    ada.request(Message::Deposit(500)).await??;
-    let (name, after) = ("rent".into(), Duration::from_secs(1));
-    ada.request(Message::PayLater { name, after, to: "bob".into(), cents: 100 }).await??;
+    ada.invoke(Deposit { cents: 500 }).await?;
+    let payment = Pay { to: "bob".into(), cents: 100 };
+    ada.invoke(PayLater { name: "rent".into(), after: Duration::from_secs(1), payment }).await?;
     cluster.crash(cluster.primary().await?).await?;
 
     let mut watch = ada.watch(position);
@@ -29,11 +29,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
         }
     };
-    println!(
-        "the rent: {:?}",
-        [next_balance().await?, next_balance().await?, next_balance().await?]
-    );
-    ada.request(Message::Withdraw { iban: "closed".into(), cents: 200 }).await??;
+    println!("the rent: {:?}", [next_balance().await?, next_balance().await?]);
+    ada.invoke(Withdraw { iban: "closed".into(), cents: 200 }).await??;
     println!("the payout: {:?}", [next_balance().await?, next_balance().await?]);
     Ok(cluster.shutdown().await?)
 }

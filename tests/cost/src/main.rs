@@ -12,6 +12,7 @@ mod scenarios;
 
 use bounds::Bounds;
 use clap::Parser;
+use measure::Cost;
 use scenarios::Scenario;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use std::{alloc::System, process::ExitCode};
@@ -73,5 +74,21 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
     }
     let (text, holds) = bounds.judge(&measured);
     print!("{text}");
-    Ok(holds)
+    Ok(holds & methods_are_cheap(&measured))
+}
+
+/// Compares a method with the same call to a hand-written actor, if instructions are counted.
+fn methods_are_cheap(measured: &[Cost]) -> bool {
+    const RATIO_MAX: f64 = 1.02;
+
+    let instructions =
+        |scenario| measured.iter().find(|cost| cost.scenario == scenario)?.instructions;
+    let both = instructions(Scenario::Invoke).zip(instructions(Scenario::Call));
+    both.is_none_or(|(invoke, call)| {
+        let ratio = invoke / call;
+        println!(
+            "invoke takes {ratio:.3} times the instructions of call; the bound is {RATIO_MAX}"
+        );
+        ratio <= RATIO_MAX
+    })
 }

@@ -5,6 +5,7 @@ pub(super) const CRATES: &[&str] = &[
     "vsr-actor",
     "vsr-actor/disk",
     "vsr-actor/http",
+    "vsr-actor/macros",
     "vsr-actor/server",
     "vsr-kv",
     "vsr-kv/store",

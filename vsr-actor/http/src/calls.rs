@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{future::poll_fn, panic::AssertUnwindSafe, pin::pin, sync::Arc, task::Poll};
-use vsr_actor::actors::{Actor, ActorError};
+use vsr_actor::actors::{Actor, ActorError, ActorMethod};
 
 pub(crate) const KEY_REUSED: &str = "The Idempotency-Key was used for another request.";
 
@@ -35,9 +35,7 @@ impl Gateway {
         name: &str,
         message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
-        self.with(
-            route::<A, B>(name, message, |reply| ok(&reply)).returns::<A::Reply>(200, "The reply."),
-        )
+        self.with(plain_route::<A, B, A::Reply>(name, message))
     }
 
     /// Like [`call`](Self::call), for a reply that is a `Result`. Its `Err` is the body of status 409.
@@ -55,22 +53,85 @@ impl Gateway {
         name: &str,
         message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     ) -> Self {
-        use sealed::Fallible;
-
-        let answer = |reply: A::Reply| match reply.into_result() {
-            Ok(value) => ok(&value),
-            Err(error) => json(StatusCode::CONFLICT, &error),
-        };
-
-        self.with(
-            route::<A, B>(name, message, answer)
-                .returns::<<A::Reply as Fallible>::Value>(200, "The reply.")
-                .returns::<<A::Reply as Fallible>::Error>(
-                    409,
-                    "The actor has replied with an error.",
-                ),
-        )
+        self.with(fallible_route::<A, B, A::Reply>(name, message))
     }
+
+    /// Adds `POST /TYPE/METHOD`, whose body has the parameters of the method `M`, and which returns its reply. The
+    /// actor's attribute needs `derive(JsonSchema)`.
+    ///
+    /// # Panics
+    /// If the method returns a `Result`, because a refusal would get status 200. Use [`try_invoke`](Self::try_invoke).
+    pub fn invoke<M>(self) -> Self
+    where
+        M: ActorMethod<Reply: JsonSchema> + DeserializeOwned + JsonSchema,
+    {
+        self.invoke_as::<M, M>(|_, method| method)
+    }
+
+    /// Like [`invoke`](Self::invoke), for parameters that are made of the caller and the body `B`.
+    pub fn invoke_as<M: ActorMethod<Reply: JsonSchema>, B: DeserializeOwned + JsonSchema>(
+        self,
+        method: impl Fn(Caller, B) -> M + Send + Sync + 'static,
+    ) -> Self {
+        assert!(
+            !M::RETURNS_RESULT,
+            "{}/{} returns a `Result`, and a refusal would get status 200: use `try_invoke`",
+            M::Actor::NAME,
+            M::METHOD
+        );
+
+        let message = move |caller, body| method(caller, body).into();
+        self.with(plain_route::<M::Actor, B, M::Reply>(M::METHOD, message))
+    }
+
+    /// Like [`invoke`](Self::invoke), for a method that returns a `Result`. Its `Err` is the body of status 409.
+    pub fn try_invoke<M>(self) -> Self
+    where
+        M: ActorMethod<Reply: sealed::Fallible> + DeserializeOwned + JsonSchema,
+    {
+        self.try_invoke_as::<M, M>(|_, method| method)
+    }
+
+    /// Like [`try_invoke`](Self::try_invoke), for parameters that are made of the caller and the body `B`.
+    pub fn try_invoke_as<
+        M: ActorMethod<Reply: sealed::Fallible>,
+        B: DeserializeOwned + JsonSchema,
+    >(
+        self,
+        method: impl Fn(Caller, B) -> M + Send + Sync + 'static,
+    ) -> Self {
+        let message = move |caller, body| method(caller, body).into();
+        self.with(fallible_route::<M::Actor, B, M::Reply>(M::METHOD, message))
+    }
+}
+
+fn plain_route<A: Actor, B, R>(
+    name: &str,
+    message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
+) -> Route
+where
+    B: DeserializeOwned + JsonSchema,
+    R: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
+{
+    route::<A, B, R>(name, message, |reply| ok(&reply)).returns::<R>(200, "The reply.")
+}
+
+fn fallible_route<A: Actor, B, R>(
+    name: &str,
+    message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
+) -> Route
+where
+    B: DeserializeOwned + JsonSchema,
+    R: sealed::Fallible + DeserializeOwned + Send + 'static,
+{
+    let answer = |reply: R| match reply.into_result() {
+        Ok(value) => ok(&value),
+        Err(error) => json(StatusCode::CONFLICT, &error),
+    };
+
+    route::<A, B, R>(name, message, answer)
+        .returns::<R::Value>(200, "The reply.")
+        .returns::<R::Error>(409, "The actor has replied with an error.")
 }
 
 /// Spares `try_call` two type parameters.
@@ -79,7 +140,7 @@ mod sealed {
 
     #[diagnostic::on_unimplemented(
         message = "the reply `{Self}` is not a `Result`",
-        note = "use `call` for it"
+        label = "use `invoke` or `call` for it, without `try_`"
     )]
     pub trait Fallible {
         type Value: Serialize + JsonSchema;
@@ -98,10 +159,10 @@ mod sealed {
     }
 }
 
-fn route<A: Actor, B: DeserializeOwned + JsonSchema>(
+fn route<A: Actor, B: DeserializeOwned + JsonSchema, R: DeserializeOwned + Send + 'static>(
     name: &str,
     message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
-    answer: fn(A::Reply) -> Answer,
+    answer: fn(R) -> Answer,
 ) -> Route {
     let message = Arc::new(message);
     let send = move |call: Call| {
@@ -112,7 +173,7 @@ fn route<A: Actor, B: DeserializeOwned + JsonSchema>(
                 actor = actor.with_idempotency_key(key);
             }
 
-            let request = actor.request(message(call.sender(), call.json()?));
+            let request = actor.request_as(message(call.sender(), call.json()?));
             once_sent(request, answer).await
         }
     };

@@ -52,6 +52,22 @@ pub struct Program {
     pub(crate) is_dev: bool,
     /// A warning for each port that has no token.
     pub(crate) open_ports: Vec<&'static str>,
+    /// `None` unless the application has its own command line.
+    pub(crate) embedded: Option<Embedded>,
+    /// What follows the name of such an application to start a replica, and to run an operator's command.
+    pub(crate) serve_command: &'static str,
+    pub(crate) command_prefix: &'static str,
+}
+
+/// Starts the flags of a replica in an application's own command line.
+pub(crate) const FLAG_PREFIX: &str = "replica-";
+
+/// The flags that messages name differently in an application with its own command line.
+#[derive(Clone, Debug)]
+pub(crate) struct Embedded {
+    pub(crate) replica_flags: Vec<String>,
+    /// The flags of the operator's command, which have no prefix even if a replica has them too.
+    pub(crate) unprefixed: Vec<String>,
 }
 
 /// A section of the live page that shows metrics.
@@ -82,6 +98,9 @@ impl Program {
             actors: None,
             is_dev: false,
             open_ports: Vec::new(),
+            embedded: None,
+            serve_command: "…",
+            command_prefix: "",
         }
     }
 
@@ -106,12 +125,40 @@ impl Program {
         let parts = text.split('`').enumerate().map(|(index, part)| {
             let is_command = index % 2 == 1 && part.split(' ').next().is_some_and(is_known);
             if is_command {
-                (self.rename)(part).unwrap_or_else(|| format!("{} {part}", self.name))
+                (self.rename)(part).unwrap_or_else(|| self.command_line(part))
             } else {
-                part.to_owned()
+                let unprefixed = self.embedded.as_ref().map(|embedded| &embedded.unprefixed[..]);
+                self.with_flag_prefix(part, unprefixed.unwrap_or_default())
             }
         });
         parts.collect::<Vec<_>>().join("`")
+    }
+
+    fn command_line(&self, command: &str) -> String {
+        match command.strip_prefix("serve") {
+            Some(flags) => self.serve_line(flags.trim_start()),
+            None => joined(&[&self.before_commands(), command]),
+        }
+    }
+
+    /// Returns what an operator types to start a replica with these flags of `serve`.
+    pub(crate) fn serve_line(&self, flags: &str) -> String {
+        let command = if self.embedded.is_some() { self.serve_command } else { "serve" };
+        joined(&[self.name, command, &self.with_flag_prefix(flags, &[])])
+    }
+
+    /// Returns what an operator types before a command such as `backup`.
+    pub(crate) fn before_commands(&self) -> String {
+        joined(&[self.name, if self.embedded.is_some() { self.command_prefix } else { "" }])
+    }
+
+    /// Names the flags of `serve` in `text` as the application has them.
+    pub(crate) fn with_flag_prefix(&self, text: &str, except: &[String]) -> String {
+        let Some(embedded) = &self.embedded else { return text.to_owned() };
+        prefix_flags(text, |flag| {
+            let is_in = |flags: &[String]| flags.iter().any(|known| known == flag);
+            is_in(&embedded.replica_flags) && !is_in(except)
+        })
     }
 
     /// Returns a copy whose messages name commands as they are typed in a shell.
@@ -129,8 +176,22 @@ impl Program {
         self.name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
     }
 
-    /// Returns the name of the environment variable for the flag with this long name.
+    /// Returns the name of the environment variable for the flag with this long name. In an application with its own
+    /// command line, that is the one with the flag's prefix if it is set.
     pub(crate) fn variable(&self, flag: &str) -> String {
+        let prefixed = self.exact_variable(&format!("{FLAG_PREFIX}{flag}"));
+        if self.embedded.is_some() && env::var_os(&prefixed).is_some() {
+            return prefixed;
+        }
+        self.exact_variable(flag)
+    }
+
+    /// Returns the start of the variables that can only be meant as settings. An application has its own too.
+    pub(crate) fn reserved_variables(&self) -> String {
+        self.exact_variable(if self.embedded.is_some() { FLAG_PREFIX } else { "" })
+    }
+
+    fn exact_variable(&self, flag: &str) -> String {
         format!("{}_{flag}", self.prefix()).replace('-', "_").to_ascii_uppercase()
     }
 
@@ -154,9 +215,30 @@ pub(crate) fn print(text: &str) {
     let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());
 }
 
+fn joined(words: &[&str]) -> String {
+    words.iter().copied().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// A path is one word: a file name must not be mistaken for a setting.
+fn is_of_a_word(letter: char) -> bool {
+    letter.is_alphanumeric() || "_./-".contains(letter)
+}
+
+/// Gives the chosen flags in `text` the [`FLAG_PREFIX`].
+pub(crate) fn prefix_flags(text: &str, is_chosen: impl Fn(&str) -> bool) -> String {
+    let words = text.split_inclusive(|letter| !is_of_a_word(letter));
+    let prefixed = words.map(|word| match word.strip_prefix("--") {
+        Some(rest)
+            if is_chosen(rest.trim_end_matches(|letter: char| !letter.is_alphanumeric())) =>
+        {
+            format!("--{FLAG_PREFIX}{rest}")
+        }
+        _ => word.to_owned(),
+    });
+    prefixed.collect()
+}
+
 fn in_flags(text: &str) -> String {
-    // A path is one word: a file name must not be mistaken for a setting.
-    let is_of_a_word = |letter: char| letter.is_alphanumeric() || "_./-".contains(letter);
     let (mut output, mut rest) = (String::new(), text);
     while let Some(begin) = rest.find(is_of_a_word) {
         let (before, after) = rest.split_at(begin);

@@ -5,7 +5,7 @@ use crate::{
     actors::effects::EffectsTask,
     admin,
     backup::{self, BackupError},
-    command_line::{self, Command},
+    command_line::{self, Command, Serving},
     demo::Demo,
     dev::{Dev, DevError, DevGroup},
     machine::{App, HostedGateway, Route, Task, Typed},
@@ -13,7 +13,7 @@ use crate::{
     program::{Console, Panel},
     replica::handle,
     serve,
-    settings::OptionsError,
+    settings::{NoSettings, OptionsError, VersionSettings},
 };
 use std::{
     any::Any,
@@ -28,8 +28,10 @@ use vsr_actor::{
     observe::prometheus::Metrics,
 };
 
-/// A state machine as a service. [`run`](Self::run) gives it a command line, and [`start`](Self::start)
+/// A state machine as a service. [`run`](Self::run) gives it a command line, and [`spawn`](Self::spawn)
 /// starts a replica from the application's own `main`.
+///
+/// [`start`](Self::start) runs a replica on the caller's runtime instead, for a server with its own protocol:
 ///
 /// ```no_run,standalone_crate
 /// use vsr_server::{Server, Settings};
@@ -51,7 +53,7 @@ use vsr_actor::{
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "nothing runs before `run` or `start`"]
+#[must_use = "nothing runs before `run`, `spawn` or `start`"]
 pub struct Server<M: StateMachine> {
     pub(crate) program: Program,
     config: Config,
@@ -63,6 +65,7 @@ pub struct Server<M: StateMachine> {
     pub(crate) gateway: Option<HostedGateway>,
     pub(crate) routes: Vec<(&'static str, Route)>,
     pub(crate) commands: Vec<Command>,
+    pub(crate) serving: Serving,
 }
 
 impl<M: StateMachine> Server<M> {
@@ -98,6 +101,7 @@ impl<M: StateMachine> Server<M> {
             gateway: None,
             routes: Vec::new(),
             commands: Vec::new(),
+            serving: Serving::new::<VersionSettings, NoSettings>(None),
         }
     }
 
@@ -286,7 +290,7 @@ impl<M: StateMachine> Server<M> {
     /// Parses the arguments of this process, runs the command, and returns the exit code. Call it outside a
     /// tokio runtime.
     pub fn run(self) -> ExitCode {
-        command_line::run(&self.app(), &self.commands)
+        command_line::run(&self.app(), &command_line::commands(&self.serving, &self.commands))
     }
 
     /// Returns the name and the wording of this server.

@@ -1,7 +1,8 @@
 //! Durable actors: millions of small objects by key, with timers, messages, effects and events.
 //!
-//! Implement [`Actor`] for each type, run [`Actors`] like any other state machine, and call the actors
-//! through an [`ActorSystem`]. All actors of all types live in one group: on disk if its replicas have a data
+//! Write each type with [`#[actor]`](macro@crate::actor), or implement [`Actor`] by hand as below. Run [`Actors`] like
+//! any other state machine, and call the actors through
+//! an [`ActorSystem`]. All actors of all types live in one group: on disk if its replicas have a data
 //! directory, and otherwise in memory. Only the primary runs handlers, and the log carries what they wrote, so any
 //! deploy may change them.
 //!
@@ -107,9 +108,11 @@ pub use handler::type_list::VisitActor;
 pub use handler::types::ActorType;
 pub use machine::Actors;
 pub use model::{
-    Actor, ActorError, ActorId, ActorLimits, DiskLimits, Effect, Encoded, Failure, GaveUp,
-    InvalidPosition, KEY_BYTES_MAX, Position, Publish, limits::PAGE_MAX,
+    Actor, ActorError, ActorId, ActorLimits, ActorMethod, DiskLimits, Effect, Encoded, Failure,
+    GaveUp, InvalidPosition, KEY_BYTES_MAX, MethodReply, Position, Publish, limits::PAGE_MAX,
 };
+#[doc(hidden)]
+pub use model::{actor::VisitReply, returned};
 pub use state::{
     DeadLetter,
     effects::{EffectProgress, EffectStatus, PendingEffect},

@@ -7,7 +7,8 @@ use super::{
         types::{Call, Delivery, Source, check_active, load},
     },
     model::{
-        Actor, ActorId, ActorLimits, Effect, Encoded, Failure, GaveUp, Position, Publish,
+        Actor, ActorId, ActorLimits, ActorMethod, Effect, Encoded, Failure, GaveUp, Position,
+        Publish,
         ask::AskHeader,
         caller::Caller,
         limits::{at_most, check_key, nanoseconds},
@@ -64,7 +65,7 @@ pub struct TestActor<A> {
     pub(super) id: ActorId,
     record: Vec<u8>,
     now: u64,
-    version: u32,
+    pub(super) version: u32,
     /// The version of the binary, which is higher than the active one during a deploy.
     pub(super) deployed: u32,
     limits: ActorLimits,
@@ -221,6 +222,14 @@ impl<A: Actor> TestActor<A> {
     /// If the handler panics or exceeds a limit, or the message needs a later version.
     pub fn request(&mut self, message: A::Message) -> Result<A::Reply, Failure> {
         self.request_as(message)
+    }
+
+    /// Calls a method, and returns what it returns.
+    ///
+    /// # Errors
+    /// As for [`request`](Self::request).
+    pub fn invoke<M: ActorMethod<Actor = A>>(&mut self, method: M) -> Result<M::Reply, Failure> {
+        self.request_as(method.into())
     }
 
     pub(super) fn request_as<R: serde::de::DeserializeOwned>(

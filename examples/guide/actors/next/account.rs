@@ -1,6 +1,6 @@
 //! The account of chapters 3 to 5.
 use std::time::Duration;
-use vsr_actor::actors::prelude::*;
+use vsr_server::prelude::*;
 
 pub type Bank = Actors<Account, 1>;
 
@@ -13,63 +13,75 @@ pub struct Account {
     pub is_frozen: bool,
 }
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub enum Message {
-    Deposit(u64),
-    Pay { to: String, cents: u64 },
-    PayLater { name: String, after: Duration, to: String, cents: u64 },
-    Withdraw { iban: String, cents: u64 },
-    Freeze,
-    // Callers do not send these two.
-    Credit(u64),
-    Refund(u64),
-}
-
-impl Actor for Account {
-    const NAME: &str = "account";
-    type Message = Message;
-    type Reply = Result<u64, String>;
-
-    fn introduced_in(message: &Message) -> u32 {
-        if *message == Message::Freeze { 1 } else { 0 }
-    }
-
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> Self::Reply {
-        match message {
-            Message::Deposit(cents) => {
-                self.cents += cents;
-                self.paid_in += cents;
-            }
-            Message::Pay { to, cents } => {
-                self.debit(cents)?;
-                cx.send::<Account>(to, Message::Credit(cents));
-            }
-            Message::PayLater { name, after, to, cents } => {
-                cx.set_timer(name, after, Message::Pay { to, cents });
-            }
-            Message::Withdraw { iban, cents } => {
-                self.debit(cents)?;
-                self.paid_out += cents;
-                cx.effect(Payout { iban, cents });
-            }
-            Message::Freeze => self.is_frozen = true,
-            Message::Credit(cents) => self.cents += cents,
-            Message::Refund(cents) => {
-                self.cents += cents;
-                self.paid_out -= cents;
-            }
-        }
-        cx.publish(Balance(self.cents));
-        Ok(self.cents)
-    }
-}
-
+#[actor(name = "account", event = Balance, derive(Debug, PartialEq))]
 impl Account {
-    fn debit(&mut self, cents: u64) -> Result<(), String> {
+    #[message]
+    pub fn deposit(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
+        self.paid_in += cents;
+        self.credit(cx, cents);
+    }
+
+    #[message]
+    pub fn pay(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        to: String,
+        cents: u64,
+    ) -> Result<(), String> {
+        self.debit(cx, cents)?;
+        cx.tell(to, Credit { cents });
+        Ok(())
+    }
+
+    #[message]
+    pub fn pay_later(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        name: String,
+        after: Duration,
+        payment: Pay,
+    ) {
+        cx.set_timer(name, after, payment.into());
+    }
+
+    #[message]
+    pub fn withdraw(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        iban: String,
+        cents: u64,
+    ) -> Result<(), String> {
+        self.debit(cx, cents)?;
+        self.paid_out += cents;
+        cx.effect(Payout { iban, cents });
+        Ok(())
+    }
+
+    #[message(since = 1)]
+    pub fn freeze(&mut self) {
+        self.is_frozen = true;
+    }
+
+    // Callers do not send these two, so they are not `pub`.
+    #[message]
+    fn credit(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
+        self.cents += cents;
+        cx.publish(Balance(self.cents));
+    }
+
+    #[message]
+    fn refund(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
+        self.paid_out -= cents;
+        self.credit(cx, cents);
+    }
+
+    // Without a mark, this is an ordinary method.
+    fn debit(&mut self, cx: &mut ActorContext<Self>, cents: u64) -> Result<(), String> {
         if self.is_frozen {
             return Err("the account is frozen".into());
         }
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
+        cx.publish(Balance(self.cents));
         Ok(())
     }
 }
@@ -86,14 +98,10 @@ impl Effect for Payout {
     /// Whether the other bank has accepted the money.
     type Output = bool;
 
-    fn into_message(self, result: Result<bool, GaveUp>) -> Option<Message> {
-        (result == Ok(false)).then_some(Message::Refund(self.cents))
+    fn into_message(self, result: Result<bool, GaveUp>) -> Option<AccountMessage> {
+        (result == Ok(false)).then_some(Refund { cents: self.cents }.into())
     }
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct Balance(pub u64);
-
-impl Publish for Account {
-    type Event = Balance;
-}

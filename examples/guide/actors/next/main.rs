@@ -4,8 +4,7 @@ mod account;
 #[path = "../payouts.rs"]
 mod payouts;
 
-use vsr_actor::actors::Effects;
-use vsr_server::Server;
+use vsr_server::prelude::*;
 
 fn main() -> std::process::ExitCode {
     Server::<account::Bank>::with_actors("bank", Effects::new().on(payouts::pay_out)).run()

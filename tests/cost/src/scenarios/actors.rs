@@ -10,13 +10,14 @@ use vsr_actor::actors::{
 const CALLERS: u64 = 64;
 const ACCOUNTS: u64 = 512;
 
-type Bank = Actors<(Account, Run<Order>)>;
+type Bank = Actors<(Account, Savings, Run<Order>)>;
 type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// One operation.
 #[derive(Clone, Copy)]
 pub(super) enum Work {
     Call { items: u64 },
+    Invoke,
     Transfer,
     Effect,
     Workflow,
@@ -75,6 +76,27 @@ impl Actor for Account {
     }
 }
 
+/// An account with methods. Its name is as long, because each call carries it.
+#[derive(Default, Serialize, Deserialize)]
+struct Savings {
+    received: u64,
+    sent: u64,
+    items: Vec<Item>,
+}
+
+#[vsr_actor::actor(name = "savings")]
+impl Savings {
+    #[message]
+    fn open(&mut self) {}
+
+    /// It is stored like `Message::Deposit`.
+    #[message(positional)]
+    fn deposit(&mut self) -> u64 {
+        self.received += 1;
+        self.received
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct Charge;
 
@@ -118,7 +140,11 @@ async fn load(work: Work, operations: u64) -> Outcome {
 
     let items = if let Work::Call { items } = work { items } else { 0 };
     for number in 0..ACCOUNTS {
-        system.actor::<Account>(account_key(number)).request(Message::Open { items }).await?;
+        let key = account_key(number);
+        match work {
+            Work::Invoke => system.actor(key).invoke(Open).await?,
+            _ => _ = system.actor::<Account>(key).request(Message::Open { items }).await?,
+        }
     }
 
     let mut callers = JoinSet::new();
@@ -142,6 +168,10 @@ async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64
             Work::Call { .. } => Message::Deposit,
             Work::Transfer => Message::Transfer { to: account_key(number + ACCOUNTS / 2) },
             Work::Effect => Message::Collect,
+            Work::Invoke => {
+                system.actor(account_key(number)).invoke(Deposit).await?;
+                continue;
+            }
             Work::Workflow => {
                 let workflow = system.workflow(number.to_string());
                 workflow.start(Order(number)).await?;
@@ -160,5 +190,6 @@ fn account_key(number: u64) -> String {
 
 fn finished_operations(bank: &Bank) -> u64 {
     let deposits: u64 = bank.iter::<Account>().map(|(_, account)| account.received).sum();
-    deposits + bank.stats().workflows[Order::NAME].completed
+    let saved: u64 = bank.iter::<Savings>().map(|(_, savings)| savings.received).sum();
+    deposits + saved + bank.stats().workflows[Order::NAME].completed
 }

@@ -24,6 +24,8 @@ pub(crate) enum Scenario {
     Codec64,
     /// A call to a small actor.
     Call,
+    /// The same call as a method.
+    Invoke,
     /// A call to an actor with 100 items.
     Call100,
     /// A call that sends a message to another actor.
@@ -35,7 +37,7 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Group1,
         Self::Group64,
         Self::Group256,
@@ -43,6 +45,7 @@ impl Scenario {
         Self::Core64,
         Self::Codec64,
         Self::Call,
+        Self::Invoke,
         Self::Call100,
         Self::Transfer,
         Self::Effect,
@@ -71,6 +74,7 @@ impl Scenario {
             Self::Core64 => core::run(64, operations, false),
             Self::Codec64 => codec::run(64, operations),
             Self::Call => actors::run(Work::Call { items: 0 }, operations),
+            Self::Invoke => actors::run(Work::Invoke, operations),
             Self::Call100 => actors::run(Work::Call { items: 100 }, operations),
             Self::Transfer => actors::run(Work::Transfer, operations),
             Self::Effect => actors::run(Work::Effect, operations),
@@ -89,6 +93,7 @@ impl fmt::Display for Scenario {
             Self::Core64 => "core64",
             Self::Codec64 => "codec64",
             Self::Call => "call",
+            Self::Invoke => "invoke",
             Self::Call100 => "call100",
             Self::Transfer => "transfer",
             Self::Effect => "effect",

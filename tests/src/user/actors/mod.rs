@@ -17,7 +17,7 @@ use primary::Outcome;
 use std::{cell::RefCell, fmt, path::PathBuf, rc::Rc};
 use tasks::{ActorTasks, Settings};
 use vsr_actor::actors::{
-    Actor, ActorId, ActorLimits, ActorTypes, Actors, Effect, Encoded,
+    Actor, ActorId, ActorLimits, ActorMethod, ActorTypes, Actors, Effect, Encoded,
     inject::{self, Input, View, WorkflowCode},
     workflows::{Workflow, WorkflowContext, WorkflowError},
 };
@@ -380,6 +380,18 @@ impl ActorRequest {
         let (text, introduced_in) =
             (format!("{to} {message:?}"), A::introduced_in(&message).max(A::SINCE));
         Self { to, message: bytes, hash, introduced_in, idempotency_key: None, text }
+    }
+
+    /// Like [`new`](Self::new), for a method. The actor's attribute needs `derive(Debug)`.
+    ///
+    /// # Panics
+    /// Panics if the message cannot be encoded.
+    #[must_use]
+    pub fn invoke<M: ActorMethod<Actor: Actor<Message: fmt::Debug>>>(
+        key: impl AsRef<str>,
+        method: M,
+    ) -> Self {
+        Self::new::<M::Actor>(key, method.into())
     }
 
     /// Adds an [idempotency key](vsr_actor::actors::ActorRef::with_idempotency_key). The simulation sends

@@ -83,6 +83,7 @@ type Types = (
     Run<Payout>,
     Run<callers::Expense>,
     Run<steering::Order>,
+    methods::Locker,
 );
 
 pub(super) struct Bank {

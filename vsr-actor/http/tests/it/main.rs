@@ -6,6 +6,7 @@ mod budgets;
 mod callers;
 mod floats;
 mod listings;
+mod methods;
 mod repeats;
 mod steering;
 mod streams;

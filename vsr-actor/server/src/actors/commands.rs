@@ -60,7 +60,8 @@ enum ActorsAction {
         type_name: String,
         /// The actor's key. Put -- before a key that starts with a hyphen.
         key: String,
-        /// The message as JSON, such as '"Close"' or '{"Deposit": 5}'.
+        /// The message as JSON, such as '{"Deposit": {"cents": 5}}' or '{"Close": {}}' for a method, and '"Close"'
+        /// for a unit variant.
         #[arg(allow_negative_numbers = true)]
         message: String,
         /// Makes it safe to repeat the command: the message is handled once for this key.

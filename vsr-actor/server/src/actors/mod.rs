@@ -16,10 +16,10 @@ mod workflows;
 
 use crate::{
     Program, Server,
-    command_line::Command,
+    command_line::{Command, Serving},
     progress,
     replica::handle,
-    settings::{Layer, NoSettings},
+    settings::{ActorSettings, Layer, NoSettings},
 };
 use effects::EffectsTask;
 use std::sync::Arc;
@@ -52,6 +52,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         server.machine.verify =
             Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
+        server.serving = Serving::new::<ActorSettings, NoSettings>(None);
 
         server.routes.push((
             protocol::PATH,
@@ -81,8 +82,8 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     ///
     /// `serve`, `dev` and `workflows check` get the flags of `S`, and call `effects` with them once. `serve` also reads
     /// them from the environment and the configuration file. If `effects` fails, the process prints the error and exits with
-    /// code 2. It is called within a tokio runtime, so it can create a lazy pool. A program that calls
-    /// [`start`](Self::start) has parsed its own flags, and uses `with_actors`.
+    /// code 2. It is called within a tokio runtime, so it can create a lazy pool. [`spawn`](Self::spawn) reads
+    /// the environment and the file too, and [`start`](Self::start) does not call `effects`.
     ///
     /// ```no_run,standalone_crate
     /// use vsr_actor::actors::{Actors, EffectError, Effects};
@@ -121,7 +122,8 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     ) -> Self {
         let mut server = Self::with_actors(name, Effects::new());
         let effects = Arc::new(effects);
-        server.commands.extend(Command::with_effects_from(effects.clone()));
+        server.serving = Serving::new::<ActorSettings, S>(Some(effects.clone()));
+        server.commands.push(Command::dev::<S>(Some(effects.clone())));
         server.commands.extend(workflows::command::<T, VERSION, S>(Some(effects)));
         server
     }

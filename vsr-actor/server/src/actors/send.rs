@@ -1,10 +1,10 @@
 //! Sends a message that is written as JSON to an actor of any type.
 
 use crate::replica::BoxFuture;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use vsr_actor::{
     ErrorChain, Outcome,
-    actors::{Actor, ActorSystem, ActorTypes, VisitActor},
+    actors::{Actor, ActorRef, ActorSystem, ActorTypes, VisitActor, VisitReply},
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,19 +49,39 @@ impl VisitActor for Sender<'_> {
 
         let message = serde_json::from_str::<A::Message>(message).map_err(invalid);
         self.sending = Some(Box::pin(async move {
-            let reply =
-                actor.request(message?).await.map_err(|error| failed(&error, error.outcome()))?;
-            serde_json::to_string(&reply).map_err(|error| {
-                format!("the message was handled, but its reply is no JSON: {error}")
-            })
+            let message = message?;
+            let mut typed = Request::<A>(request::<A, A::Reply>);
+            A::visit_reply_type(&message, &mut typed);
+            typed.0(actor, message).await
         }));
     }
 }
 
+/// [`request`] for the reply type of one message. Only that type knows its JSON, as for a UUID.
+struct Request<A: Actor>(fn(ActorRef<A>, A::Message) -> Sending);
+
+impl<A: Actor> VisitReply for Request<A> {
+    fn visit<R: Serialize + DeserializeOwned + Send + 'static>(&mut self) {
+        self.0 = request::<A, R>;
+    }
+}
+
+fn request<A: Actor, R: Serialize + DeserializeOwned>(
+    actor: ActorRef<A>,
+    message: A::Message,
+) -> Sending {
+    Box::pin(async move {
+        let reply = actor.request_as::<R>(message).await;
+        let reply = reply.map_err(|error| failed(&error, error.outcome()))?;
+        serde_json::to_string(&reply)
+            .map_err(|error| format!("the message was handled, but its reply is no JSON: {error}"))
+    })
+}
+
 fn invalid(error: serde_json::Error) -> String {
     format!(
-        "the message is invalid: {error}. Write a variant as '\"Close\"', '{{\"Add\": 5}}' or \
-         '{{\"Pay\": {{\"to\": \"bob\"}}}}', with the single quotes for the shell"
+        "the message is invalid: {error}. Write a method as '{{\"Pay\": {{\"to\": \"bob\"}}}}' or '{{\"Close\": {{}}}}'. \
+         Write a variant as '\"Close\"' or '{{\"Add\": 5}}', with the single quotes for the shell"
     )
 }
 

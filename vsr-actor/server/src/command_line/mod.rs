@@ -1,9 +1,10 @@
 //! The command line: a table of commands, of which the application can add or replace any.
 
 mod run_replicas;
+mod serving;
 mod version;
 
-pub(crate) use run_replicas::{MakeEffects, with_effects};
+pub(crate) use serving::{MakeEffects, Serving, with_effects, with_gateway_flags};
 
 use crate::{
     AdminClient, AdminError, Program, backup,
@@ -13,11 +14,12 @@ use crate::{
     process::{self, Level, StopSignal},
     program::print,
     progress,
-    settings::{ActorSettings, GatewaySettings, NoSettings, VersionSettings},
+    serve::WRONG_SETTINGS,
+    settings::NoSettings,
     top,
 };
 use clap::{ArgMatches, Args, Subcommand};
-use std::{env, error::Error, path::PathBuf, process::ExitCode, sync::Arc};
+use std::{env, error::Error, ffi::OsString, path::PathBuf, process::ExitCode, sync::Arc};
 
 type Handler = Arc<dyn Fn(&Arc<App>, &ArgMatches) -> ExitCode + Send + Sync>;
 type Outcome = Result<(), Box<dyn Error>>;
@@ -42,6 +44,14 @@ impl Command {
         Self { name, flags: A::augment_args, run: Arc::new(run) }
     }
 
+    pub(crate) fn runs_replicas(&self) -> bool {
+        ["dev", "serve"].contains(&self.name)
+    }
+
+    fn parser(&self) -> clap::Command {
+        (self.flags)(clap::Command::new(self.name))
+    }
+
     /// A command that logs only warnings.
     fn quiet<A: Args + 'static, F: Future<Output = Outcome> + 'static>(
         name: &'static str,
@@ -56,30 +66,58 @@ impl Command {
 }
 
 /// Parses the arguments of this process, runs the command, and returns the exit code.
-pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
+pub(crate) fn run(app: &Arc<App>, commands: &[Command]) -> ExitCode {
     let mut words: Vec<_> = env::args_os().collect();
     if app.demo.is_some() && words.len() == 1 {
         words.push("dev".into());
     }
 
-    let commands = commands(app, own);
-    let matches = parser(app, &commands).get_matches_from(words);
-    for command in &commands {
-        if let Some(flags) = matches.subcommand_matches(command.name) {
-            return (command.run)(app, flags);
+    let matches = parser(app, commands).get_matches_from(words);
+    let (command, flags) = chosen(commands, &matches);
+    (command.run)(app, flags)
+}
+
+/// Runs an operator's command for an application with its own command line.
+pub(crate) fn run_embedded(mut app: App, commands: &[Command], words: Vec<OsString>) -> ExitCode {
+    let line = parser(&app, commands).no_binary_name(true).bin_name(app.program.before_commands());
+    let matches = match line.try_get_matches_from(words) {
+        Ok(matches) => matches,
+        Err(error) => {
+            _ = error.print();
+            return if error.use_stderr() { WRONG_SETTINGS.into() } else { ExitCode::SUCCESS };
         }
+    };
+
+    let (command, flags) = chosen(commands, &matches);
+    if let Some(embedded) = &mut app.program.embedded {
+        embedded.unprefixed = long_names(&command.parser());
     }
-    unreachable!("clap requires a subcommand")
+    (command.run)(&Arc::new(app), flags)
+}
+
+/// Lists the commands as `--help` does.
+pub(crate) fn summary(commands: &[Command]) -> String {
+    let line = clap::Command::new("commands").subcommands(commands.iter().map(Command::parser));
+    let mut line =
+        line.disable_help_subcommand(true).help_template("Commands for operators:\n{subcommands}");
+    line.render_help().to_string()
+}
+
+pub(crate) fn long_names(command: &clap::Command) -> Vec<String> {
+    command.get_arguments().filter_map(|flag| flag.get_long().map(str::to_owned)).collect()
+}
+
+fn chosen<'a>(commands: &'a [Command], matches: &'a ArgMatches) -> (&'a Command, &'a ArgMatches) {
+    let with_flags =
+        |command: &'a Command| Some((command, matches.subcommand_matches(command.name)?));
+    commands.iter().find_map(with_flags).expect("clap requires a subcommand")
 }
 
 /// Returns the built-in commands and the application's own, which replace those of the same name.
-fn commands(app: &App, own: &[Command]) -> Vec<Command> {
+pub(crate) fn commands(serving: &Serving, own: &[Command]) -> Vec<Command> {
     let mut commands = vec![
         Command::dev::<NoSettings>(None),
-        match app.program.actors {
-            Some(_) => Command::serve::<ActorSettings, NoSettings>(None),
-            None => Command::serve::<VersionSettings, NoSettings>(None),
-        },
+        Command::serve(serving.clone()),
         Command::new("members", members),
         Command::quiet("top", top),
         Command::quiet("backup", backup),
@@ -99,26 +137,21 @@ fn commands(app: &App, own: &[Command]) -> Vec<Command> {
 }
 
 fn parser(app: &App, commands: &[Command]) -> clap::Command {
-    let Program { name, about, .. } = app.program;
-    let mut line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
-    line = line.subcommands(
-        commands.iter().map(|command| (command.flags)(clap::Command::new(command.name))),
-    );
-    line = line.about(about.unwrap_or("A replicated service"));
-    line = version::with_flags(line, app);
-
-    if app.gateway.is_some() {
-        for name in ["dev", "serve"] {
-            line = line.mut_subcommand(name, |command| {
-                command
-                    .args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
-            });
+    let subcommands = commands.iter().map(|command| {
+        let mut parser = command.parser();
+        if command.runs_replicas() {
+            parser = with_gateway_flags(parser, app);
         }
-    }
-    if let Some(demo) = &app.demo {
-        line = line.mut_subcommand("dev", |dev| demo.flags(dev));
-    }
-    line
+        match &app.demo {
+            Some(demo) if command.name == "dev" => demo.flags(parser),
+            _ => parser,
+        }
+    });
+
+    let Program { name, about, .. } = app.program;
+    let line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
+    let line = line.subcommands(subcommands).about(about.unwrap_or("A replicated service"));
+    version::with_flags(line, app)
 }
 
 /// Lists or changes the members of a running group, or activates a version.

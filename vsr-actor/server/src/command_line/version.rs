@@ -42,7 +42,8 @@ mod tests {
 
     fn parse(server: &Bank, line: &str) -> Result<ArgMatches, clap::Error> {
         let app = server.app();
-        parser(&app, &commands(&app, &server.commands)).try_get_matches_from(line.split(' '))
+        parser(&app, &commands(&server.serving, &server.commands))
+            .try_get_matches_from(line.split(' '))
     }
 
     fn output(server: &Bank, line: &str) -> String {

@@ -31,10 +31,10 @@ const CONNECTIONS_MAX: usize = 1024;
 const NO_TOKENS: &str = "the gateway has no tokens, so a proxy in front of it opens all routes to all its callers: set --http-tokens";
 
 impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
-    /// Lets `serve` and `dev` answer these routes on each replica, and gives them the flags that start with `--http-`.
+    /// Lets `serve`, `dev` and [`spawn`](Self::spawn) answer these routes on each replica, and gives them the flags that start with `--http-`.
     /// It needs the feature `gateway`.
     ///
-    /// A program that calls [`start`](Self::start) serves [`Gateway::router`] itself.
+    /// To serve the routes at the application's own port, nest [`Gateway::router`] instead. [`start`](Self::start) needs that too.
     pub fn gateway(mut self, gateway: Gateway) -> Self {
         self.gateway = Some(HostedGateway {
             open: Arc::new(move |program, settings| {

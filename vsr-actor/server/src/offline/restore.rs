@@ -51,11 +51,13 @@ pub(super) async fn restore_from(
     let (cluster, history) = (record.cluster, with_history(&record));
     let flag =
         if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
+    let start =
+        app.program.serve_line(&format!("--id {} --peer {peer} --data '{shown}'{flag}", id.0));
+    let join = app.program.message("--join");
     Ok(app.program.after_new_group(format!(
         "The new group is {cluster}{history}.\n\
-         - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
+         - Restore on this machine only. The other replicas start on empty directories, with {join}.\n\
          - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
-         Start it with `{} serve --id {} --peer {peer} --data '{shown}'{flag}`, and with other ports if the default ones are in use.",
-        app.program.name, id.0,
+         Start it with `{start}`, and with other ports if the default ones are in use.",
     )))
 }

@@ -8,10 +8,10 @@ pub use signal::StopSignal;
 pub use tracing::Level;
 
 use crate::{
-    Program, Running, ServeError,
+    EmbeddedError, Program, Running, ServeError,
     offline::OfflineError,
     program::{error_message, print},
-    serve::{Process, WRONG_SETTINGS},
+    serve::{WRONG_SETTINGS, hosted::Hosted},
     settings::OptionsError,
 };
 use logging::log_to_stderr;
@@ -52,30 +52,39 @@ pub fn serve<M, F>(
 where
     F: Future<Output = Result<Running<M>, ServeError>>,
 {
-    serve_boxed(
-        program,
-        threads,
-        Box::pin(async { Ok(start(prometheus::record()?).await?.process) }),
-    )
+    let start = async { Ok(start(prometheus::record()?).await?.process) };
+    let (hosted, host) = Hosted::new();
+    // `start` need not be `Send`, so this replica runs on the calling thread.
+    let work =
+        async { tokio::join!(biased; serve_or_exit(program, || Ok(hosted)), host.run(start)).0 };
+    serve_on(program, threads, Box::pin(work))
 }
 
-pub(crate) fn serve_boxed(
+/// Like [`serve`], for a replica on its own threads.
+pub(crate) fn serve_spawned(
     program: &Program,
-    threads: NonZeroUsize,
-    start: Work<'_, Result<Process, ServeError>>,
+    spawn: impl FnOnce() -> Result<Hosted, ServeError>,
 ) -> ExitCode {
+    serve_on(program, NonZeroUsize::MIN, Box::pin(serve_or_exit(program, spawn)))
+}
+
+fn serve_on(program: &Program, threads: NonZeroUsize, work: Work<'_, ExitCode>) -> ExitCode {
     log_to_stderr(Level::INFO.into());
-    let served = async {
-        if let Err(error) = serve_until_signal(start).await {
-            // Exits at once, because other threads may be waiting for a disk that hangs.
-            std::process::exit(explain(program, &error).into());
-        }
-        ExitCode::SUCCESS
-    };
     match runtime(threads) {
-        Ok(runtime) => complete(runtime, served),
+        Ok(runtime) => complete(runtime, work),
         Err(error) => fail(program, &ServeError::Threads(error)),
     }
+}
+
+async fn serve_or_exit(
+    program: &Program,
+    start: impl FnOnce() -> Result<Hosted, ServeError>,
+) -> ExitCode {
+    if let Err(error) = serve_until_signal(start).await {
+        // Exits at once, because other threads may be waiting for a disk that hangs.
+        std::process::exit(explain(program, &error).into());
+    }
+    ExitCode::SUCCESS
 }
 
 /// Builds a runtime for a replica with this many [threads](crate::Options::threads).
@@ -96,13 +105,17 @@ pub fn runtime(threads: NonZeroUsize) -> io::Result<Runtime> {
 }
 
 /// Prints an error to standard error, and returns its exit code: 2 for invalid settings, that of a
-/// [`ServeError`], and otherwise 1.
+/// [`ServeError`] or an [`EmbeddedError`], and otherwise 1.
 #[must_use]
 pub fn fail(program: &Program, error: &(dyn Error + 'static)) -> ExitCode {
     explain(program, error).into()
 }
 
 fn explain(program: &Program, error: &(dyn Error + 'static)) -> u8 {
+    if let Some(embedded) = error.downcast_ref::<EmbeddedError>() {
+        eprintln!("error: {embedded}");
+        return embedded.reason().code();
+    }
     if error.is::<OptionsError>() || matches!(error.downcast_ref(), Some(OfflineError::Options(_)))
     {
         // These errors quote keys and values in backticks, which are not commands.
@@ -126,25 +139,27 @@ fn complete<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
 }
 
 async fn serve_until_signal(
-    start: Work<'_, Result<Process, ServeError>>,
+    start: impl FnOnce() -> Result<Hosted, ServeError>,
 ) -> Result<(), ServeError> {
     let mut stop = StopSignal::new()?;
     #[cfg(unix)]
     let _hangups = signal::ignore_hangups()?;
-    let serve = tokio::select! {
-        started = start => started?,
-        signal = stop.received() => return Ok(signal?),
+
+    let mut replica = start()?;
+    let failed = async {
+        print(&format!("{}\n", replica.started().await?.banner));
+        Err(replica.failed().await)
     };
-    print(&format!("{}\n", serve.banner()));
     tokio::select! {
-        error = serve.failed() => return Err(error),
+        failed = failed => return failed,
         signal = stop.received() => signal?,
     }
+
     info!(
         "shutting down: refusing new connections, finishing requests, and handing over if primary"
     );
     tokio::select! {
-        ended = serve.shutdown() => ended?,
+        ended = replica.shutdown() => ended?,
         signal = stop.received() => {
             signal?;
             warn!("received a second signal: exiting immediately");

@@ -4,6 +4,7 @@ mod auto_replace;
 pub(crate) mod beside;
 mod directory;
 mod error;
+pub(crate) mod hosted;
 mod joining;
 mod marker;
 mod preferred;
@@ -67,13 +68,12 @@ async fn start_process(
     for (address, warning) in
         exposure([peers_at, admin_at], &options).chain(client_exposure(clients_at, &options))
     {
-        warn!(%address, "{warning}");
+        warn!(%address, "{}", app.program.message(warning));
     }
     if options.config.hold_deliveries {
-        warn!(
-            "deliveries are held: while this replica is the primary, no timer fires and no queued message is \
-             delivered. Restart it without --hold-deliveries once the cause is fixed"
-        );
+        let warning = "deliveries are held: while this replica is the primary, no timer fires and no queued message is \
+             delivered. Restart it without --hold-deliveries once the cause is fixed";
+        warn!("{}", app.program.message(warning));
     }
     let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
     let tcp =
@@ -86,7 +86,7 @@ async fn start_process(
     shown.open_ports.extend(
         (options.admin_token.is_none() && !asks_for_certificates).then_some(NO_ADMIN_TOKEN),
     );
-    shown.open_ports.iter().for_each(|warning| warn!("{warning}"));
+    shown.open_ports.iter().for_each(|warning| warn!("{}", app.program.message(warning)));
     let live = Live::new(shown, journal.clone(), metrics.clone(), Some(tcp.clone()));
     let mut background = JoinSet::new();
     background.spawn(live.clone().keep_up());
@@ -170,11 +170,11 @@ fn serve_clients(
 pub(crate) async fn start_with_gateway(
     mut app: Arc<App>,
     mut options: Options,
-    metrics: Metrics,
+    metrics: Option<Metrics>,
     settings: GatewaySettings,
 ) -> Result<Process, ServeError> {
     let Some(gateway) = app.gateway.clone() else {
-        return start(app, options, Some(metrics)).await;
+        return start(app, options, metrics).await;
     };
     let (port, id) = ((gateway.open)(&app.program, settings).await?, options.id);
     let clients = options.client_connections.map_or(app.port_config.connections_max, usize::from);
@@ -183,7 +183,7 @@ pub(crate) async fn start_with_gateway(
     let places = places.saturating_sub(port.spare_connections).max(1);
     Arc::make_mut(&mut app).program.open_ports.extend(port.warning);
     options.client_connections = clients.try_into().ok();
-    let mut process = start(app, options, Some(metrics)).await?;
+    let mut process = start(app, options, metrics).await?;
     let system = (gateway.of_replica)(&process.roster.replica);
     process.addresses.push((port.scheme, port.address));
     process.ports.spawn((port.serve)(system, id, places, process.stop_ports.subscribe()));

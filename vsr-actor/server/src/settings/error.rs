@@ -20,6 +20,13 @@ pub enum OptionsError {
         /// Which setting, and what to do.
         reason: String,
     },
+    /// A flag of an embedded replica is unknown to this server, or has an invalid value.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Flag {
+        /// Which flag, and why.
+        reason: String,
+    },
     /// The configuration file cannot be read.
     #[error("cannot read the --config file {}: {error}", path.display())]
     Unreadable {

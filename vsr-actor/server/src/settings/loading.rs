@@ -143,7 +143,7 @@ fn warn_of_unknown(program: &Program, known: &[Command]) {
 
 /// Returns whether a variable has the program's prefix, but belongs to none of the `known` flags.
 pub(super) fn is_unknown(program: &Program, known: &[Command], name: &str) -> bool {
-    let Some(rest) = name.strip_prefix(&program.variable("")) else { return false };
+    let Some(rest) = name.strip_prefix(&program.reserved_variables()) else { return false };
     // Kubernetes and Docker set such variables for each service.
     let is_injected = ["_PORT", "_SERVICE_"].iter().any(|part| format!("_{rest}").contains(part));
     let is_secret = name == TOKEN_VARIABLE || program.password_variable == Some(name);

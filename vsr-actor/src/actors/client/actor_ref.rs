@@ -6,10 +6,11 @@ use super::{
     watch::Watch,
 };
 use crate::actors::{
-    model::{Actor, ActorError, ActorId, Position, Publish, value::decode},
+    model::{Actor, ActorError, ActorId, ActorMethod, Position, Publish, value::decode},
     state::events::Filter,
     wire::operation::encode_call,
 };
+use serde::de::DeserializeOwned;
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, time::Duration};
 
@@ -68,6 +69,27 @@ impl<A: Actor> ActorRef<A> {
     /// [`Failed`](ActorError::Failed) if the message had no effect, and [`Request`](ActorError::Request) if
     /// the group did not answer.
     pub async fn request(&self, message: A::Message) -> Result<A::Reply, ActorError> {
+        self.request_as(message).await
+    }
+
+    /// Like [`request`](Self::request), for a method. It returns what that method returns.
+    ///
+    /// # Errors
+    /// Those of [`request`](Self::request). [`Unreadable`](ActorError::Unreadable) means that the method has run, but in a
+    /// binary in which it has another reply type.
+    pub async fn invoke<M: ActorMethod<Actor = A>>(
+        &self,
+        method: M,
+    ) -> Result<M::Reply, ActorError> {
+        self.request_as(method.into()).await
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub async fn request_as<R: DeserializeOwned>(
+        &self,
+        message: A::Message,
+    ) -> Result<R, ActorError> {
         let (call, bytes) =
             encode_call::<A>(self.id.clone(), self.idempotency_key.as_ref(), &message)?;
         // A parsed value can be a hundred times as large as its bytes.

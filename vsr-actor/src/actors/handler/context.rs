@@ -6,10 +6,11 @@ use super::{
 };
 use crate::{
     actors::model::{
-        Actor, ActorId, Effect, Encoded, Failure, Position, Publish,
+        Actor, ActorId, ActorMethod, Effect, Encoded, Failure, Position, Publish,
         ask::AskHeader,
         limits::{at_most, check_key, nanoseconds},
         outputs::Output,
+        returned::NoReply,
         summary::Summary,
         value::{decode, decode_written, encode_checked, rewrite},
     },
@@ -134,6 +135,11 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         });
     }
 
+    /// Like [`send`](Self::send), for a method. It compiles only if the method returns nothing, so no refusal is lost.
+    pub fn tell<M: ActorMethod<Reply: NoReply>>(&mut self, key: impl AsRef<str>, method: M) {
+        self.send::<M::Actor>(key, method.into());
+    }
+
     /// Like [`send`](Self::send). Once the message was handled or has failed, this actor receives `then`, with the
     /// outcome in [`reply`](Self::reply). It handles other messages meanwhile, so two actors can ask each other.
     ///
@@ -179,7 +185,22 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// message fails instead, and becomes a dead letter.
     #[must_use]
     pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
-        if self.sender()?.type_name != B::NAME {
+        self.reply_from(B::NAME)
+    }
+
+    /// Like [`reply`](Self::reply), as the reply to the method `M`.
+    ///
+    /// A reply does not name its method. So give each method that you ask its own `then`, which reads that reply.
+    #[must_use]
+    pub fn reply_to<M: ActorMethod>(&self) -> Option<Result<M::Reply, Failure>> {
+        self.reply_from(M::Actor::NAME)
+    }
+
+    fn reply_from<R: Serialize + DeserializeOwned>(
+        &self,
+        type_name: &str,
+    ) -> Option<Result<R, Failure>> {
+        if self.sender()?.type_name != type_name {
             return None;
         }
 

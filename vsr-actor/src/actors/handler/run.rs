@@ -15,9 +15,10 @@ use crate::{
             ask::AskHeader,
             caller::Caller,
             limits::at_most,
+            method::{AnyReply, value_of},
             outputs::{Output, Outputs},
             summary::content_hash,
-            value::{decode_written, encode_checked, encode_stored, lost_in, rewrite},
+            value::{decode_written, encode_stored, lost_in},
         },
         state::{record::ActorRecord, versions::Versions},
     },
@@ -75,7 +76,7 @@ fn run<A: Actor>(
         Source::Caller(_, reply) => {
             match &call.outputs.reply {
                 Some(encoded) if A::IS_WORKFLOW => encoded[..].clone_into(reply),
-                _ => encode_checked(&replied, reply)?,
+                _ => value_of::<A>(&replied).encode(reply)?,
             }
             at_most("state_bytes_max", reply.len() as u64, call.limits.state_bytes_max)?;
         }
@@ -84,7 +85,7 @@ fn run<A: Actor>(
             let has_changed =
                 has_emitted || content_before.is_none() || content_before != content_hash(&actor);
             if let Some(then) = header.as_ref().and_then(|header| header.then(has_changed)) {
-                answer::<A>(&mut call, &replied, then, *writer, versions)?;
+                answer(&mut call, value_of::<A>(&replied), then, *writer, versions)?;
             }
         }
     }
@@ -141,19 +142,19 @@ fn decode_call<A: Actor>(
 }
 
 /// Sends the reply to the actor that has asked.
-fn answer<A: Actor>(
+fn answer(
     call: &mut Call<'_>,
-    reply: &A::Reply,
+    reply: &dyn AnyReply,
     then: &[u8],
     asked_by: u32,
     versions: Versions,
 ) -> Result<(), Failure> {
     let Some(asker) = call.sender else { return Ok(()) };
     let bytes = &mut call.outputs.bytes;
-    encode_checked(reply, bytes)?;
+    reply.encode(bytes)?;
     at_most("message_bytes_max", bytes.len() as u64, call.limits.message_bytes_max)?;
     if versions.binary > versions.active {
-        mark_zeros(bytes, rewrite::<A::Reply>);
+        mark_zeros(bytes, reply.rewrite());
     }
 
     let reply = Encoded(bytes[..].into());

@@ -22,7 +22,7 @@ use crate::{
 /// Their order has no meaning, and may change between versions.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not an actor type, or a tuple of actor types",
-    label = "each type in this list must implement `Actor`: list the actors, not their messages or effects",
+    label = "each type in this list must implement `Actor`: list the actors, not their messages or effects, and a workflow as `Run<Invoice>`",
     note = "write `Actors<Account>` for one type that implements `Actor`, and `Actors<(Account, Order)>` for several",
     note = "a tuple has at most twelve elements: nest it for more, as in `((A, B), (C, D))`"
 )]

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, ops::RangeInclusive};
 
-/// A small replicated object that is addressed by a key.
+/// A small replicated object that is addressed by a key. [`#[actor]`](macro@crate::actor) implements this trait from
+/// plain methods.
 ///
 /// An actor starts as `Default::default()` when it receives its first message. It is stored in encoded form,
 /// with field names, and each message decodes and encodes it. Fields with `#[serde(skip)]` therefore do not
@@ -120,6 +121,17 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     fn reads() -> Reads<Self> {
         Reads::new()
     }
+
+    #[doc(hidden)]
+    fn visit_reply_type(_message: &Self::Message, visitor: &mut impl VisitReply) {
+        visitor.visit::<Self::Reply>();
+    }
+}
+
+/// Code that needs the Rust type of the reply to one message, such as the server's for JSON.
+#[doc(hidden)]
+pub trait VisitReply {
+    fn visit<R: Serialize + DeserializeOwned + Send + 'static>(&mut self);
 }
 
 /// An actor that [publishes](ActorContext::publish) events for [watchers](crate::actors::Watch).

@@ -117,7 +117,9 @@ pub enum Failure {
         feature: String,
     },
     /// No workflow has this key.
-    #[error("no workflow has this key: it was never started, or has expired since its end")]
+    #[error(
+        "no workflow has this key: it was never started, has expired since its end, or an actor has sent its start, which is still queued"
+    )]
     NoWorkflow,
     /// A signal has come too late.
     #[error("the workflow has ended, and takes no more signals or updates: read its result")]

@@ -7,8 +7,11 @@ pub(super) mod caller;
 pub(super) mod command;
 pub(super) mod error;
 pub(super) mod limits;
+pub(super) mod method;
 pub(super) mod outputs;
 mod position;
+#[doc(hidden)]
+pub mod returned;
 pub(super) mod summary;
 pub(super) mod value;
 pub(super) mod workflow;
@@ -16,5 +19,6 @@ pub(super) mod workflow;
 pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use error::{ActorError, Failure};
 pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
+pub use method::{ActorMethod, MethodReply};
 pub use position::{InvalidPosition, Position};
 pub use value::Encoded;

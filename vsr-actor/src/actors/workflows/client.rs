@@ -70,7 +70,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// and may drop the future.
     ///
     /// # Errors
-    /// [`Failure::NoWorkflow`] if it was never started, or has expired.
+    /// [`Failure::NoWorkflow`] if it was never started or has expired, or while the start that an actor has sent is queued.
     pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
         loop {
             let (info, position) = self.read().await?;

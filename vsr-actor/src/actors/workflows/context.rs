@@ -16,8 +16,8 @@ use crate::{
     actors::{
         effects::{Attempt, EffectError},
         model::{
-            Actor, ActorId, Encoded, Failure, limits::check_key, summary::content_hash,
-            value::encoded_checked, workflow::TURN,
+            Actor, ActorId, ActorMethod, Encoded, Failure, limits::check_key, returned::NoReply,
+            summary::content_hash, value::encoded_checked, workflow::TURN,
         },
     },
     util::random::mix,
@@ -148,9 +148,32 @@ impl<W: Workflow> WorkflowContext<W> {
     ///
     /// A call that is dropped still runs.
     pub fn call<A: Actor>(&self, key: impl AsRef<str>, message: A::Message) -> Pending<A::Reply> {
-        let to = ActorId::of::<A>(key.as_ref());
+        self.call_as::<A, _>(key.as_ref(), message)
+    }
+
+    /// Like [`call`](Self::call), for a method. Both are the same operation, so switching needs no
+    /// [guard](Self::version).
+    pub fn invoke<M: ActorMethod>(&self, key: impl AsRef<str>, method: M) -> Pending<M::Reply> {
+        self.call_as::<M::Actor, _>(key.as_ref(), method.into())
+    }
+
+    /// Like [`send`](Self::send), for a method. It compiles only if the method returns nothing, so no refusal is lost.
+    pub fn tell<M: ActorMethod<Reply: NoReply>>(
+        &self,
+        key: impl AsRef<str>,
+        method: M,
+    ) -> Pending<()> {
+        self.send::<M::Actor>(key, method.into())
+    }
+
+    fn call_as<A: Actor, R: Serialize + DeserializeOwned>(
+        &self,
+        key: &str,
+        message: A::Message,
+    ) -> Pending<R> {
+        let to = ActorId::of::<A>(key);
         let mut ticket = self.prepare_message(Kind::Call, &to, content_hash(&message));
-        ticket.stand_in = stand_in::<A::Reply>;
+        ticket.stand_in = stand_in::<R>;
         Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&message)), decoded)
     }
 

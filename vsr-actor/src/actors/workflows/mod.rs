@@ -59,6 +59,7 @@ mod maintenance;
 mod messages;
 mod pending;
 mod reason;
+mod registration;
 mod replay;
 mod reports;
 mod run;
@@ -82,6 +83,7 @@ pub use context::WorkflowContext;
 pub use messages::WorkflowMessage;
 pub use pending::Pending;
 pub use reason::FailureReason;
+pub use registration::{WorkflowCode, WorkflowList};
 pub use run::Run;
 pub use state::{WorkflowState, WorkflowUpdate};
 pub use status::WorkflowInfo;
@@ -107,7 +109,7 @@ use super::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
-/// The input of a workflow.
+/// The input of a workflow. [`#[workflow]`](macro@crate::workflow) implements this trait.
 ///
 /// List [`Run<Self>`] among the group's actor types, and register the code with
 /// [`Effects::workflow`](super::Effects::workflow). The input, the signals, the output and the results of steps are

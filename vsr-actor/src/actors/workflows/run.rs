@@ -256,3 +256,13 @@ impl<W: Workflow> Index for NeedsOperator<W> {
         run.stored.needs_operator_since()
     }
 }
+
+impl<A: Actor> ActorContext<'_, A> {
+    /// Starts a workflow, unless its key is taken.
+    ///
+    /// The start is queued like any [message](Self::send). So a caller who learns the key from this handler's reply may
+    /// briefly get [`NoWorkflow`](crate::actors::Failure::NoWorkflow), and should then repeat the request.
+    pub fn start<W: Workflow>(&mut self, key: impl AsRef<str>, input: W) {
+        self.send::<Run<W>>(key, WorkflowMessage::Start(input));
+    }
+}

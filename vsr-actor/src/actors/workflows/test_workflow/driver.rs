@@ -31,6 +31,9 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     fn next_delivery(&mut self) -> Option<Delivery> {
+        if self.deliver_from_actor() {
+            return Some(Delivery { from: None, message: no_value() });
+        }
         match self.next_effect() {
             Some(control) => Some(Delivery { from: None, message: control.into_message() }),
             None => self.next_message(),
@@ -89,7 +92,9 @@ impl<W: Workflow> TestWorkflow<W> {
         let has_mock =
             |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
         let can_end = |(to, message): &(ActorId, Encoded)| {
-            has_mock(to.type_name()) || cancelled_child(message).is_some()
+            has_mock(to.type_name())
+                || self.others.contains_key(to)
+                || cancelled_child(message).is_some()
         };
         let index = self.actor.sent.iter().position(can_end)?;
         let (to, message) = self.actor.sent.remove(index);
@@ -98,7 +103,7 @@ impl<W: Workflow> TestWorkflow<W> {
         Some(Delivery { from: Some(to), message: answer })
     }
 
-    /// Returns `None` for a message that expects no answer.
+    /// Returns `None` for a message that expects no answer, or whose actor sends one itself.
     fn answer(&mut self, to: &ActorId, message: &Encoded) -> Option<Encoded> {
         if let Some(parent) = cancelled_child(message) {
             let done = Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default());
@@ -111,6 +116,11 @@ impl<W: Workflow> TestWorkflow<W> {
             && let Some(done) = mock(to.key(), message.clone())
         {
             return Some(done.into_message());
+        }
+
+        if let Some(actor) = self.others.get_mut(to) {
+            actor.handle(&self.actor.id, message, self.actor.now());
+            return None;
         }
 
         let mock = self.calls.get_mut(to.type_name())?;

@@ -1,5 +1,6 @@
 //! Runs one workflow in a unit test.
 
+mod actors;
 mod driver;
 mod interruptions;
 
@@ -14,11 +15,12 @@ use super::{
 use crate::actors::{
     effects::Attempt,
     model::{
-        Actor, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
+        Actor, ActorId, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
         workflow::WorkflowStatus,
     },
     test_actor::TestActor,
 };
+use actors::AnyActor;
 use interruptions::Interruption;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -73,6 +75,8 @@ pub struct TestWorkflow<W> {
     steps: BTreeMap<&'static str, StepMock>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
+    /// The real actors.
+    others: BTreeMap<ActorId, Box<dyn AnyActor>>,
     interruption: Option<Interruption>,
     /// The operations outside of undo actions, which the end removes from a long journal.
     issued: BTreeMap<u32, Label>,
@@ -116,6 +120,7 @@ impl<W: Workflow> TestWorkflow<W> {
             steps: BTreeMap::new(),
             calls: BTreeMap::new(),
             children: BTreeMap::new(),
+            others: BTreeMap::new(),
             interruption,
             issued: BTreeMap::new(),
             warnings: BTreeSet::new(),
@@ -207,6 +212,7 @@ impl<W: Workflow> TestWorkflow<W> {
 
     /// Lets time pass, and ends each sleep when it is due. The result of a workflow that has ended does not expire.
     pub fn advance(&mut self, time: Duration) {
+        self.run();
         let until = self.actor.now()
             + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
         while let Some((_, due)) =

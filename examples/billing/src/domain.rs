@@ -1,0 +1,57 @@
+//! Customers with a prepaid balance, and one workflow for each invoice.
+use std::time::Duration;
+use vsr_server::prelude::*;
+
+pub type Billing = Actors<(Customer, Run<Invoice>)>;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Customer {
+    cents: u64,
+}
+
+#[actor(name = "customer", derive(JsonSchema))]
+impl Customer {
+    #[message]
+    pub fn top_up(&mut self, cents: u64) -> Result<u64, String> {
+        self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+        Ok(self.cents)
+    }
+
+    #[message]
+    fn charge(&mut self, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
+        Ok(())
+    }
+
+    #[query]
+    pub fn balance(&self) -> u64 {
+        self.cents
+    }
+}
+
+/// What the workflows share with the rest of the application, such as a database pool.
+pub struct App {
+    pub sender: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Invoice {
+    customer: String,
+    cents: u64,
+}
+
+#[workflow(name = "invoice")]
+impl Invoice {
+    const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never charges again
+
+    async fn run(self, cx: WorkflowContext<Self>, app: &'static App) -> Result<(), WorkflowError> {
+        let Self { customer, cents } = self;
+        cx.invoke(&customer, Charge { cents }).await??;
+        cx.step_with("receipt", customer, move |to, _attempt| mail_receipt(app, to)).await
+    }
+}
+
+async fn mail_receipt(app: &App, to: String) -> Result<(), EffectError> {
+    println!("a receipt from {} to {to:?}", app.sender);
+    Ok(())
+}

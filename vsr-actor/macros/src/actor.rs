@@ -1,0 +1,169 @@
+//! What `#[actor]` writes.
+
+use crate::{
+    block::Block,
+    method::Method,
+    options::Mark,
+    reads,
+    tokens::{local, refuse},
+};
+use heck::ToKebabCase;
+use proc_macro2::TokenStream;
+use quote::{ToTokens, format_ident, quote};
+use syn::{Ident, Result};
+
+pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
+    if let Some(function) = block.unmarked("handle_commit").next() {
+        let advice =
+            "`#[actor]` writes `handle_commit`: make each of its arms a `#[message]` method";
+        return refuse(&function.sig.ident, advice);
+    }
+    if messages(&block).next().is_none() {
+        return refuse(
+            &block.ident,
+            "this actor has no messages: write `#[message]` above a method",
+        );
+    }
+
+    let own = block.own.to_token_stream();
+    let enumeration = format_ident!("{}Message", block.ident);
+    let trait_items = block.take_trait_items(&["upgrade"]);
+    let introduced_in = introduced_in(&mut block, &enumeration);
+    let list = reads::list(&mut block, &own);
+
+    let declarations = block.declarations();
+    let message_types = message_types(&block, &enumeration);
+    let handle_commit = handle_commit(&block, &enumeration);
+    let visit_reply = visit_reply(&block, &enumeration);
+    let reads = reads::implementations(&block, &own);
+
+    let actors = &block.actors;
+    let name = &block.options.name;
+    let event = block.options.event.iter();
+    Ok(quote! {
+        #declarations
+        #message_types
+        #reads
+
+        impl #actors::Actor for #own {
+            const NAME: &'static str = #name;
+            type Message = #enumeration;
+            type Reply = #actors::MethodReply;
+
+            #handle_commit
+            #visit_reply
+            #introduced_in
+            #list
+            #trait_items
+        }
+
+        #(impl #actors::Publish for #own { type Event = #event; })*
+
+        impl<__Resources> #actors::workflows::WorkflowList<__Resources> for #own {}
+    })
+}
+
+fn messages(block: &Block) -> impl Iterator<Item = &Method> {
+    block.methods.iter().filter(|method| method.mark == Mark::Message)
+}
+
+/// Declares the enum of all messages, and connects the struct of each method with it.
+fn message_types(block: &Block, enumeration: &Ident) -> TokenStream {
+    let Block { actors, own, .. } = block;
+    let connections = messages(block).map(|method| {
+        let Method { ident, output, cfg, .. } = method;
+        let route = method.name().to_kebab_case();
+        let pattern = method.struct_pattern();
+        let variant = method.variant_pattern();
+        quote! {
+            #cfg
+            impl ::core::convert::From<#ident> for #enumeration {
+                fn from(#pattern: #ident) -> Self {
+                    Self::#variant
+                }
+            }
+
+            #cfg
+            impl #actors::ActorMethod for #ident {
+                const METHOD: &'static str = #route;
+                const RETURNS_RESULT: bool = {
+                    #[allow(unused_imports)]
+                    use #actors::returned::AnyShape as _;
+                    #actors::returned::Shape::<#output>::IS_RESULT
+                };
+                type Actor = #own;
+                type Reply = #output;
+            }
+        }
+    });
+
+    let docs = format!("The messages of `{}`, as they are stored.", block.ident);
+    let derive = block.derive();
+    let variants = messages(block).map(Method::variant);
+    // It must be as visible as the actor, whose declaration an attribute cannot see.
+    quote! {
+        #[doc = #docs]
+        #derive
+        #[allow(missing_docs, missing_debug_implementations, private_interfaces, unreachable_pub)]
+        #[allow(clippy::enum_variant_names, clippy::large_enum_variant)]
+        pub enum #enumeration { #(#variants,)* }
+
+        #(#connections)*
+    }
+}
+
+fn handle_commit(block: &Block, enumeration: &Ident) -> TokenStream {
+    let Block { actors, own, .. } = block;
+    let arms = messages(block).map(|method| {
+        let Method { ident, cfg, .. } = method;
+        let pattern = method.variant_pattern();
+        let call = method.call(own);
+        quote!(#cfg #enumeration::#pattern => #actors::MethodReply::of::<#ident>(#call),)
+    });
+
+    let [this, context, message] = ["this", "context", "message"].map(local);
+    quote! {
+        fn handle_commit(
+            &mut self,
+            #context: &mut #actors::ActorContext<'_, Self>,
+            #message: #enumeration,
+        ) -> #actors::MethodReply {
+            let #this = self;
+            match #message { #(#arms)* }
+        }
+    }
+}
+
+fn visit_reply(block: &Block, enumeration: &Ident) -> TokenStream {
+    let actors = &block.actors;
+    let [visitor, message] = ["visitor", "message"].map(local);
+    let arms = messages(block).map(|Method { ident, cfg, output, .. }| {
+        quote!(#cfg #enumeration::#ident { .. } => #visitor.visit::<#output>(),)
+    });
+
+    quote! {
+        fn visit_reply_type(#message: &#enumeration, #visitor: &mut impl #actors::VisitReply) {
+            match *#message { #(#arms)* }
+        }
+    }
+}
+
+fn introduced_in(block: &mut Block, enumeration: &Ident) -> TokenStream {
+    let [version, message] = ["version", "message"].map(local);
+    let own_part = block.use_own_part(
+        "introduced_in",
+        |own| quote!(let #version = #version.max(Self::#own(#message));),
+    );
+
+    let arms = messages(block).map(|Method { ident, cfg, options, .. }| {
+        let since = options.since.as_ref().map_or(quote!(0), ToTokens::to_token_stream);
+        quote!(#cfg #enumeration::#ident { .. } => #since,)
+    });
+    quote! {
+        fn introduced_in(#message: &#enumeration) -> u32 {
+            let #version: u32 = match *#message { #(#arms)* };
+            #own_part
+            #version
+        }
+    }
+}

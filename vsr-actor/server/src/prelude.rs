@@ -1,0 +1,18 @@
+//! All that an application with actors and workflows needs. It also needs a dependency on serde, for its derive macros.
+
+pub use crate::{EmbeddedReplica, ReplicaFlags, Server, actor, workflow};
+pub use clap;
+#[cfg(feature = "gateway")]
+pub use schemars::{self, JsonSchema};
+pub use vsr_actor::{
+    ClientSecurity, Outcome, RemoteClient,
+    actors::{
+        ActorMethod, ActorRef, EffectConfig, Failure, MethodReply, TestActor,
+        prelude::*,
+        reads::{ActorQuery, Index, Reads},
+        workflows::*,
+    },
+};
+#[cfg(feature = "gateway")]
+pub use vsr_gateway::{Access, Caller, Gateway, Problem, Shutdown};
+pub use vsr_macros::{mark as index, mark as message, mark as query, mark as update};

@@ -1,0 +1,109 @@
+//! Messages that know their actor and the type of their reply.
+
+use super::{
+    actor::Actor,
+    error::Failure,
+    value::{decode, encode_checked, rewrite},
+};
+use crate::{PayloadError, codec::Rewrite};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned, ser};
+use std::fmt;
+
+/// A call of one method of an actor. [`#[actor]`](macro@crate::actor) implements it for the struct of each
+/// `#[message]`. Timers, asks and effects take the actor's message, which is `method.into()`.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not the struct of a `#[message]` method",
+    label = "write one such as `Deposit {{ cents }}`",
+    note = "the struct of a `#[query]` goes to `query`, and the message of a hand-written actor to `request`, `call` or `send`"
+)]
+pub trait ActorMethod: Into<<Self::Actor as Actor>::Message> + Send + 'static {
+    /// The name of its HTTP route.
+    const METHOD: &'static str;
+
+    #[doc(hidden)]
+    const RETURNS_RESULT: bool = false;
+
+    /// The actor that has the method.
+    type Actor: Actor;
+
+    /// What the method returns.
+    type Reply: Serialize + DeserializeOwned + Send + 'static;
+}
+
+/// The reply of any method of an [`#[actor]`](macro@crate::actor). It is stored as the bare value, without the
+/// method's name.
+///
+/// `invoke` returns the method's own type instead. So you need this only for mocks and custom transports.
+/// [Read](Self::read) it before you write it as JSON, because only its type knows that form.
+#[must_use = "the reply may be a refusal: use `invoke`, which returns the method's own type"]
+#[non_exhaustive]
+pub struct MethodReply(Box<dyn AnyReply>);
+
+impl MethodReply {
+    /// Wraps what the method `M` has returned.
+    pub fn of<M: ActorMethod>(reply: M::Reply) -> Self {
+        Self(Box::new(reply))
+    }
+
+    /// Returns the value, as the reply to the method `M`.
+    ///
+    /// # Errors
+    /// If it has another type.
+    pub fn read<M: ActorMethod>(&self) -> Result<M::Reply, PayloadError> {
+        self.decode()
+    }
+
+    fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
+        let mut bytes = Vec::new();
+        self.0.encode(&mut bytes).map_err(|failure| PayloadError::of::<T>(failure.to_string()))?;
+        decode(&bytes)
+    }
+}
+
+/// A reply that is checked against its own type.
+pub(in crate::actors) trait AnyReply: Send {
+    fn encode(&self, into: &mut Vec<u8>) -> Result<(), Failure>;
+
+    fn rewrite(&self) -> Rewrite;
+}
+
+impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
+    #[inline]
+    fn encode(&self, into: &mut Vec<u8>) -> Result<(), Failure> {
+        encode_checked(self, into)
+    }
+
+    fn rewrite(&self) -> Rewrite {
+        rewrite::<T>
+    }
+}
+
+/// Returns the value in the reply of a method, or the reply of a hand-written actor.
+#[inline]
+pub(in crate::actors) fn value_of<A: Actor>(reply: &A::Reply) -> &dyn AnyReply {
+    match castaway::cast!(reply, &MethodReply) {
+        Ok(wrapped) => &*wrapped.0,
+        Err(plain) => plain,
+    }
+}
+
+impl Serialize for MethodReply {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.decode::<rmpv::Value>().map_err(ser::Error::custom)?.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for MethodReply {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        rmpv::Value::deserialize(deserializer).map(|value| Self(Box::new(value)))
+    }
+}
+
+impl fmt::Debug for MethodReply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.decode::<rmpv::Value>() {
+            Ok(value) => write!(f, "MethodReply({value})"),
+            Err(error) => write!(f, "MethodReply(<{error}>)"),
+        }
+    }
+}
