@@ -28,8 +28,8 @@ fn tables() -> String {
     text += "\n## Metrics of a remote client\n\nAll have the label `machine`.\n";
     metrics(CLIENT_METRICS, &mut text);
     text += "\n## Metrics of durable actors\n\nThe gauges have the labels `group` and `replica`. \
-             `Effects::run` samples them once a second, so spawn it beside\nevery replica, even if there \
-             are no effects. `Server::with_actors` does that.\n";
+             The effects sample them once a second, so call `ReplicaBuilder::effects` for\nevery replica, even \
+             with an empty set. `Server::with_actors` does that.\n";
     metrics(ACTOR_METRICS, &mut text);
     text += "\nThe counters cover the whole process that runs the effects or the watches.\n";
     metrics(ACTOR_PROCESS_METRICS, &mut text);

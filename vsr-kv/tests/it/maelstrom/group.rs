@@ -119,9 +119,9 @@ async fn a_node_that_has_lost_its_memory_is_rejected_and_exits_with_an_error() {
     .await;
     net.send(2, write("k", 2)).await;
     assert_eq!(net.answer().await, json!({ "type": "init_ok", "in_reply_to": 1 }));
-    // It is not said to be certain, whoever may have heard of the request.
+    // The replica never opened a session, so it knows that the write was not executed.
     let answer = net.answer().await;
-    assert_eq!((&answer["code"], &answer["in_reply_to"]), (&json!(13), &json!(3)));
+    assert_eq!((&answer["code"], &answer["in_reply_to"]), (&json!(14), &json!(3)));
     let ended = net.nodes.join_next().await.expect("it was there").expect("it does not panic");
     assert!(matches!(ended, Err(NodeError::Replica(_))), "{ended:?}");
     net.inputs[2] = None;
