@@ -87,7 +87,7 @@ fn message_types(block: &Block, enumeration: &Ident) -> TokenStream {
             impl #actors::ActorMethod for #ident {
                 const METHOD: &'static str = #route;
                 const RETURNS_RESULT: bool = {
-                    #[allow(unused_imports)]
+                    #[allow(unused_imports, reason = "a `Result` has its own constant")]
                     use #actors::returned::AnyShape as _;
                     #actors::returned::Shape::<#output>::IS_RESULT
                 };
@@ -104,8 +104,9 @@ fn message_types(block: &Block, enumeration: &Ident) -> TokenStream {
     quote! {
         #[doc = #docs]
         #derive
-        #[allow(missing_docs, missing_debug_implementations, private_interfaces, unreachable_pub)]
-        #[allow(clippy::enum_variant_names, clippy::large_enum_variant)]
+        #[allow(missing_docs, missing_debug_implementations, reason = "users cannot edit it")]
+        #[allow(private_interfaces, unreachable_pub, reason = "the actor may be private")]
+        #[allow(clippy::enum_variant_names, clippy::large_enum_variant, reason = "it mirrors the methods")]
         pub enum #enumeration { #(#variants,)* }
 
         #(#connections)*

@@ -79,7 +79,7 @@ impl Method {
             #cfg
             #docs
             #derive
-            #[allow(dead_code, missing_docs, missing_debug_implementations, unreachable_pub)]
+            #[allow(dead_code, missing_docs, missing_debug_implementations, unreachable_pub, reason = "users cannot edit it")]
             #declaration #body
         }
     }

@@ -296,7 +296,7 @@ impl<M: VsrServer> ServerHost<M> {
         }
         self.is_primary = is_primary;
 
-        // This is no message, so a server that waits to become idle goes on waiting.
+        // A change of role is not a message, so it must not cancel the timer of `Next::Idle`.
         let idle_at = self.idle_at;
         let report = move |server: &mut M, ctx: &mut _| server.role_changed(is_primary, ctx);
         self.call(Turn::new::<bool, M, _>("role_changed", report), server, now, telemetry)?;
