@@ -474,3 +474,21 @@ tests:
       - expr: group by (alertname, workflow) (ALERTS{alertstate="firing"})
         eval_time: 38m
         exp_samples: *stuck
+
+  - name: sagas are held after a restore until their release, and a plain workflow has a possible loss
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x40 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x40 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x40 }
+      - { series: 'vsr_sagas_held{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x20 }
+      - { series: 'vsr_workflows_possible_losses{job="shop", instance="a", group="0", replica="0", workflow="order"}', values: 0x29 1x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{alertname="VsrSagasHeld"}', value: 1 }
+      - expr: group by (alertname, workflow) (ALERTS{alertstate="firing"})
+        eval_time: 38m
+        exp_samples:
+          - { labels: '{alertname="VsrWorkflowLoss", workflow="order"}', value: 1 }

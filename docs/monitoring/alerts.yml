@@ -284,7 +284,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} need an operator"
-          description: Their code no longer matches their journals, or an undo action has failed. The command `workflows list` has the reasons.
+          description: A saga asks a question, code no longer matches its journal, or an undo action has failed. The command `workflows attention` lists them, and `workflows show` has a question's step, input, key and answers.
+
+      - alert: VsrWorkflowLoss
+        expr: max by (job, cluster, group, workflow) ((vsr_workflows_possible_losses and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} failed workflows of type {{ $labels.workflow }} in group {{ $labels.group }} may have left work half done"
+          description: The command `workflows attention` lists them until they expire. Compare each with its receivers, and then run `workflows resolve`.
+
+      - alert: VsrSagasHeld
+        expr: max by (job, cluster, group) ((vsr_sagas_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} holds its sagas after a restore or a force
+          description: Redeliver the webhooks since the backup, run `workflows question` for each workflow that a provider has heard from, and then `workflows release`.
 
       - alert: VsrIndexFailed
         expr: max by (job, cluster, group) ((vsr_actor_indexes_failed and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0

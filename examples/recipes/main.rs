@@ -1,6 +1,7 @@
 //! The recipes of `docs/recipes.md`. Each module stands alone, and ends with its tests.
 
 mod calendar;
+mod payments;
 mod pool;
 #[path = "../guide/actors/review.rs"]
 mod review;

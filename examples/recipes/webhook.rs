@@ -78,15 +78,13 @@ mod tests {
     use axum::http::Request;
     use serde_json::json;
     use tower::ServiceExt;
+    use vsr_actor::actors::workflows::saga::{Aborted, Saga};
 
     const SECRET: &[u8] = b"shared with the sender";
 
-    async fn two_instalments(
-        _: Payment,
-        cx: WorkflowContext<Payment>,
-    ) -> Result<u64, WorkflowError> {
-        let first = cx.signal(AGE_MAX).await?.ok_or("unpaid")?;
-        let second = cx.signal(AGE_MAX).await?.ok_or("partly paid")?;
+    async fn two_instalments(_: Payment, cx: Saga<Payment>) -> Result<u64, Aborted> {
+        let first = cx.require(cx.signal(AGE_MAX).await?, "unpaid")?;
+        let second = cx.require(cx.signal(AGE_MAX).await?, "partly paid")?;
         Ok(first + second)
     }
 
@@ -104,7 +102,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_fresh_signed_event_counts_and_only_once_even_before_the_start() {
         let cluster = Cluster::in_process(1, Actors::<Run<Payment>>::default).await.unwrap();
-        tokio::spawn(Effects::new().workflow(two_instalments).run_in(&cluster));
+        tokio::spawn(Effects::new().saga(two_instalments).run_in(&cluster));
         let system = ActorSystem::new(cluster.client());
         let payment = system.workflow::<Payment>("17");
         let now = unix_seconds();

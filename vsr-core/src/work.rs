@@ -22,7 +22,7 @@ pub struct Work {
     pub(crate) number: u64,
     pub(crate) starts_over: bool,
     pub(crate) version: u32,
-    pub(crate) has_older_member: bool,
+    pub(crate) result_generation: u8,
     pub(crate) first: OpNumber,
     pub(crate) timestamp: u64,
     pub(crate) result_bytes_max: usize,
@@ -77,7 +77,14 @@ impl Work {
     /// results which that release can read.
     #[must_use]
     pub fn has_older_member(&self) -> bool {
-        self.has_older_member
+        self.result_generation == 1
+    }
+
+    /// Returns which results the oldest member that has reported the active version can read: 1 for release `7e24123`,
+    /// 2 for `a2346846`, and more for later ones.
+    #[must_use]
+    pub fn result_generation(&self) -> u8 {
+        self.result_generation
     }
 
     /// Returns the largest size of a result, and of a part.

@@ -44,10 +44,10 @@ pub struct Invoice {
 impl Invoice {
     const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never charges again
 
-    async fn run(self, cx: WorkflowContext<Self>, app: &'static App) -> Result<(), WorkflowError> {
+    async fn run(self, mut cx: Saga<Self>, app: &'static App) -> Result<(), Aborted> {
         let Self { customer, cents } = self;
-        cx.invoke(&customer, Charge { cents }).await??;
-        cx.step_with("receipt", customer, move |to, _attempt| mail_receipt(app, to)).await
+        cx.irreversible(invoke(&customer, Charge { cents })).await?;
+        cx.independent(step("receipt", customer, move |to, _attempt| mail_receipt(app, to))).await
     }
 }
 

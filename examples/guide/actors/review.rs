@@ -30,20 +30,20 @@ impl Review {
         Ok(())
     }
 
-    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+    async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
         cx.wait_until(Duration::from_secs(3600), |case| case.verdict.is_some()).await?;
 
         match cx.state(|case| case.verdict) {
-            Some(Verdict::Approve) => cx.step("wire", async |_| Ok(())).await,
-            Some(Verdict::Reject) => Err(Unpaid::Rejected.into()),
-            None => Err(Unpaid::Expired.into()),
+            Some(Verdict::Approve) => cx.irreversible(step("wire", (), async |(), _| Ok(()))).await,
+            Some(Verdict::Reject) => cx.abort(Unpaid::Rejected),
+            None => cx.abort(Unpaid::Expired),
         }
     }
 }
 
 #[test]
 fn a_rejection_after_the_approval_is_refused() {
-    let mut test = TestWorkflow::start("17", Review, Review::run);
+    let mut test = TestWorkflow::start_saga("17", Review, Review::run);
     assert_eq!(test.update(Decide { verdict: Verdict::Approve }), Ok(Ok(())));
     assert_eq!(test.update(Decide { verdict: Verdict::Reject }), Ok(Err(Verdict::Approve)));
     assert_eq!(test.state().unwrap().verdict, Some(Verdict::Approve));
@@ -67,7 +67,7 @@ impl fmt::Display for Unpaid {
 
 #[test]
 fn a_review_without_a_verdict_expires() {
-    let mut test = TestWorkflow::start("17", Review, Review::run);
+    let mut test = TestWorkflow::start_saga("17", Review, Review::run);
     test.advance(Duration::from_secs(3600));
     assert_eq!(test.result().unwrap().unwrap_err().reason(), Some(Unpaid::Expired));
 }

@@ -34,22 +34,33 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 impl Payout {
     const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never pays again
 
-    async fn run(self, cx: WorkflowContext<Self>) -> Result<String, WorkflowError> {
+    async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
         let Self { account, cents } = self;
-        let debit = cx.invoke(&account, Debit { cents });
-        debit.undo(&cx, move |cx, _| cx.invoke(account, Deposit { cents })).await??;
-        if cents > 1000 && cx.signal(3 * DAY).await? != Some(true) {
-            return Err("not approved".into());
-        }
+        let debit = invoke(&account, Debit { cents });
+        cx.undoable(debit, move |()| invoke(account, Deposit { cents })).await?;
 
-        let reference = cx.step_with("wire", cents, wire).await?;
-        cx.commit();
-        Ok(reference)
+        if cents > 1000 && cx.signal(3 * DAY).await? != Some(true) {
+            return cx.abort("not approved");
+        }
+        cx.irreversible(step("wire", cents, wire).deadline(DAY / 2)).await
     }
 }
 
-async fn wire(cents: u64, _attempt: Attempt) -> Result<String, EffectError> {
-    Ok(format!("transfer of {cents}")) // a real one calls the bank, and passes `attempt.key`
+#[derive(Serialize, Deserialize)]
+struct Declined;
+
+impl FailureReason for Declined {
+    const REASON: &str = "declined";
+}
+
+impl std::fmt::Display for Declined {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the bank has declined")
+    }
+}
+
+async fn wire(cents: u64, _attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+    Ok(Ok(format!("transfer of {cents}"))) // a real one calls the bank, and passes `attempt.key`
 }
 
 type Bank = Actors<(Account, Run<Payout>)>;
@@ -76,8 +87,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 #[test]
 fn a_payout_without_a_verdict_is_undone() {
-    let mut test =
-        TestWorkflow::start("17", Payout { account: "ada".into(), cents: 2000 }, Payout::run);
+    let payout = Payout { account: "ada".into(), cents: 2000 };
+    let mut test = TestWorkflow::start_saga("17", payout, Payout::run);
     test.with_actor("ada", Account { cents: 5000 });
     test.advance(3 * DAY);
     assert_eq!(test.result(), Some(Err("not approved".into())));
@@ -88,13 +99,18 @@ fn a_payout_without_a_verdict_is_undone() {
 }
 
 #[test]
-fn the_account_is_debited_only_if_the_payout_completes() {
+fn the_account_pays_for_exactly_what_is_wired() {
     let payout = Payout { account: "ada".into(), cents: 500 };
-    TestWorkflow::interrupt_each("17", payout, Payout::run, |test| {
+    TestWorkflow::check_saga("17", payout, Payout::run, |test| {
+        let (bank, wires) = std::sync::mpsc::channel();
         test.with_actor("ada", Account { cents: 5000 });
-        test.on_step("wire", |_| Ok(String::new()));
+        test.on_step_with("wire", move |cents: u64, _| {
+            bank.send(cents)?;
+            Ok(Ok::<_, Declined>(String::new()))
+        });
 
-        let expected = if test.result().unwrap().is_ok() { 4500 } else { 5000 };
-        assert_eq!(test.actor::<Account>("ada").state().cents, expected);
+        let wired: u64 = wires.try_iter().sum();
+        assert_eq!(wired, if test.result().unwrap().is_ok() { 500 } else { 0 });
+        assert_eq!(test.actor::<Account>("ada").state().cents, 5000 - wired);
     });
 }

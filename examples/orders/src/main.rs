@@ -1,3 +1,3 @@
 fn main() -> std::process::ExitCode {
-    orders::server::<0>(orders::domain::workflows).run()
+    orders::server::<2>(orders::domain::workflows).run()
 }

@@ -22,12 +22,21 @@ impl Provider {
         Self { client, url: url.trim_end_matches('/').into() }
     }
 
-    /// Charges the card, or fails permanently with [`Rejection::Declined`].
-    pub async fn charge(self, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
+    /// Charges the card. Only a decline is an answer. After any other status, the charge may have been made.
+    pub async fn try_charge(
+        self,
+        attempt: Attempt,
+        cents: u64,
+    ) -> Result<Result<(), Rejection>, EffectError> {
         match self.send("charges", &attempt, body(&attempt, cents)).await? {
-            StatusCode::PAYMENT_REQUIRED => Err(Retry::reject(Rejection::Declined).into()),
-            status => check(status),
+            StatusCode::PAYMENT_REQUIRED => Ok(Err(Rejection::Declined)),
+            status => check(status).map(Ok),
         }
+    }
+
+    /// Like [`try_charge`](Self::try_charge), for a workflow that is no saga.
+    pub async fn charge(self, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
+        self.try_charge(attempt, cents).await?.map_err(|declined| Retry::reject(declined).into())
     }
 
     /// Hands the parcel to the carrier.
@@ -67,7 +76,11 @@ impl Provider {
 }
 
 fn body(attempt: &Attempt, cents: u64) -> Value {
-    json!({ "order": attempt.actor.key(), "cents": cents })
+    let mut body = json!({ "order": attempt.actor.key(), "cents": cents });
+    if let Some(key) = &attempt.undoes {
+        body["undoes"] = key.as_str().into();
+    }
+    body
 }
 
 /// The library retries a step after any error that does not say otherwise.

@@ -74,21 +74,20 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
     }
     let (text, holds) = bounds.judge(&measured);
     print!("{text}");
-    Ok(holds & methods_are_cheap(&measured))
+    Ok(holds
+        & is_within(&measured, Scenario::Invoke, Scenario::Call, 1.02)
+        & is_within(&measured, Scenario::Saga3, Scenario::Undo3, 1.02))
 }
 
-/// Compares a method with the same call to a hand-written actor, if instructions are counted.
-fn methods_are_cheap(measured: &[Cost]) -> bool {
-    const RATIO_MAX: f64 = 1.02;
-
+/// Compares two ways to do the same work, if instructions are counted.
+fn is_within(measured: &[Cost], new: Scenario, old: Scenario, ratio_max: f64) -> bool {
     let instructions =
         |scenario| measured.iter().find(|cost| cost.scenario == scenario)?.instructions;
-    let both = instructions(Scenario::Invoke).zip(instructions(Scenario::Call));
-    both.is_none_or(|(invoke, call)| {
-        let ratio = invoke / call;
+    instructions(new).zip(instructions(old)).is_none_or(|(of_new, of_old)| {
+        let ratio = of_new / of_old;
         println!(
-            "invoke takes {ratio:.3} times the instructions of call; the bound is {RATIO_MAX}"
+            "{new} takes {ratio:.3} times the instructions of {old}; the bound is {ratio_max}"
         );
-        ratio <= RATIO_MAX
+        ratio <= ratio_max
     })
 }

@@ -1,4 +1,5 @@
 //! Runs a drawn program as a user would have written it, with the real combinators.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 use crate::{
     bank::{Bank, Booking, Instruction, Ledger, Refusal},

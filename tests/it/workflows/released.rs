@@ -58,7 +58,8 @@ fn journals_of_0_1_4_continue_to_undo_with_the_same_operations_and_keys() {
     let bytes = fs::read(JOURNALS).unwrap();
     let (fixtures, _): (Vec<Fixture>, _) =
         bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap();
-    let text = fs::read_to_string(DECISIONS).unwrap();
+    // Only this advice has changed, because a deletion frees the key for a second payment.
+    let text = fs::read_to_string(DECISIONS).unwrap().replace("or delete it", "or resolve it");
     let released: Vec<_> = text.trim_end().split("\n\n").collect();
     assert_eq!(fixtures.len(), released.len());
 

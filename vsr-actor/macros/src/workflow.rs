@@ -80,8 +80,10 @@ fn code(block: &Block, run: &Signature) -> TokenStream {
     let span = run.ident.span();
     let actors = located_at(&block.actors, span);
     let own = &block.own;
-    let result = signature::output(run, own);
-
+    let context = run.inputs.iter().find_map(|input| match input {
+        FnArg::Typed(taken) => Some(without_self(&taken.ty, own)),
+        FnArg::Receiver(_) => None,
+    });
     let resources = local("resources");
     let (generics, resource_type, argument) = match run.inputs.iter().nth(2) {
         Some(FnArg::Typed(taken)) => {
@@ -96,8 +98,16 @@ fn code(block: &Block, run: &Signature) -> TokenStream {
                 self,
                 cx: #actors::workflows::WorkflowContext<Self>,
                 #resources: #resource_type,
-            ) -> impl ::core::future::Future<Output = #result> + ::core::marker::Send + 'static {
-                Self::run(self, cx, #argument)
+            ) -> impl ::core::future::Future<
+                Output = ::core::result::Result<
+                    <Self as #actors::workflows::Workflow>::Output,
+                    #actors::workflows::WorkflowError,
+                >,
+            > + ::core::marker::Send + 'static {
+                <#context as #actors::workflows::saga::RunContext<Self, _>>::enter(
+                    cx,
+                    move |cx| Self::run(self, cx, #argument),
+                )
             }
         }
     }

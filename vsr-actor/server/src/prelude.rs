@@ -10,7 +10,7 @@ pub use vsr_actor::{
         ActorMethod, ActorRef, EffectConfig, Failure, MethodReply, TestActor,
         prelude::*,
         reads::{ActorQuery, Index, Reads},
-        workflows::*,
+        workflows::{saga::*, *},
     },
 };
 #[cfg(feature = "gateway")]

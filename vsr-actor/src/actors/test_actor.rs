@@ -15,7 +15,7 @@ use super::{
         outputs::{Fired, Output, Outputs},
         value::{decode, encode, encode_checked, encoded_checked},
     },
-    state::{record::ActorRecord, resident::shortened, versions::Versions},
+    state::{record::ActorRecord, resident::shortened, sagas::SagaTable, versions::Versions},
 };
 use crate::{
     Commit,
@@ -463,6 +463,7 @@ impl<A: Actor> TestActor<A> {
             seed: seed.into(),
             writer: Some(self.deployed),
             has_format_6: true,
+            sagas: Some(&SagaTable::default()),
             are_turns_held: false,
             position,
             timer,

@@ -1,4 +1,5 @@
 //! The types of `earlier`, ported to methods or changed.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 use crate::{DAY, MINUTE};
 use tokio::time::sleep;

@@ -1,4 +1,5 @@
 //! The release before `bank`, with a hand-written account and payout.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 use crate::{DAY, MINUTE};
 use vsr_actor::actors::{prelude::*, workflows::*};

@@ -1,12 +1,13 @@
-//! The rules of the shop. Products are actors. Orders and subscriptions are workflows.
+//! The rules of the shop. Products are actors. Orders and subscriptions are sagas.
 
+mod earlier;
 mod order;
 mod product;
 mod rejection;
 mod subscription;
 mod tracking;
 
-pub use order::{APPROVAL_CENTS, Order, Receipt, order};
+pub use order::{APPROVAL_CENTS, Order, Receipt, checkout, order};
 pub use product::{Delivery, Product, Stock, StockError};
 pub use rejection::Rejection;
 pub use subscription::{Subscription, subscription};
@@ -18,6 +19,9 @@ use vsr_actor::actors::{Effects, workflows::Run};
 
 /// The types of actors that the group stores.
 pub type Types = (Product, Run<Order>, Run<Subscription>);
+
+/// The version from which orders and subscriptions are sagas. Groups of earlier releases have version 0 or 1.
+pub const SAGAS_SINCE: u32 = 2;
 
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
 

@@ -1,6 +1,6 @@
 //! An order reserves stock, charges the card, awaits approval if it is expensive, and ships.
 
-use super::{ChangeAddress, DAY, Product, Rejection, Stage, Stock};
+use super::{ChangeAddress, DAY, Product, Rejection, SAGAS_SINCE, Stage, Stock, earlier};
 use crate::{
     provider::Provider,
     support::{ByCustomer, ByStatus, NeedsApproval, Summarize},
@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_actor::actors::{
     reads::Reads,
-    workflows::{Run, Workflow, WorkflowContext, WorkflowError},
+    workflows::{
+        Run, Workflow, WorkflowContext, WorkflowError,
+        saga::{Aborted, Saga, call, step},
+    },
 };
 
 /// A more expensive order waits for a clerk's approval.
@@ -49,22 +52,36 @@ impl Workflow for Order {
     }
 }
 
-type Context = WorkflowContext<Order>;
-
-/// Runs one order. After an error or a cancellation, the library runs the undo actions, the last one first.
+/// Runs one order with the code of the version under which it has started.
 pub async fn order(
     order: Order,
-    cx: Context,
+    cx: WorkflowContext<Order>,
     provider: Provider,
 ) -> Result<Receipt, WorkflowError> {
-    let result = fulfil(order, &cx, provider).await;
+    if cx.version() < SAGAS_SINCE {
+        return earlier::order(order, cx, provider).await;
+    }
+    cx.saga(order, async |order, mut cx| checkout(order, &mut cx, provider).await).await
+}
+
+/// After a failure or a cancellation, the library runs the undo actions, the last one first.
+pub async fn checkout(
+    order: Order,
+    cx: &mut Saga<Order>,
+    provider: Provider,
+) -> Result<Receipt, Aborted> {
+    let result = fulfil(order, cx, provider).await;
 
     let last_stage = if result.is_ok() { Stage::Shipped } else { Stage::Aborted };
     cx.state(|tracking| tracking.stage = last_stage);
     result
 }
 
-async fn fulfil(order: Order, cx: &Context, provider: Provider) -> Result<Receipt, WorkflowError> {
+async fn fulfil(
+    order: Order,
+    cx: &mut Saga<Order>,
+    provider: Provider,
+) -> Result<Receipt, Aborted> {
     let Order { product, count, .. } = order;
 
     let cents = reserve(cx, product.clone(), count).await?;
@@ -74,51 +91,44 @@ async fn fulfil(order: Order, cx: &Context, provider: Provider) -> Result<Receip
     }
     ship(cx, provider, cents).await?;
 
-    // The parcel has left, so nothing may refund it any more.
-    cx.commit();
     Ok(Receipt { product, count, cents })
 }
 
 /// Returns the price of the items.
-async fn reserve(cx: &Context, product: String, count: u32) -> Result<u64, WorkflowError> {
-    let reply = cx
-        .call::<Product>(&product, Stock::Reserve(count))
-        .undo(cx, move |cx, _| cx.call::<Product>(product, Stock::Release(count)))
-        .await?;
-
-    reply.map_err(|error| Rejection::from(error).into())
+async fn reserve(cx: &mut Saga<Order>, product: String, count: u32) -> Result<u64, Aborted> {
+    let change =
+        |stock| call::<Product>(&product, stock).answer(|reply| reply.map_err(Rejection::from));
+    let release = change(Stock::Release(count));
+    cx.undoable(change(Stock::Reserve(count)), |_| release).await
 }
 
-async fn pay(cx: &Context, provider: Provider, cents: u64) -> Result<(), WorkflowError> {
+async fn pay(cx: &mut Saga<Order>, provider: Provider, cents: u64) -> Result<(), Aborted> {
     cx.state(|tracking| tracking.stage = Stage::Paying);
 
+    // The price stays out of the input, and so out of the key. After a restore, a new price would charge again.
     let refunder = provider.clone();
-    let charge = move |cents, attempt| provider.charge(attempt, cents);
-    let refund = move |cents, attempt| refunder.post("refunds", attempt, cents);
-
-    // A charge that was given up may have been made, so it is refunded too. A declined one is not.
-    cx.step_with("charge", cents, charge)
-        .undo(cx, move |cx, _| cx.step_with("refund", cents, refund))
-        .await
+    let charge = step("charge", (), move |(), attempt| provider.try_charge(attempt, cents));
+    let refund = step("refund", (), move |(), attempt| refunder.post("refunds", attempt, cents));
+    cx.undoable(charge, |()| refund).await
 }
 
-async fn await_approval(cx: &Context) -> Result<(), WorkflowError> {
+async fn await_approval(cx: &Saga<Order>) -> Result<(), Aborted> {
     cx.state(|tracking| tracking.stage = Stage::AwaitingApproval);
 
     match cx.signal(3 * DAY).await? {
         Some(true) => Ok(()),
-        Some(false) | None => Err(Rejection::NotApproved.into()),
+        Some(false) | None => cx.abort(Rejection::NotApproved),
     }
 }
 
-async fn ship(cx: &Context, provider: Provider, cents: u64) -> Result<(), WorkflowError> {
+async fn ship(cx: &mut Saga<Order>, provider: Provider, cents: u64) -> Result<(), Aborted> {
     // No update comes between these two lines, so the parcel goes to the last address that was accepted.
     let address = cx.state(|tracking| {
         tracking.stage = Stage::Shipping;
         tracking.address.clone()
     });
 
-    // The address stays out of the step's input, and so out of its key. Otherwise a restore that loses a change of
-    // address would send a second parcel.
-    cx.step_with("ship", cents, move |cents, attempt| provider.ship(attempt, cents, address)).await
+    // The address stays out of the key too, or a restore that loses a change of it would send a second parcel.
+    cx.irreversible(step("ship", (), move |(), attempt| provider.ship(attempt, cents, address)))
+        .await
 }

@@ -1,9 +1,12 @@
 //! A subscription starts each month's order as its child.
 
-use super::{DAY, Order};
+use super::{DAY, Order, SAGAS_SINCE, earlier};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use vsr_actor::actors::workflows::{Workflow, WorkflowContext, WorkflowError};
+use vsr_actor::actors::workflows::{
+    Workflow, WorkflowContext, WorkflowError,
+    saga::{Aborted, Saga, child},
+};
 
 /// Places the same order every 30 days, until it is cancelled or its months are over.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,6 +28,14 @@ pub async fn subscription(
     plan: Subscription,
     cx: WorkflowContext<Subscription>,
 ) -> Result<u8, WorkflowError> {
+    if cx.version() < SAGAS_SINCE {
+        return earlier::subscription(plan, cx).await;
+    }
+    cx.saga(plan, order_monthly).await
+}
+
+/// The orders are independent, so a cancellation refunds no earlier month.
+async fn order_monthly(plan: Subscription, cx: Saga<Subscription>) -> Result<u8, Aborted> {
     let start = cx.now();
     let mut shipped = 0;
 
@@ -32,12 +43,10 @@ pub async fn subscription(
         // Counting from the start keeps a slow order from delaying all later ones.
         cx.sleep_until(start + 30 * DAY * month.into()).await?;
 
-        let order_key = format!("{}/{month}", cx.key());
-        match cx.child(order_key, plan.order.clone()).await {
-            Ok(_) => shipped += 1,
-            Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
-            // A month that is sold out or cancelled does not end the subscription.
-            Err(_) => {}
+        // A month that is sold out or cancelled does not end the subscription.
+        let order = child(format!("{}/{month}", cx.key()), plan.order.clone());
+        if cx.independent(order).catch().await?.is_ok() {
+            shipped += 1;
         }
     }
 

@@ -179,3 +179,40 @@ fn the_page_asks_for_the_token_and_shows_the_replicas_once_the_majority_is_lost(
     await_on_screen(&mut page, "#headline", "cannot be read");
     page.until("$('protocol').open");
 }
+
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn an_operator_settles_an_unanswered_wire() {
+    let (shop, _server) = crate::questions::unanswered_wire();
+    let mut browser = Browser::start();
+    let mut page = browser.open(&format!("http://127.0.0.1:{}/", shop.ports(0)[2]));
+    page.set_viewport(1280, 800, false);
+
+    await_on_screen(&mut page, "#failing td", ERROR);
+    page.click("[data-list='Stuck workflows'] .link");
+    await_on_screen(&mut page, "[data-list='In question'] td", STUCK);
+    await_on_screen(&mut page, "[data-list='Stands so far'] td", "step debit");
+    await_on_screen(&mut page, "#question dd", "runs no undo action");
+    page.picture("question.png", "true");
+
+    page.value("window.confirm = () => true, 0");
+    page.click("#answer-done");
+    page.until("$('said').textContent.includes('needs a value of the type')");
+
+    page.click("#answer-value");
+    page.text(&json!(KEY).to_string());
+    page.click("#answer-note");
+    page.text(ERROR);
+    page.click("#answer-done");
+    await_on_screen(&mut page, "#actor pre", &format!("output: {}", json!(KEY)));
+    await_on_screen(&mut page, "[data-list=Timeline] td", "answer done");
+
+    assert_eq!(page.value("!!(window.hacked || document.querySelector('main img'))"), false);
+
+    // The browser logs the status of the refused answer.
+    let errors = page.errors();
+    assert!(
+        matches!(&errors[..], [only] if only.to_string().contains("409 (Conflict)")),
+        "{errors:?}"
+    );
+}

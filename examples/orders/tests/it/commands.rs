@@ -29,7 +29,7 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
     shop.await_output("workflows show order a", r#"step charge done"#);
     shop.await_output(
         "workflows show order a",
-        r#" 2 null "the provider answered 500 Internal Server Error""#,
+        r#" 2 {"Ok":null} "the provider answered 500 Internal Server Error""#,
     );
     shop.await_output(
         "workflows show order a --json",
@@ -45,7 +45,7 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
             .count(),
         2
     );
-    shop.await_output("workflows list order --version 0", "reason\nc running 0 2");
+    shop.await_output("workflows list order --version 2", "reason\nc running 2 2");
     let (has_succeeded, output) = shop.run("actors delete order --all");
     assert!(!has_succeeded && output.contains("have not ended"), "{output}");
     assert!(
@@ -161,7 +161,8 @@ fn an_operator_is_told_which_orders_a_discard_fails_and_finds_their_unread_signa
     shop.await_output("workflows show order a", "step ship pending");
 
     let output = shop.ok("effects discard --type ship");
-    assert!(output.contains("run their undo actions (1 in all): order a."), "{output}");
+    assert!(output.contains("may ask an operator (1 in all): order a."), "{output}");
+    shop.ok(&format!("workflows answer order a {} not-done", shop.await_question("order a")));
     shop.await_output("workflows list order --unread", "a failed");
     shop.await_output("workflows show order a", "unread signal done 0s - false");
     assert_eq!(shop.ok("workflows list order --committed --json"), "");

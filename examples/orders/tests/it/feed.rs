@@ -33,22 +33,6 @@ fn order(shop: &Shop, key: &str) -> Vec<Option<f64>> {
     })
 }
 
-fn restore(shop: &Shop) -> Process {
-    std::fs::remove_dir_all(shop.directory.join("data-0")).unwrap();
-    let line =
-        format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
-    let mut command = shop.spawn(CURRENT, &line);
-    command.await_success();
-
-    let output = command.output();
-    let cluster =
-        output.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
-    let server = shop.start(CURRENT, 0, &format!("ORDERS_CLUSTER_ID={cluster}"));
-    shop.await_ready(0);
-    shop.ok("effects resume");
-    server
-}
-
 #[test]
 fn the_table_keeps_its_history_through_a_restore() {
     let (shop, mut server) = Shop::small();
@@ -62,7 +46,8 @@ fn the_table_keeps_its_history_through_a_restore() {
     feeder.kill();
     server.kill();
 
-    let _server = restore(&shop);
+    let _server = shop.restore();
+    shop.ok("effects resume");
     let _feeder = start_feeder(&shop);
     assert_eq!(order(&shop, "new").len(), 1);
 
@@ -85,7 +70,8 @@ fn a_running_feeder_follows_the_restored_group() {
     shop.ok("backup --to backup");
     server.kill();
 
-    let _server = restore(&shop);
+    let _server = shop.restore();
+    shop.ok("effects resume");
     assert_eq!(order(&shop, "new").len(), 1);
 }
 

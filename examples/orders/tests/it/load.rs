@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
+    sync::Mutex,
     task::JoinHandle,
     time::{sleep, timeout},
 };
@@ -30,6 +31,8 @@ pub(crate) type Results = BTreeMap<String, Result<Receipt, WorkflowError>>;
 struct Progress {
     ended: AtomicU64,
     is_over: AtomicBool,
+    /// Held to keep the customers from beginning another order.
+    door: Mutex<()>,
 }
 
 pub(crate) struct Load<'a> {
@@ -61,6 +64,12 @@ impl<'a> Load<'a> {
         let ended = || self.progress.ended.load(SeqCst);
         let goal = ended() + CUSTOMERS;
         until(|| if ended() >= goal { Ok(()) } else { Err("no order ends".into()) });
+    }
+
+    /// Begins no new order until `wait` returns.
+    pub(crate) fn pause_for(&self, wait: impl FnOnce()) {
+        let _closed = self.progress.door.blocking_lock();
+        wait();
     }
 
     /// Lets all orders end, and checks money, stock and the indexes.
@@ -149,6 +158,7 @@ async fn customer(shop: ActorSystem, number: u64, progress: Arc<Progress>) -> Re
     let mut random = Random(number);
     let mut results = Results::new();
     while !progress.is_over.load(SeqCst) {
+        drop(progress.door.lock().await);
         let key = format!("{number}-{}", results.len());
         let input = of(PRODUCTS[random.below(3) as usize].0, 1 + random.below(3) as u32);
         let order = shop.workflow::<Order>(&key);

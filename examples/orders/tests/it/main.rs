@@ -21,6 +21,8 @@ mod operator;
 #[cfg(unix)]
 mod outage;
 #[cfg(unix)]
+mod questions;
+#[cfg(unix)]
 mod released;
 #[cfg(unix)]
 mod shop;

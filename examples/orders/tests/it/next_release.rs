@@ -4,26 +4,50 @@
 use orders::{domain::*, provider::Provider};
 use vsr_actor::actors::{
     Effects,
-    workflows::{WorkflowContext, WorkflowError},
+    workflows::{
+        WorkflowContext, WorkflowError,
+        saga::{Aborted, Saga, step},
+    },
 };
+
+const VERSION: u32 = 3;
+
+fn is_careless() -> bool {
+    std::env::var_os("CARELESS").is_some()
+}
 
 async fn screened(
     input: Order,
     cx: WorkflowContext<Order>,
     provider: Provider,
 ) -> Result<Receipt, WorkflowError> {
-    if cx.version() >= 1 || std::env::var_os("CARELESS").is_some() {
+    if cx.version() >= SAGAS_SINCE {
+        return cx.saga(input, |input, cx| screened_saga(input, cx, provider)).await;
+    }
+
+    if is_careless() {
         let screener = provider.clone();
         cx.step("screen", move |attempt| screener.post("screenings", attempt, 0)).await?;
     }
-    let receipt = order(input, cx.clone(), provider.clone()).await?;
+    order(input, cx, provider).await
+}
 
-    // Without the order's commit, a cancellation during the shipment would fail this step, and cause a refund.
-    if cx.version() >= 1 {
-        cx.step_with("invoice", receipt.cents, move |cents, attempt| {
-            provider.post("invoices", attempt, cents)
-        })
-        .await?;
+async fn screened_saga(
+    input: Order,
+    mut cx: Saga<Order>,
+    provider: Provider,
+) -> Result<Receipt, Aborted> {
+    let post = |name, path, cents| {
+        let provider = provider.clone();
+        step(name, (), move |(), attempt| provider.post(path, attempt, cents))
+    };
+
+    if cx.version() >= VERSION || is_careless() {
+        cx.independent(post("screen", "screenings", 0)).await?;
+    }
+    let receipt = checkout(input, &mut cx, provider.clone()).await?;
+    if cx.version() >= VERSION {
+        cx.independent(post("invoice", "invoices", receipt.cents)).await?;
     }
     Ok(receipt)
 }
@@ -34,5 +58,5 @@ fn main() -> std::process::ExitCode {
             .workflow(move |input, cx| screened(input, cx, provider.clone()))
             .workflow(subscription)
     };
-    orders::server::<1>(code).run()
+    orders::server::<VERSION>(code).run()
 }

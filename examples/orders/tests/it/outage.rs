@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 use vsr_actor::actors::{Actors, Effects, Retry, prelude::*, reads::Reads, workflows::*};
-use vsr_server::{Running, Server};
+use vsr_server::Running;
 
 pub(crate) const STUCK: &str = "<img/src=x/onerror=window.hacked=1>&amp;#%";
 pub(crate) const ERROR: &str = "503 <img src=x onerror=window.hacked=2>";
@@ -54,6 +54,7 @@ impl WorkflowUpdate<String> for Order {
     }
 }
 
+#[expect(deprecated, reason = "operators still meet workflows with undo actions")]
 async fn order(
     order: Order,
     cx: WorkflowContext<Order>,
@@ -143,20 +144,7 @@ impl Outage {
         let effects = Effects::new()
             .workflow(move |input, cx| order(input, cx, shared.clone()))
             .workflow(basket);
-        let server = Server::<Machine>::with_actors("orders", effects);
-
-        let [peer, clients, admin, _] = shop.ports(0).map(|port| format!("127.0.0.1:{port}"));
-        let settings = json!({
-            "id": 0,
-            "data": shop.directory.join("data"),
-            "peer": [format!("0={peer}")],
-            "clients": clients,
-            "admin": admin,
-        });
-        let options = server.options(serde_json::from_value(settings).unwrap()).unwrap();
-        let running = shop.runtime.block_on(server.start(options, None)).unwrap();
-        shop.await_ready(0);
-        Self { _server: running, shop, has_ended }
+        Self { _server: shop.serve_in_process(effects), shop, has_ended }
     }
 
     pub(crate) fn end(&self) {

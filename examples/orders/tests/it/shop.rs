@@ -2,12 +2,13 @@
 
 use super::*;
 use orders::mock::{self, Ledger};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use vsr_actor::{
     ClientSecurity, RemoteClient,
-    actors::{ActorSystem, Actors},
+    actors::{ActorSystem, ActorTypes, Actors, Effects},
 };
+use vsr_server::{Running, Server};
 use vsr_test_support::{Directory, Process, command, free_ports, get, until};
 
 pub(crate) const CURRENT: &str = env!("CARGO_BIN_EXE_orders");
@@ -67,6 +68,40 @@ impl Shop {
         self.spawn(binary, &line)
     }
 
+    /// Starts the only server, with other types than those of the shop.
+    pub(crate) fn serve_in_process<T: ActorTypes>(&self, effects: Effects) -> Running<Actors<T>> {
+        let server = Server::<Actors<T>>::with_actors("orders", effects);
+
+        let [peer, clients, admin, _] = self.ports(0).map(|port| format!("127.0.0.1:{port}"));
+        let settings = json!({
+            "id": 0,
+            "data": self.directory.join("data"),
+            "peer": [format!("0={peer}")],
+            "clients": clients,
+            "admin": admin,
+        });
+        let options = server.options(serde_json::from_value(settings).unwrap()).unwrap();
+        let running = self.runtime.block_on(server.start(options, None)).unwrap();
+        self.await_ready(0);
+        running
+    }
+
+    /// Replaces the only server, which must have stopped, with one from the file `backup`.
+    pub(crate) fn restore(&self) -> Process {
+        std::fs::remove_dir_all(self.directory.join("data-0")).unwrap();
+        let line =
+            format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", self.ports(0)[0]);
+        let mut command = self.spawn(CURRENT, &line);
+        command.await_success();
+
+        let output = command.output();
+        let cluster =
+            output.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
+        let server = self.start(CURRENT, 0, &format!("ORDERS_CLUSTER_ID={cluster}"));
+        self.await_ready(0);
+        server
+    }
+
     /// Runs a command against the first server, and returns whether it has succeeded, and its output.
     pub(crate) fn run(&self, line: &str) -> (bool, String) {
         let mut process =
@@ -96,6 +131,16 @@ impl Shop {
                 Err(format!("{line} does not print {text}: {output}"))
             }
         });
+    }
+
+    /// Returns the number of the question that a saga asks, given its type and key.
+    pub(crate) fn await_question(&self, saga: &str) -> u64 {
+        until(|| {
+            let output = self.ok(&format!("workflows show {saga} --json"));
+            serde_json::from_str::<Value>(&output).unwrap()["question"]["number"]
+                .as_u64()
+                .ok_or(output)
+        })
     }
 
     pub(crate) fn status(&self, id: u16) -> Result<Value, String> {

@@ -59,8 +59,28 @@ fn simulation<const VERSION: u32>(seed: u64) -> ActorSimulation<Types, VERSION> 
         .at_end(is_settled)
 }
 
+fn sagas(seed: u64) -> ActorSimulation<Types, SAGAS_SINCE> {
+    simulation(seed).step::<Order, _>("charge", |random, _| {
+        Ok(random.chance(800).then_some(()).ok_or(Rejection::Declined))
+    })
+}
+
 #[test]
-fn orders_end_and_stock_adds_up() {
+fn sagas_end_and_stock_adds_up() {
+    let provider = Provider::new("");
+    let code = move |order, mut cx| {
+        let provider = provider.clone();
+        async move { checkout(order, &mut cx, provider).await }
+    };
+
+    let report = sagas(1).saga(code).seeds(20).run().unwrap();
+    for situation in ["workflow cancelled", "question answered", "sagas released"] {
+        assert!(report.situations.contains_key(situation), "{situation}: {:#?}", report.situations);
+    }
+}
+
+#[test]
+fn earlier_orders_end_and_stock_adds_up() {
     let report = simulation::<0>(1).seeds(20).run().unwrap();
     for situation in ["workflow cancelled", "request between actors failed", "restore"] {
         assert!(report.situations.contains_key(situation), "{situation}: {:#?}", report.situations);
@@ -69,6 +89,7 @@ fn orders_end_and_stock_adds_up() {
 
 /// Most real orders fail only after the faults have ended, so their refunds succeed at once.
 #[test]
+#[expect(deprecated, reason = "the simulator still runs undo actions")]
 fn refunds_that_are_given_up_are_retried() {
     let failing = async |_, cx: WorkflowContext<Order>| {
         cx.undo(|cx| cx.step("refund", async |_| Ok(())));
@@ -97,6 +118,7 @@ fn two_thousand_seeds_pass() {
     std::thread::scope(|threads| {
         for first in (1..=2000).step_by(500) {
             threads.spawn(move || drop(simulation::<0>(first).seeds(500).run().unwrap()));
+            threads.spawn(move || drop(sagas(first).seeds(500).run().unwrap()));
         }
     });
 }

@@ -1,11 +1,25 @@
 //! One workflow with mocked steps and skipped time.
 
 use super::*;
+use std::{cell::Cell, rc::Rc};
+use vsr_actor::actors::{Attempt, TestActor};
+
+/// Returns the actor of a workflow under the current version.
+fn current<W: Workflow>(key: &str) -> TestActor<Run<W>> {
+    let mut actor = TestActor::new(key);
+    actor.set_version(SAGAS_SINCE);
+    actor
+}
+
+fn accept(_: Attempt) -> Result<Result<(), Rejection>, String> {
+    Ok(Ok(()))
+}
 
 fn desk() -> TestWorkflow<Order> {
-    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
     test.on_call::<Product>(|_, _| Ok(40_000));
-    for step in ["charge", "refund", "ship"] {
+    test.on_step("charge", accept);
+    for step in ["refund", "ship"] {
         test.on_step(step, |_| Ok(()));
     }
     test
@@ -43,13 +57,13 @@ fn an_order_without_approval_is_undone_after_three_days() {
 #[test]
 fn the_address_can_change_at_each_stage_before_shipping() {
     let to = |address: &str| ChangeAddress { address: address.into() };
-    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
     assert_eq!(test.update(to("home")), Ok(Ok(Stage::Reserving)));
 
     test.on_call::<Product>(|_, _| Ok(40_000));
     assert_eq!(test.update(to("hotel")), Ok(Ok(Stage::Paying)));
 
-    test.on_step("charge", |_| Ok(()));
+    test.on_step("charge", accept);
     assert_eq!(test.update(to("office")), Ok(Ok(Stage::AwaitingApproval)));
 
     test.signal(true).unwrap();
@@ -63,8 +77,8 @@ fn the_address_can_change_at_each_stage_before_shipping() {
 
 #[test]
 fn a_cancelled_order_is_aborted_while_its_refund_is_pending() {
-    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
-    test.on_call::<Product>(|_, _| Ok(40_000)).on_step("charge", |_| Ok(()));
+    let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
+    test.on_call::<Product>(|_, _| Ok(40_000)).on_step("charge", accept);
 
     test.cancel();
     assert_eq!(test.status(), WorkflowStatus::Running);
@@ -73,8 +87,9 @@ fn a_cancelled_order_is_aborted_while_its_refund_is_pending() {
 
 #[test]
 fn a_declined_order_releases_its_stock_and_refunds_nothing() {
-    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
-    test.on_call::<Product>(|_, _| Ok(40_000)).reject_step("charge", Rejection::Declined);
+    let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
+    test.on_call::<Product>(|_, _| Ok(40_000))
+        .on_step("charge", |_| Ok(Err::<(), _>(Rejection::Declined)));
 
     assert_eq!(test.operations(), ["call product desk", "step charge", "undo: call product desk"]);
     assert_eq!(test.result().unwrap().unwrap_err().reason(), Some(Rejection::Declined));
@@ -88,7 +103,7 @@ fn a_refusal_is_stored_as_the_text_of_7e24123() {
         (StockError::SoldOut, "sold out"),
     ] {
         let mut reply = Some(Err(error));
-        let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+        let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
         test.on_call::<Product>(move |_, _| reply.take().unwrap());
 
         let stored = test.timeline().entries.remove(0).value.unwrap();
@@ -99,8 +114,11 @@ fn a_refusal_is_stored_as_the_text_of_7e24123() {
 
 #[test]
 fn a_subscription_orders_each_month_and_outlasts_a_failed_order() {
-    let mut test =
-        TestWorkflow::start("ada", Subscription { order: of("pen", 1), months: 3 }, subscription);
+    let mut test = TestWorkflow::start_in(
+        current("ada"),
+        Subscription { order: of("pen", 1), months: 3 },
+        subscription,
+    );
     test.on_child::<Order>(|key, Order { product, count, .. }| match key {
         "ada/1" => Err("sold out".into()),
         _ => Ok(Receipt { product, count, cents: 250 }),
@@ -137,10 +155,51 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
 
 #[test]
 fn a_product_says_why_it_refuses_a_reservation() {
-    let mut pen = vsr_actor::actors::TestActor::<Product>::new("pen");
+    let mut pen = TestActor::<Product>::new("pen");
     assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Err(StockError::NoSuchProduct));
     pen.request(Stock::Add { count: 1, cents: 250 }).unwrap().unwrap();
     assert_eq!(pen.request(Stock::Reserve(0)).unwrap(), Err(StockError::ZeroCount));
     assert_eq!(pen.request(Stock::Reserve(2)).unwrap(), Err(StockError::SoldOut));
     assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Ok(250));
+}
+
+#[test]
+fn the_books_agree_after_any_two_faults() {
+    let code = async |order, mut cx| checkout(order, &mut cx, Provider::new("")).await;
+    let runs = TestWorkflow::check_saga("17", of("desk", 1), code, |test| {
+        let [charges, refunds, parcels] = [(); 3].map(|()| Rc::new(Cell::new(0)));
+        let counting = |count: &Rc<Cell<u64>>| {
+            let count = count.clone();
+            move |_| {
+                count.update(|count| count + 1);
+                Ok(())
+            }
+        };
+        let charge = counting(&charges);
+
+        test.with_actor("desk", Product { cents: 40_000, stocked: 1, taken: 0 });
+        test.on_step("charge", move |attempt| charge(attempt).map(Ok::<(), Rejection>));
+        test.on_step("refund", counting(&refunds)).on_step("ship", counting(&parcels));
+        _ = test.signal(true);
+
+        let shipped = u64::from(test.result().unwrap().is_ok());
+        let taken = test.actor::<Product>("desk").state().taken;
+        assert_eq!([charges.get() - refunds.get(), parcels.get(), taken], [shipped; 3]);
+    });
+    assert!(runs > 50, "{runs}");
+}
+
+#[test]
+fn no_key_depends_on_the_price() {
+    let keys = |cents, is_approved| {
+        let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
+        test.on_call::<Product>(move |_, _| Ok(cents)).on_step("charge", accept);
+        test.signal(is_approved).unwrap();
+        Vec::from_iter(test.timeline().entries.into_iter().filter_map(|entry| entry.key))
+    };
+
+    for is_approved in [true, false] {
+        assert_eq!(keys(40_000, is_approved).len(), 2);
+        assert_eq!(keys(40_000, is_approved), keys(41_000, is_approved));
+    }
 }

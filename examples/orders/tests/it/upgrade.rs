@@ -34,6 +34,10 @@ fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
         }
     }
 
+    // The last version waits for the migration to the one before it. A migration yields to calls, and these customers
+    // leave an unoptimised build no spare time.
+    load.pause_for(|| await_version(&shop, 3));
+
     until(|| {
         let is_screening =
             shop.ledger().0.values().any(|requests| requests.contains_key("screenings"));
@@ -41,4 +45,11 @@ fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
     });
     load.audit();
     servers.iter_mut().for_each(|server| server.assert_running());
+}
+
+fn await_version(shop: &Shop, version: u32) {
+    until(|| {
+        let versions = shop.status(0)?["versions"].take();
+        if versions["active"] == version { Ok(()) } else { Err(versions.to_string()) }
+    });
 }

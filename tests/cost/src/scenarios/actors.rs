@@ -4,7 +4,10 @@ use std::{error::Error, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::actors::{
     prelude::*,
-    workflows::{Run, Workflow, WorkflowContext, WorkflowError},
+    workflows::{
+        Run, Workflow, WorkflowContext, WorkflowError,
+        saga::{Aborted, Saga, step},
+    },
 };
 
 const CALLERS: u64 = 64;
@@ -21,6 +24,8 @@ pub(super) enum Work {
     Transfer,
     Effect,
     Workflow,
+    Undo,
+    Saga,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -126,6 +131,35 @@ async fn order(Order(mut value): Order, cx: WorkflowContext<Order>) -> Result<u6
     Ok(value)
 }
 
+async fn post(value: u64, _: Attempt) -> Result<u64, EffectError> {
+    Ok(value + 1)
+}
+
+#[expect(deprecated, reason = "a saga is compared with this")]
+async fn order_with_undo(
+    Order(mut value): Order,
+    cx: WorkflowContext<Order>,
+) -> Result<u64, WorkflowError> {
+    for name in ["reserve", "charge"] {
+        value = cx
+            .step_with(name, value, post)
+            .undo(&cx, move |cx, _| cx.step_with("undo", value, post))
+            .await?;
+    }
+    value = cx.step_with("ship", value, post).await?;
+    cx.commit();
+    Ok(value)
+}
+
+async fn order_as_saga(Order(mut value): Order, mut cx: Saga<Order>) -> Result<u64, Aborted> {
+    for name in ["reserve", "charge"] {
+        value = cx
+            .undoable(step(name, value, post).done(), |value| step("undo", value, post).done())
+            .await?;
+    }
+    cx.irreversible(step("ship", value, post).done()).await
+}
+
 pub(super) fn run(work: Work, operations: u64) -> Result<(), String> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
@@ -135,7 +169,13 @@ pub(super) fn run(work: Work, operations: u64) -> Result<(), String> {
 
 async fn load(work: Work, operations: u64) -> Outcome {
     let cluster = Cluster::builder(3, Bank::default).seed(1).start().await?;
-    tokio::spawn(Effects::new().on(async |_: Charge, _| Ok(())).workflow(order).run_in(&cluster));
+    let effects = Effects::new().on(async |_: Charge, _| Ok(()));
+    let effects = match work {
+        Work::Undo => effects.workflow(order_with_undo),
+        Work::Saga => effects.saga(order_as_saga),
+        _ => effects.workflow(order),
+    };
+    tokio::spawn(effects.run_in(&cluster));
     let system = ActorSystem::new(cluster.client());
 
     let items = if let Work::Call { items } = work { items } else { 0 };
@@ -172,7 +212,7 @@ async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64
                 system.actor(account_key(number)).invoke(Deposit).await?;
                 continue;
             }
-            Work::Workflow => {
+            Work::Workflow | Work::Undo | Work::Saga => {
                 let workflow = system.workflow(number.to_string());
                 workflow.start(Order(number)).await?;
                 workflow.result().await??;

@@ -34,10 +34,14 @@ pub(crate) enum Scenario {
     Effect,
     /// A workflow of three steps, from its start to its result.
     Workflow3,
+    /// The same with inputs, two undo actions and a commit.
+    Undo3,
+    /// The same as a saga.
+    Saga3,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Group1,
         Self::Group64,
         Self::Group256,
@@ -50,13 +54,15 @@ impl Scenario {
         Self::Transfer,
         Self::Effect,
         Self::Workflow3,
+        Self::Undo3,
+        Self::Saga3,
     ];
 
     /// Returns how many operations are measured: enough for all periodic work, but too few for a snapshot, which other
     /// threads write.
     pub(crate) fn operations(self) -> u64 {
         match self {
-            Self::Call100 | Self::Effect | Self::Workflow3 => 1024,
+            Self::Call100 | Self::Effect | Self::Workflow3 | Self::Undo3 | Self::Saga3 => 1024,
             _ => 8192,
         }
     }
@@ -79,6 +85,8 @@ impl Scenario {
             Self::Transfer => actors::run(Work::Transfer, operations),
             Self::Effect => actors::run(Work::Effect, operations),
             Self::Workflow3 => actors::run(Work::Workflow, operations),
+            Self::Undo3 => actors::run(Work::Undo, operations),
+            Self::Saga3 => actors::run(Work::Saga, operations),
         }
     }
 }
@@ -98,6 +106,8 @@ impl fmt::Display for Scenario {
             Self::Transfer => "transfer",
             Self::Effect => "effect",
             Self::Workflow3 => "workflow3",
+            Self::Undo3 => "undo3",
+            Self::Saga3 => "saga3",
         })
     }
 }

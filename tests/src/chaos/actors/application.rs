@@ -1,4 +1,5 @@
 //! The actors and the workflow that the replicas host.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 use super::bank::{Bank, Booking, Kind};
 use crate::chaos::{

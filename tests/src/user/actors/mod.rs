@@ -19,7 +19,10 @@ use tasks::{ActorTasks, Settings};
 use vsr_actor::actors::{
     Actor, ActorId, ActorLimits, ActorMethod, ActorTypes, Actors, Effect, Encoded,
     inject::{self, Input, View, WorkflowCode},
-    workflows::{Workflow, WorkflowContext, WorkflowError},
+    workflows::{
+        Workflow, WorkflowContext, WorkflowError,
+        saga::{Aborted, Saga},
+    },
 };
 
 /// A deterministic simulation of durable [actors](vsr_actor::actors), with their messages, timers, effects
@@ -178,6 +181,18 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
             .code
             .insert((W::NAME, false), WorkflowCode::new(code, VERSION));
         self
+    }
+
+    /// Like [`workflow`](Self::workflow), for a saga. The operator also releases sagas after a restore. It answers
+    /// their questions with a retry, or with "not done" once a key has expired.
+    pub fn saga<W: Workflow, F>(
+        self,
+        code: impl Fn(W, Saga<W>) -> F + Clone + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, Aborted>> + Send + 'static,
+    {
+        self.workflow(move |input, cx| cx.saga(input, code.clone()))
     }
 
     /// Sets the code that a workflow has in the binary of [`upgraded_from`](Self::upgraded_from). By default it has the

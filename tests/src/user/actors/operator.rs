@@ -27,7 +27,7 @@ const PATIENCE_STEPS: u64 = 2000;
 enum Chore {
     Submit(Action),
     RaiseLimits,
-    /// Retries the workflows whose undo actions have failed.
+    /// Retries the workflows whose undo actions have failed, and answers the questions of sagas.
     RetryWorkflows,
     /// Notes the pending work, and skips ahead to its last timer.
     BeginRound,
@@ -91,6 +91,11 @@ impl Operator {
             return Ok(false);
         }
         let Some((_, view)) = cx.state_after(cx.model.status.op) else { return Ok(false) };
+        if cx.model.stats.sagas_held && (cx.is_ending || cx.prng.chance(self.pace / 4)) {
+            cx.model.count("sagas released", true);
+            self.ticket = Some(cx.submit(Action::Actors(Input::ReleaseSagas)));
+            return Ok(false);
+        }
         if cx.is_ending {
             return self.finish(cx, view, watchers);
         }
@@ -112,6 +117,10 @@ impl Operator {
         if !cx.model.stats.workflows.is_empty() && cx.prng.chance(100) {
             let (mut workflows, cancels) = (view.workflows(), cx.prng.chance(500));
             let (workflow, status) = workflows.drain(cx.prng.index(workflows.len())..).next()?;
+            if !cancels && let Some(answer) = Input::answer_for(view, workflow.clone()) {
+                cx.model.count("question answered", true);
+                return Some(Action::Actors(answer));
+            }
             cx.model.count("workflow cancelled", cancels && status == WorkflowStatus::Running);
             cx.model.count("undo action retried", !cancels && status == WorkflowStatus::UndoFailed);
             return Some(Action::Actors(Input::for_workflow(workflow, cancels)));
@@ -181,12 +190,16 @@ impl Operator {
                 action = Some(Action::Actors(Input::SetLimits(Box::new(limits))));
             }
             Chore::RetryWorkflows => {
-                for (workflow, _) in
-                    view.workflows().into_iter().filter(|(_, it)| *it == WorkflowStatus::UndoFailed)
-                {
-                    cx.model.count("undo action retried", true);
-                    let earlier =
-                        action.replace(Action::Actors(Input::for_workflow(workflow, false)));
+                for (workflow, status) in view.workflows() {
+                    let (situation, input) = match Input::answer_for(view, workflow.clone()) {
+                        Some(answer) => ("question answered", answer),
+                        None if status == WorkflowStatus::UndoFailed => {
+                            ("undo action retried", Input::for_workflow(workflow, false))
+                        }
+                        None => continue,
+                    };
+                    cx.model.count(situation, true);
+                    let earlier = action.replace(Action::Actors(input));
                     earlier.into_iter().for_each(|earlier| _ = cx.submit(earlier));
                 }
             }

@@ -1,4 +1,5 @@
 //! The routes for the state, the updates and the typed failures of workflows, and their OpenAPI schemas.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 use super::{bank::*, *};
 use std::fmt;

@@ -13,6 +13,9 @@ const PAUSED: &str = "There are more than dead_letters_max dead letters of a typ
     message is delivered and no timer fires for the actors of that type that have many. Check `dead-letters list`, \
     then retry or discard them.";
 
+const SAGAS_HELD: &str = "Sagas from before the restore or the force are held. Redeliver the webhooks since then, run \
+    `workflows question` for each workflow that a provider has heard from, and then `workflows release`.";
+
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
     /// `None` before the first sample, and for a server without actors.
@@ -31,10 +34,11 @@ impl Monitor {
         let Ok(Some(stats)) = timeout(READ_TIMEOUT, read(&roster.replica)).await else { return };
 
         if is_current {
-            let warnings: Vec<_> = [paused(&stats), held(&stats), never_rewritten(&stats)]
-                .into_iter()
-                .flatten()
-                .collect();
+            let warnings: Vec<_> =
+                [paused(&stats), held(&stats), held_sagas(&stats), never_rewritten(&stats)]
+                    .into_iter()
+                    .flatten()
+                    .collect();
             for warning in warnings.iter().filter(|warning| !self.logged.contains(warning)) {
                 tracing::warn!("{}", program.message(warning));
             }
@@ -111,7 +115,11 @@ fn workflows_panel(stats: &Stats) -> PanelInfo {
 
     let needs_operator = sum(|counts| counts.stuck + counts.undo_failed) > 0;
     let advice = needs_operator.then(|| "`workflows list` shows which need an operator.".into());
-    panel("Workflows", &figures, advice)
+    panel("Workflows", &figures, held_sagas(stats).or(advice))
+}
+
+pub(super) fn held_sagas(stats: &Stats) -> Option<String> {
+    stats.sagas_held.then(|| SAGAS_HELD.into())
 }
 
 pub(super) fn paused(stats: &Stats) -> Option<String> {

@@ -176,6 +176,8 @@ impl Retry {
     /// Ends a step with a [typed failure](WorkflowError::Rejected), because its receiver has refused it permanently. Unlike
     /// after [`never`](Self::never), its outcome is known, so an action that is tied to it does not run. For the effect of an
     /// actor, it is the same as `never`.
+    ///
+    /// In a saga it speaks only for its own attempt. The outcome is unknown if an earlier one may have acted.
     pub fn reject(reason: impl FailureReason) -> Self {
         let error = reason.to_string().into();
         Self(Advised { advice: Advice::Never, error, rejection: Some(Box::new(reason.into())) })

@@ -24,6 +24,8 @@ pub(in crate::actors) enum Unfinished {
     Failed(EffectError),
     /// It does not count as an attempt. For example, the effect waits for a binary that knows all of it.
     Unable(String),
+    /// This message ends the effect, unless another runner has begun an attempt.
+    Rejected(Bytes),
 }
 
 #[async_trait]

@@ -93,6 +93,8 @@ enum Problem {
     /// This binary cannot do the job, which does not count as an attempt.
     Unable(String),
     Aborted,
+    /// See [`Unfinished::Rejected`].
+    Rejected(Bytes),
     /// Its function has ended processes.
     Crashes,
 }
@@ -142,6 +144,10 @@ impl Worker {
             // A report would erase the announcement of the only attempt.
             Problem::Unable(error) if self.job.has_used_only_attempt() => {
                 return Some((uncounted(backoff), error));
+            }
+            Problem::Rejected(message) => {
+                let error = self.finish_untried(message).await.err()?;
+                (uncounted(backoff), backoff, error)
             }
             Problem::Unable(error) => (uncounted(backoff), Duration::ZERO, error),
             Problem::Crashes => (uncounted(backoff), backoff, SET_ASIDE.into()),
@@ -242,9 +248,14 @@ impl Worker {
         else {
             return self.notify().await;
         };
+        self.finish_untried(message).await.map_err(Problem::Unable)
+    }
+
+    async fn finish_untried(&self, message: Bytes) -> Result<(), String> {
+        let effect = &self.job.effect;
         let finish =
             Command::FinishUntried { id: effect.id, type_name: effect.actor.type_name.clone() };
-        self.commit(finish, Message::of_library(message)).await.map_err(Problem::Unable)
+        self.commit(finish, Message::of_library(message)).await
     }
 
     async fn attempt(&self, function: Arc<dyn Function>) -> Attempted {
@@ -311,7 +322,8 @@ impl Worker {
         } else {
             effect.id.text()
         };
-        let attempt = Attempt { key, actor: effect.actor.clone(), number: job.attempt, trace };
+        let attempt =
+            Attempt { key, actor: effect.actor.clone(), number: job.attempt, trace, undoes: None };
         let span =
             trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
 
@@ -324,6 +336,7 @@ impl Worker {
                     Ok(Ok(Message::of_library(bytes)))
                 }
                 Ok(outcome) => Ok(Message::checked(outcome, &job.effect, shared.find)),
+                Err(Unfinished::Rejected(message)) => Err(Problem::Rejected(message)),
                 Err(Unfinished::Unable(reason)) => Err(Problem::Unable(reason)),
                 Err(Unfinished::Failed(error)) => {
                     Err(Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error)))

@@ -48,13 +48,21 @@ pub struct Attempt {
     pub number: u32,
     /// The trace of the call that has led to the effect. Its text is the value of the header `traceparent`.
     pub trace: Option<TraceContext>,
+    /// In an undo action or a void of a saga, the key of the step that it takes back.
+    pub undoes: Option<String>,
 }
 
 impl Attempt {
     /// Creates a first attempt without a trace, for a test of an effect function. The actor of type `A` with the key
     /// `actor` has requested it.
     pub fn new<A: Actor>(actor: impl AsRef<str>, key: impl Into<String>) -> Self {
-        Self { key: key.into(), actor: ActorId::of::<A>(actor.as_ref()), number: 1, trace: None }
+        Self {
+            key: key.into(),
+            actor: ActorId::of::<A>(actor.as_ref()),
+            number: 1,
+            trace: None,
+            undoes: None,
+        }
     }
 }
 

@@ -110,6 +110,8 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             replays: crate::actors::workflows::Replays::new(VERSION),
             clock: ReplicatedClock::new(),
             are_turns_held: false.into(),
+            has_format_7: false.into(),
+            restored_op: 0.into(),
             counters: AttemptCounters::new(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
@@ -211,6 +213,8 @@ impl Jobs {
         self.batch_version = pending.batch_version;
         self.shared.clock.observe(pending.time);
         self.shared.are_turns_held.store(pending.table.is_held(TURN), Relaxed);
+        self.shared.has_format_7.store(pending.restored_op.is_some(), Relaxed);
+        self.shared.restored_op.store(pending.restored_op.unwrap_or(0), Relaxed);
 
         let plan = self.scheduler.plan(pending, self.origin.elapsed());
         for id in &plan.aborts {

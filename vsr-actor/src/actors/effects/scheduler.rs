@@ -46,6 +46,8 @@ pub(in crate::actors) struct Pending {
     pub(super) time: u64,
     /// The active version, if the group takes results in batches.
     pub(super) batch_version: Option<u32>,
+    /// `None` before format 7.
+    pub(super) restored_op: Option<u64>,
     /// Whether the group has format 2, in which it records attempts.
     pub(in crate::actors) has_results: bool,
 }
@@ -57,6 +59,7 @@ impl Pending {
             head: head.history.head(),
             time: head.time,
             batch_version: head.has_format_6.then_some(head.version),
+            restored_op: head.sagas.as_ref().map(|sagas| sagas.restored_op),
             has_results: *has_results,
         }
     }

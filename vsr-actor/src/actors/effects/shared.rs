@@ -5,7 +5,10 @@ use crate::{
     actors::{client::connection::GroupClient, handler::types::Find, workflows::Replays},
     observe::AttemptCounters,
 };
-use std::sync::{Arc, atomic::AtomicBool};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64},
+};
 
 /// What the jobs of one runner share.
 pub(in crate::actors) struct Shared {
@@ -13,6 +16,9 @@ pub(in crate::actors) struct Shared {
     pub(in crate::actors) replays: Replays,
     pub(in crate::actors) clock: ReplicatedClock,
     pub(in crate::actors) are_turns_held: AtomicBool,
+    pub(in crate::actors) has_format_7: AtomicBool,
+    /// The number of the first operation after the last restore or force, or 0.
+    pub(in crate::actors) restored_op: AtomicU64,
     pub(super) counters: AttemptCounters,
     pub(super) find: Find,
 }

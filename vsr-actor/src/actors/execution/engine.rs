@@ -43,11 +43,14 @@ use crate::{
     util::random::mix,
 };
 use smol_str::SmolStr;
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 use vsr_disk::ReadError;
 
 /// How long one result continues with timers and queued messages. Later ticks do the rest.
 pub(super) const DELIVERY_TIME: Duration = Duration::from_millis(50);
+
+/// Each turn changes about half of such a record, so the search for a patch would mostly be in vain.
+const SHORT_WORKFLOW_BYTES: Range<usize> = patch::RECORD_BYTES_MIN..640;
 
 /// Writes one result. Each step is also applied to `fork`, so that the next handler sees it.
 pub(super) struct Engine<'a> {
@@ -101,7 +104,8 @@ impl<'a> Engine<'a> {
         append(&Header { distance, writer }, result);
 
         // This needs the version of the previous result, which `Cursor::begin` overwrites.
-        let begins_format_6 = fork.may_begin_format_6(commit.version);
+        let begins_format_6 = !fork.head.has_format_6 && fork.may_begin_format(6, commit.version);
+        let begins_format_7 = fork.head.sagas.is_none() && fork.may_begin_format(7, commit.version);
         if fork.versions.active != commit.version {
             fork.versions = fork.head.versions(writer, commit.version);
         }
@@ -116,6 +120,9 @@ impl<'a> Engine<'a> {
         }
         if begins_format_6 {
             engine.emit(&Step::BeginFormat6);
+        }
+        if begins_format_7 {
+            engine.emit(&Step::BeginFormat7);
         }
         if engine.fork.catalog.redefines(&engine.fork.head) {
             engine.define();
@@ -435,6 +442,7 @@ impl<'a> Engine<'a> {
             seed: (self.commit.seed ^ mix(head.handled + 1)).into(),
             writer: Some(binary.version),
             has_format_6: head.has_format_6,
+            sagas: head.sagas.as_ref(),
             are_turns_held: actor_type.is_workflow && head.effects.is_held(TURN),
             position: head.history.head(),
             timer: message.timer,
@@ -464,6 +472,9 @@ impl<'a> Engine<'a> {
         let head = &self.fork.head;
         let actor = message.to;
         if !is_request {
+            if outputs.is_held {
+                return Err(Stopped::Waits(Cause::SagaHold));
+            }
             let is_queued = message.timer.is_none();
             return check_delivery(head, actor, &outputs.list, is_queued);
         }
@@ -535,6 +546,9 @@ impl<'a> Engine<'a> {
         if let Some((before, after)) = outputs.status {
             self.emit(&Step::Workflow(before, after));
         }
+        if outputs.is_first_saga {
+            self.emit(&Step::FirstSaga);
+        }
     }
 
     /// An index that is refused fails no message. The work must still end, or the next timeout would discard it.
@@ -584,8 +598,14 @@ impl<'a> Engine<'a> {
             Some(old) => Before::Format1(Timers::of(old)),
             None => Before::Absent,
         };
+        let is_short_workflow = |new: &[u8]| {
+            SHORT_WORKFLOW_BYTES.contains(&new.len())
+                && head.workflows.contains_key(&actor.type_name)
+        };
         let change = match (before, old, new) {
-            (Before::Result(before), Some(old), Some(new)) if patch::write(old, new, patch) => {
+            (Before::Result(before), Some(old), Some(new))
+                if !is_short_workflow(new) && patch::write(old, new, patch) =>
+            {
                 match record.map(Timers::of) {
                     Some(after) if after != before => Change::PatchWithTimers(patch, after),
                     _ => Change::Patch(patch),

@@ -52,8 +52,8 @@ pub(super) struct SpeculativeState {
     pass_due: u64,
     /// The number of handled messages when it last continued.
     handled_at_pass: u64,
-    /// Whether a member has reported a release that cannot read format 6.
-    has_older_member: bool,
+    /// The latest format that the releases of all members can read.
+    readable_format: u8,
     /// Whether this result fails a message that hangs or crashes. It then ends its work, or the next culprit would undo it.
     has_met_culprit: bool,
 }
@@ -81,18 +81,16 @@ impl SpeculativeState {
             has_era: false,
             pass_due: 0,
             handled_at_pass: 0,
-            has_older_member: false,
+            readable_format: u8::MAX,
             has_met_culprit: false,
             versions: state.head.versions(binary.version, state.head.version),
         }
     }
 
     /// A format begins with a group or with a version, because no earlier binary may return then.
-    fn may_begin_format_6(&self, active: u32) -> bool {
+    fn may_begin_format(&self, format: u8, active: u32) -> bool {
         let is_new_version = |last| last < active && active == self.binary.version;
-        !self.head.has_format_6
-            && !self.has_older_member
-            && self.head.result_version.is_none_or(is_new_version)
+        format <= self.readable_format && self.head.result_version.is_none_or(is_new_version)
     }
 
     #[inline]
@@ -158,7 +156,7 @@ impl Executor for SpeculativeState {
     ) -> Result<(), ReadError> {
         let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
         self.rebase(&committed);
-        self.has_older_member = work.has_older_member();
+        self.readable_format = 4 + work.result_generation();
         self.buffers.loader.load_ahead(work, &committed, budget);
 
         for executed in 0_usize.. {

@@ -272,6 +272,7 @@ impl<'a> Engine<'a> {
             seed: (commit.seed ^ mix(state.head.handled)).into(),
             writer: None,
             has_format_6: false,
+            sagas: None,
             are_turns_held: false,
             position: state.head.history.head(),
             timer: None,

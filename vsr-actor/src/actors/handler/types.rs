@@ -16,7 +16,7 @@ use crate::{
             summary::Summary,
             value::decode,
         },
-        state::{record::ActorRecord, versions::Versions},
+        state::{record::ActorRecord, sagas::SagaTable, versions::Versions},
     },
     codec::Rewrite,
 };
@@ -88,6 +88,8 @@ pub(in crate::actors) struct Call<'a> {
     pub(in crate::actors) writer: Option<u32>,
     /// Whether the state has format 6, so that new workflows get journals of format 2.
     pub(in crate::actors) has_format_6: bool,
+    /// `None` before format 7.
+    pub(in crate::actors) sagas: Option<&'a SagaTable>,
     /// Whether an operator holds the turns of workflows.
     pub(in crate::actors) are_turns_held: bool,
     /// The position of the last effect or event.

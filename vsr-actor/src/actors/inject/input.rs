@@ -59,6 +59,7 @@ pub enum Input {
     RetryDeadLetters(Option<u64>),
     DiscardDeadLetters(Option<u64>),
     SetLimits(Box<ActorLimits>),
+    ReleaseSagas,
 }
 
 impl Input {
@@ -90,6 +91,7 @@ impl Input {
             Self::FinishEffect { id, actor, message } => {
                 return (Command::FinishEffect { id, type_name: actor.type_name }, message);
             }
+            Self::ReleaseSagas => Command::ReleaseSagas,
             Self::Claim => Command::Claim,
             Self::FailEffect(id) => Command::FailEffect { id, reason: "simulated".into() },
             Self::AnnounceAttempt { id, unreported } => Command::AnnounceAttempt { id, unreported },

@@ -13,7 +13,10 @@ mod twin;
 
 pub use super::{
     effects::scheduler::Work,
-    model::bugs::{Bug, with_bug},
+    model::{
+        bugs::{Bug, with_bug},
+        clauses::{Clause, remove_clause},
+    },
     workflows::simulated::{TURN, TurnJournal, WorkflowCode, evict_workflows, with_turn_journals},
 };
 pub use indexes::check_indexes;

@@ -22,6 +22,9 @@ impl ActorGauges {
                 meters.workflows_running.take(name, counts.running as f64);
                 meters.workflows_stuck.take(name, counts.stuck as f64);
                 meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
+
+                let losses = stats.possible_losses.get(*name).copied().unwrap_or(0);
+                meters.workflows_possible_losses.take(name, losses as f64);
             }
         }
 
@@ -51,6 +54,7 @@ impl ActorGauges {
             (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
             (&meters.actor_pending_effects, stats.pending_effects),
             (&meters.actor_failed_effects, stats.failed_effects),
+            (&meters.sagas_held, stats.sagas_held.into()),
             (&meters.actor_effects_held, stats.effects_held.into()),
             (&meters.actor_idempotency_bytes, stats.idempotency_bytes),
             (&meters.actor_stored_bytes, stats.stored_bytes),

@@ -65,6 +65,8 @@ pub(in crate::actors) enum Command {
     Follow(SmolStr),
     /// Its message is a series of [`Completion`]s, each of which is logged as a `FinishEffect`. Since format 6.
     FinishEffects,
+    /// Ends the hold of sagas. Its count is 1 if there was one. Since format 7.
+    ReleaseSagas,
 }
 
 /// The result of one effect in a batch.

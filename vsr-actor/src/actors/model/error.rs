@@ -243,6 +243,18 @@ pub enum Failure {
         /// Its [name](crate::actors::workflows::WorkflowUpdate::UPDATE).
         name: String,
     },
+    /// An operator's command does not fit the saga, as when its question was answered before.
+    #[error("nothing was changed, because {reason}")]
+    #[non_exhaustive]
+    NotApplicable {
+        /// The cause, and what to do.
+        reason: String,
+    },
+    /// An undoable or irreversible child belongs to one operation of one saga.
+    #[error(
+        "the child's key is taken, and a saga shares only independent children: give each child its own key, and let only its parent start it"
+    )]
+    ChildTaken,
 }
 
 /// The limit that a volume has reached when it is nearly full.
@@ -282,6 +294,10 @@ impl Failure {
 
     pub(in crate::actors) fn needs_format_2(feature: &str) -> Self {
         Self::NeedsFormat2 { feature: feature.into() }
+    }
+
+    pub(in crate::actors) fn not_applicable(reason: impl Into<String>) -> Self {
+        Self::NotApplicable { reason: reason.into() }
     }
 
     pub(in crate::actors) fn overloaded(limit: &str) -> Self {

@@ -4,6 +4,7 @@ pub(super) mod actor;
 pub(super) mod ask;
 pub(super) mod bugs;
 pub(super) mod caller;
+pub(super) mod clauses;
 pub(super) mod command;
 pub(super) mod error;
 pub(super) mod limits;

@@ -34,6 +34,10 @@ pub(in crate::actors) struct Outputs {
     pub(in crate::actors) limits_own_size: bool,
     /// Whether an operator has retried or deleted the workflow, so that its code may run even if it has ended processes.
     pub(in crate::actors) is_retried: bool,
+    /// Whether the actor is a held saga, so that its message must wait.
+    pub(in crate::actors) is_held: bool,
+    /// Whether the actor is the first saga of its type.
+    pub(in crate::actors) is_first_saga: bool,
     /// The reply to the update of a workflow, which takes the place of the handler's.
     pub(in crate::actors) reply: Option<Encoded>,
 }
@@ -44,6 +48,8 @@ impl Outputs {
         self.entries.clear();
         self.limits_own_size = false;
         self.is_retried = false;
+        self.is_held = false;
+        self.is_first_saga = false;
         self.reply = None;
         self.deletes = false;
         self.failure = None;

@@ -24,7 +24,7 @@ impl<T, E> UpdateResult for Result<T, E> {
 
 #[diagnostic::on_unimplemented(
     message = "a workflow cannot return `{Self}`",
-    label = "write `-> Result<Output, WorkflowError>`"
+    label = "write `-> Result<Output, WorkflowError>`, or `-> Result<Output, Aborted>` in a saga"
 )]
 pub trait RunResult {
     type Output;

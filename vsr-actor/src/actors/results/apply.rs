@@ -93,6 +93,10 @@ impl Cursor {
                 head.has_format_6 = true;
                 head.erasures.schedule(head.time);
             }
+            Step::BeginFormat7 => head.sagas = Some(Default::default()),
+            Step::FirstSaga => {
+                head.sagas.get_or_insert_default().types.insert(self.actor.type_name.clone());
+            }
             Step::Follow(type_name, has_actors) => {
                 head.followed.insert(type_name.into(), has_actors);
             }

@@ -130,6 +130,10 @@ pub(super) enum Step<'a> {
     WithdrawEffect(Position),
     /// Makes a type record its deletions, and tells at its first event whether it has actors already.
     Follow(&'a str, Option<bool>),
+    /// From here on, results and snapshots may have what `a2346846` cannot read, such as the next step.
+    BeginFormat7,
+    /// The actor is the first saga of its type.
+    FirstSaga,
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

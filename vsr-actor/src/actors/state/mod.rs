@@ -15,6 +15,7 @@ pub(super) mod patch;
 mod patched;
 pub(super) mod record;
 pub(super) mod resident;
+pub(super) mod sagas;
 pub(super) mod scans;
 mod snapshot;
 mod sorted;

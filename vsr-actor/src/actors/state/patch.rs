@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc};
 use vsr_core::checksum;
 
 /// A smaller record is logged whole.
-const RECORD_BYTES_MIN: usize = 256;
+pub(in crate::actors) const RECORD_BYTES_MIN: usize = 256;
 
 /// The shortest range that is worth a piece.
 const BLOCK: usize = 16;

@@ -6,6 +6,7 @@ use super::{
     erasures::Erasures,
     history::History,
     indexes::{Indexes, Migration},
+    sagas::SagaTable,
     sorted::SortedMap,
     versions::Versions,
     waiting::{Cause, Waiting},
@@ -36,6 +37,8 @@ pub(in crate::actors) struct ResidentState {
     /// The version that was active at the last result, if there was one.
     pub(in crate::actors) result_version: Option<u32>,
     pub(in crate::actors) has_format_6: bool,
+    /// `None` before format 7.
+    pub(in crate::actors) sagas: Option<SagaTable>,
     pub(in crate::actors) erasures: Erasures,
     /// The types that have published or had a feed, and so record their deletions. Each tells whether it had actors before.
     pub(in crate::actors) followed: BTreeMap<SmolStr, Option<bool>>,
@@ -70,7 +73,16 @@ impl ResidentState {
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
             self.effects.set_restored(!Bug::RunAfterRestore.is_planted());
+            if let Some(sagas) = &mut self.sagas {
+                sagas.note_restore(commit.op.0, &self.workflows);
+            }
         }
+    }
+
+    /// Whether there are sagas that an operator must release.
+    pub(in crate::actors) fn holds_sagas(&self) -> bool {
+        let Some(sagas) = &self.sagas else { return false };
+        sagas.is_held && (sagas.had_unfinished || self.waiting.has_line(&Cause::SagaHold))
     }
 
     /// In format 1, all deliveries then wait for an operator.
@@ -116,6 +128,7 @@ impl ResidentState {
             Cause::Turn => true,
             Cause::Effects(kind) => !self.effects.is_full(kind, self.limits.effects_max),
             Cause::DeadLetters => false,
+            Cause::SagaHold => !self.holds_sagas(),
         })
     }
 
@@ -225,6 +238,13 @@ impl ResidentState {
             }
             Command::Erase | Command::Follow(_) | Command::FinishEffects => {}
 
+            Command::ReleaseSagas => {
+                let were_held = self.holds_sagas();
+                if let Some(sagas) = &mut self.sagas {
+                    sagas.is_held = false;
+                }
+                return were_held.into();
+            }
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;

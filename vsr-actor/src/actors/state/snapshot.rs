@@ -9,6 +9,7 @@
 //! | 4 | the counts of workflows |
 //! | 5 | the indexes and some times |
 //! | 6 | the erasures and the followed types; its workflows may have format 2 |
+//! | 7 | the hold of sagas; its workflows may have format 3 |
 //!
 //! A state is written in format 1 until it has applied a result, so that release 0.1.2 can still
 //! read it. Bincode stores no names, so the order of all values and fields here is the format.
@@ -109,6 +110,9 @@ impl State {
             put(&head.erasures, to)?;
             put(&head.followed, to)?;
         }
+        if let Some(sagas) = &head.sagas {
+            put(sagas, to)?;
+        }
         to.flush()
     }
 
@@ -150,6 +154,9 @@ impl State {
             head.erasures = take(from)?;
             head.followed = take(from)?;
         }
+        if format >= 7 {
+            head.sagas = Some(take(from)?);
+        }
 
         head.restore_backlog(backlog, additions);
         head.waiting.finish_restore();
@@ -161,6 +168,8 @@ impl State {
     fn snapshot_format(&self) -> u8 {
         if !self.has_results {
             1
+        } else if self.head.sagas.is_some() {
+            7
         } else if self.head.has_format_6 {
             6
         } else {
@@ -254,9 +263,9 @@ fn read_header(from: &mut impl Read) -> Result<u8, String> {
     }
 
     let [.., format] = header;
-    if !(1..=6).contains(&format) {
+    if !(1..=7).contains(&format) {
         return Err(format!(
-            "the actors have format {format}, but this binary reads 1 to 6: upgrade it"
+            "the actors have format {format}, but this binary reads 1 to 7: upgrade it"
         ));
     }
     Ok(format)

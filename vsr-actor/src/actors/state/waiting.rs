@@ -1,6 +1,7 @@
 //! The actors whose messages and timers wait, so that those of all other actors need not.
 //!
-//! An actor begins to wait when a delivery needs an effect of a full kind, or when it has too many dead letters.
+//! An actor begins to wait when a delivery needs an effect of a full kind, when it has too many dead letters,
+//! or when it is a held saga.
 //! Its later messages are parked behind that one to keep their order, and its timers leave the index.
 
 use super::{Envelope, effects::Kind, sorted::SortedMap};
@@ -18,6 +19,8 @@ pub(in crate::actors) enum Cause {
     Effects(Kind),
     /// An operator.
     DeadLetters,
+    /// The release of the sagas after a restore. Since format 7.
+    SagaHold,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,6 +84,10 @@ impl Waiting {
 
     pub(in crate::actors) fn has_line(&self, cause: &Cause) -> bool {
         self.lines.contains_key(cause)
+    }
+
+    pub(in crate::actors) fn length_of(&self, cause: &Cause) -> u64 {
+        self.lines.get(cause).map_or(0, SortedMap::len)
     }
 
     /// Returns how many actors of a type have parked messages.

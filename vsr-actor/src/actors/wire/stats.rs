@@ -2,7 +2,11 @@
 
 use crate::actors::{
     model::{ActorLimits, DiskLimits, Position, workflow::WorkflowCounts},
-    state::{State, indexes::IndexStats},
+    state::{
+        ResidentState, State,
+        indexes::{IndexStats, NEEDS_OPERATOR},
+        waiting::Cause,
+    },
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -37,6 +41,13 @@ pub struct Stats {
     pub last_erasure: Option<u64>,
     /// Whether the actors have format 6. A group of an earlier release gets it with its next version.
     pub has_format_6: bool,
+    /// The same for format 7, which sagas need.
+    pub has_format_7: bool,
+    /// Whether a restore or a force has held sagas, until an operator [releases](crate::actors::ActorSystem::release_sagas) them.
+    pub sagas_held: bool,
+    /// The failed workflows with a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss), for each type
+    /// that has some.
+    pub possible_losses: BTreeMap<String, u64>,
     /// The names of the updates of each type of workflow, in the binary that has answered.
     pub workflow_updates: BTreeMap<String, Vec<String>>,
     /// The types that record their deletions for feeds, each with whether it had actors before its first event, if any.
@@ -121,7 +132,10 @@ impl Stats {
             indexes: head.indexes.stats(),
             migrations: migrations.collect(),
             queued_messages: head.queue.len() + head.waiting.messages.len(),
-            waiting_actors: head.waiting.actors.len(),
+            has_format_7: head.sagas.is_some(),
+            sagas_held: head.holds_sagas(),
+            possible_losses: possible_losses(head),
+            waiting_actors: head.waiting.actors.len() - head.waiting.length_of(&Cause::SagaHold),
             timers: totals.timers,
             dead_letters: head.dead_letters.len(),
             deliveries_paused: state.limited_dead_letters() > head.limits.dead_letters_max,
@@ -151,6 +165,17 @@ impl Stats {
     pub(in crate::actors) fn is_erasing(&self) -> bool {
         self.is_on_disk && self.disk.erased_through < self.last_erasure
     }
+}
+
+/// Counts the workflows that need an operator, although their status does not say so.
+fn possible_losses(head: &ResidentState) -> BTreeMap<String, u64> {
+    let indexes = head.indexes.stats().into_iter().filter(|index| index.name == NEEDS_OPERATOR);
+    let losses = indexes.filter_map(|index| {
+        let counts = head.workflows.get(index.actor_type.as_str())?;
+        let count = index.entries.saturating_sub(counts.stuck + counts.undo_failed);
+        (count > 0).then_some((index.actor_type, count))
+    });
+    losses.collect()
 }
 
 /// The progress of the pass that stores the actors of one type in the shape of the active version.

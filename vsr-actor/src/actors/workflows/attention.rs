@@ -15,13 +15,17 @@ impl Stored {
         match self.progress.status()? {
             WorkflowStatus::Stuck => self.progress.stuck.as_ref().map(|stuck| stuck.since),
             WorkflowStatus::UndoFailed => self.progress.end.as_ref().map(|(time, _)| *time),
-            _ => None,
+            _ => {
+                let (ended_at, _) = self.progress.end.as_ref()?;
+                self.safeguards.declared.possible_loss.as_ref().map(|_| *ended_at)
+            }
         }
     }
 }
 
 impl ActorSystem {
-    /// Returns a page of the workflows of one type that are stuck or whose undo has failed, those that have waited longest
+    /// Returns a page of the workflows of one type that are stuck, whose undo has failed or that have a possible loss,
+    /// those that have waited longest
     /// first. It reads an index, so its cost does not depend on the number of other workflows.
     ///
     /// # Errors
@@ -49,13 +53,15 @@ pub struct WorkflowStepInfo {
     pub key: String,
     /// Whether it belongs to an undo action. A workflow of format 1 does not tell.
     pub is_undo: bool,
+    /// Whether its workflow is a saga.
+    pub is_of_saga: bool,
 }
 
 impl PendingEffect {
     /// Describes the effect of a workflow, unless it only runs that workflow's code.
     #[must_use]
     pub fn workflow_step(&self) -> Option<WorkflowStepInfo> {
-        let Step { key, is_undo, .. } = self.effect.decode().ok()?;
-        Some(WorkflowStepInfo { key, is_undo })
+        let Step { key, is_undo, expiry, .. } = self.effect.decode().ok()?;
+        Some(WorkflowStepInfo { key, is_undo, is_of_saga: expiry.is_some() })
     }
 }

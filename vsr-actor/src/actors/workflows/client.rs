@@ -159,8 +159,9 @@ impl ActorSystem {
         self.command_workflow(name, key, WorkflowMessage::Retry).await
     }
 
-    /// Ends a workflow whose undo has failed, because an operator has done the rest by hand. It gets the error that it was
-    /// undoing, and its timeline keeps the note, of up to 4 KiB. Returns `false` if it has another status.
+    /// Ends a workflow whose undo has failed or is stuck, because an operator has done the rest by hand. It gets the error that it was
+    /// undoing, and its timeline keeps the note, of up to 4 KiB. It also clears a [possible loss](WorkflowInfo::possible_loss).
+    /// Returns `false` for any other workflow.
     pub async fn resolve_workflow(
         &self,
         name: &str,
@@ -176,7 +177,7 @@ impl ActorSystem {
         self.command_workflow(name, key, WorkflowMessage::Delete).await.map(drop)
     }
 
-    async fn command_workflow(
+    pub(super) async fn command_workflow(
         &self,
         name: &str,
         key: &str,

@@ -2,12 +2,16 @@
 
 use super::{
     Pending, Run, Workflow, WorkflowError, WorkflowMessage, WorkflowState,
-    journal::{Kind, MILLISECOND},
+    describing::{
+        child_seed, erased, message_signature, milliseconds, rehash, sending, step_signature,
+    },
+    journal::Kind,
     messages::{Command, Parent, Waiter},
     pending::{Convert, decoded},
     replay::{
         LoadedWorkflow, Signature, StepCode, Ticket,
         inferred::{UndoCode, stand_in},
+        operations::Operations,
     },
     state::StateType,
     state_change::StoredState,
@@ -16,18 +20,18 @@ use crate::{
     actors::{
         effects::{Attempt, EffectError},
         model::{
-            Actor, ActorId, ActorMethod, Encoded, Failure, limits::check_key, returned::NoReply,
-            summary::content_hash, value::encoded_checked, workflow::TURN,
+            Actor, ActorId, ActorMethod, Encoded, Failure, returned::NoReply,
+            summary::content_hash, value::encoded_checked,
         },
     },
     util::random::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 use std::{
     fmt,
     marker::PhantomData,
-    sync::Arc,
+    sync::{Arc, MutexGuard},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -42,12 +46,25 @@ use std::{
 /// The other methods panic inside a step or a spawned task.
 pub struct WorkflowContext<W> {
     workflow: Arc<LoadedWorkflow>,
+    /// Whether it is the one inside a `Saga`, which alone may be used then.
+    is_of_saga: bool,
     input: PhantomData<fn(W)>,
 }
 
 impl<W> WorkflowContext<W> {
     pub(super) fn new(workflow: Arc<LoadedWorkflow>) -> Self {
-        Self { workflow, input: PhantomData }
+        Self { workflow, is_of_saga: false, input: PhantomData }
+    }
+
+    pub(super) fn for_saga(self) -> Self {
+        Self { is_of_saga: true, ..self }
+    }
+
+    fn operations(&self) -> MutexGuard<'_, Operations> {
+        let operations = Some(self.workflow().lock_for_code());
+        operations.filter(|operations| operations.is_saga() == self.is_of_saga).expect(
+            "a saga has used the plain context, whose operations have no role: use only its `Saga`",
+        )
     }
 
     pub(super) fn workflow(&self) -> &Arc<LoadedWorkflow> {
@@ -134,8 +151,7 @@ impl<W: Workflow> WorkflowContext<W> {
 
         let command = match encoded {
             Ok(encoded) => {
-                ticket.input =
-                    Some((encoded, |recorded| content_hash(&recorded.decode::<I>().ok()?)));
+                ticket.input = Some((encoded, rehash::<I>));
                 Command::Step(ticket.number)
             }
             Err(failure) => Command::Refused(failure),
@@ -198,8 +214,11 @@ impl<W: Workflow> WorkflowContext<W> {
         let waiter = Waiter { run: self.workflow.origin.run, id: ticket.id };
         let start = match self.workflow.seed {
             Some(seed) => {
-                let seed = mix(mix(seed ^ super::stored::seed_of(&to)) ^ ticket.number);
-                WorkflowMessage::StartFor(input, Parent { waiter, seed, accepts_undone: false })
+                let seed = child_seed(seed, &to, ticket.number);
+                WorkflowMessage::StartFor(
+                    input,
+                    Parent { waiter, seed, accepts_undone: false, role: None, start_op: None },
+                )
             }
             None => WorkflowMessage::StartChild(input, waiter),
         };
@@ -238,6 +257,7 @@ impl<W: Workflow> WorkflowContext<W> {
     ///
     /// # Panics
     /// Inside an undo action.
+    #[deprecated(note = "write a saga, and use `Saga::undoable`: see docs/undo-actions.md")]
     pub fn undo<T, F>(&self, action: impl FnOnce(Self) -> F + Clone + Send + 'static)
     where
         F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
@@ -255,8 +275,9 @@ impl<W: Workflow> WorkflowContext<W> {
     ///
     /// # Panics
     /// Inside an undo action.
+    #[deprecated(note = "write a saga, and use `Saga::irreversible`: see docs/undo-actions.md")]
     pub fn commit(&self) {
-        let is_undoing = self.workflow().lock_for_code().is_undoing();
+        let is_undoing = self.operations().is_undoing();
         assert!(
             !is_undoing,
             "an undo action has called `commit`: only the workflow's function may"
@@ -272,7 +293,7 @@ impl<W: Workflow> WorkflowContext<W> {
         A: FnOnce(Self, Option<Encoded>) -> F + Clone + Send + 'static,
         F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
     {
-        let is_undoing = self.workflow().lock_for_code().is_undoing();
+        let is_undoing = self.operations().is_undoing();
         assert!(
             !is_undoing,
             "an undo action has registered another: register both before the failure"
@@ -284,7 +305,7 @@ impl<W: Workflow> WorkflowContext<W> {
     }
 
     fn timer<T>(&self, kind: Kind, command: Command, convert: Convert<T>) -> Pending<T> {
-        let ticket = self.workflow().lock_for_code().prepare(Signature::unnamed(kind));
+        let ticket = self.operations().prepare(Signature::unnamed(kind));
         Pending::start(self.workflow(), &ticket, command, convert)
     }
 
@@ -294,18 +315,15 @@ impl<W: Workflow> WorkflowContext<W> {
         hash: Option<u64>,
         code: StepCode,
     ) -> Ticket {
-        assert!(name != TURN, "the name {TURN:?} is reserved: give the step another");
-        let signature = Signature { kind: Kind::Step, name: SmolStr::new_static(name), hash };
-        let mut ticket = self.workflow().lock_for_code().prepare(signature);
+        let signature = step_signature(name, hash);
+        let mut ticket = self.operations().prepare(signature);
         ticket.code = Some(code);
         ticket.stand_in = stand_in::<T>;
         ticket
     }
 
     fn prepare_message(&self, kind: Kind, to: &ActorId, hash: Option<u64>) -> Ticket {
-        let key = if check_key(to.key()).is_ok() { to.key() } else { "" };
-        let name = format_smolstr!("{} {key}", to.type_name());
-        self.workflow().lock_for_code().prepare(Signature { kind, name, hash })
+        self.operations().prepare(message_signature(kind, to, hash))
     }
 }
 
@@ -335,8 +353,7 @@ impl<W: WorkflowState> WorkflowContext<W> {
     ) -> Pending<bool> {
         let workflow = self.workflow();
         let name = SmolStr::new_static("until a condition holds");
-        let ticket =
-            workflow.lock_for_code().prepare(Signature { kind: Kind::Sleep, name, hash: None });
+        let ticket = self.operations().prepare(Signature { kind: Kind::Sleep, name, hash: None });
         let command = Command::Sleep(milliseconds(timeout));
         // A timeout has no value.
         let wait = Pending::start(workflow, &ticket, command, |value, _| !value.is_empty());
@@ -353,27 +370,6 @@ impl<W: WorkflowState> WorkflowContext<W> {
 /// A state of another type makes the workflow stuck, so that a rollback can resume it.
 fn usable<T>(state: Result<T, Failure>) -> T {
     state.unwrap_or_else(|failure| panic!("the workflow's state cannot be used: {failure}"))
-}
-
-fn erased<T, F>(code: impl FnOnce(Attempt) -> F + Clone + Send + Sync + 'static) -> StepCode
-where
-    T: Serialize + DeserializeOwned,
-    F: Future<Output = Result<T, EffectError>> + Send + 'static,
-{
-    Arc::new(move |attempt| {
-        let running = code.clone()(attempt);
-        Box::pin(async move { Ok(encoded_checked(&running.await?).map_err(Into::into)) })
-    })
-}
-
-fn sending(to: ActorId, message: Result<Encoded, Failure>) -> Command {
-    check_key(to.key())
-        .and(message)
-        .map_or_else(Command::Refused, |message| Command::Send(to, message))
-}
-
-fn milliseconds(time: Duration) -> u64 {
-    time.as_nanos().div_ceil(MILLISECOND.into()).try_into().unwrap_or(u64::MAX)
 }
 
 impl<W> Clone for WorkflowContext<W> {
@@ -395,20 +391,11 @@ impl<T> Pending<T> {
     /// The action receives the operation's value. That is `None` for a step that was given up or dropped without a
     /// result, which may or may not have reached its receiver. The action does not run if the operation never began, if
     /// a step was [rejected](crate::actors::workflows::Retry::reject), if
-    /// an actor has failed or replied with `Err`, or if a child has failed. A `send` has no reply, and counts as a success.
-    ///
-    /// ```
-    /// # use vsr_actor::actors::{prelude::*, workflows::*};
-    /// # async fn charge(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
-    /// # async fn refund(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
-    /// # async fn pay<W: Workflow>(cx: WorkflowContext<W>, cents: u64) -> Result<(), WorkflowError> {
-    /// cx.step_with("charge", cents, charge).undo(&cx, move |cx, _| cx.step_with("refund", cents, refund)).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
+    /// an actor has failed, replied with `Err` or changed nothing, or if a child has failed. A `send` has no reply, and counts as a success.
     ///
     /// # Panics
     /// Inside an undo action.
+    #[deprecated(note = "write a saga, and use `Saga::undoable`: see docs/undo-actions.md")]
     pub fn undo<W: Workflow, U, F>(
         self,
         cx: &WorkflowContext<W>,

@@ -1,14 +1,23 @@
 //! The entries of a journal. They are stored one after another in bincode, each behind its time in milliseconds since
 //! the start. The order of the variants is part of the format.
 
-use super::{WorkflowError, state_change::StateChange};
+use super::{
+    WorkflowError,
+    question::{Doubt, OperatorAnswer},
+    state_change::StateChange,
+    terms::Terms,
+};
 use crate::actors::model::Encoded;
-use serde::{Deserialize, Serialize};
+use bincode::error::DecodeError;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, iter};
 
 /// The value is empty for an operation that has none.
 pub(super) type Outcome = Result<Encoded, WorkflowError>;
+
+/// How `Err(_)` begins in MessagePack.
+pub(super) const ERR_PREFIX: &[u8] = b"\x81\xa3Err";
 
 /// The nanoseconds of a millisecond.
 pub(super) const MILLISECOND: u64 = 1_000_000;
@@ -34,18 +43,35 @@ pub(super) enum Entry {
     Seed(u64),
     /// Precedes `Issued`, unless it has only defaults.
     Details(Details),
-    /// Precedes `Done` for a step that may run only once, and for a call of an undo action that has changed nothing.
+    /// Precedes `Done` for a step that may run only once, and for a tied call or one of an undo action that has
+    /// changed nothing.
     Repeatable(u32, bool),
     /// A signal that counts as if it had come before the `Done` of this wait, on which the code has not acted yet.
     LateSignal(u32, Encoded),
     /// After the end, a signal that the code has never taken.
     UnreadSignal(Encoded),
-    /// Precedes `Done` for a child that has failed after its commit.
+    /// Precedes `Done` for a child that has failed after its commit. In a saga, for any that may have left work.
     ChildCommitted(u32),
     /// The name of an accepted update, and the state that it has left.
     Update(SmolStr, StateChange),
     /// The note of an operator who has dealt with a failed undo action by hand.
     Resolved(String),
+
+    /// Precedes the start in format 3, with the number of its operation in the log.
+    StartOp(u64),
+
+    // Only sagas have the rest.
+    /// Precedes all operations.
+    Saga,
+    /// Precedes `Issued` for a step, a call or a child.
+    Terms(Terms),
+    /// This operation has a value, but was not done or was reversed, for this reason.
+    Refusal(u32, String),
+    /// The saga has aborted, and the operations that the journal does not have yet never begin.
+    Withdrawn,
+    Asked(Box<Doubt>),
+    /// The operation that the question was about, and the answer.
+    Answered(Option<u32>, Box<OperatorAnswer>),
 }
 
 /// What a replay of format 2 compares beside the label.
@@ -83,6 +109,8 @@ pub(super) enum Kind {
     Commit,
     /// A message of the library to a child.
     Notice,
+    Refusal,
+    Question,
 }
 
 /// The attempts at a step.
@@ -110,6 +138,8 @@ impl Kind {
             Self::End => "end",
             Self::Commit => "commit",
             Self::Notice => "notice to a child",
+            Self::Refusal => "note of a refusal",
+            Self::Question => "question",
         }
     }
 
@@ -123,7 +153,7 @@ impl Kind {
 
     /// Whether it only records something, so that it is never refused.
     pub(super) fn is_bookkeeping(self) -> bool {
-        matches!(self, Self::End | Self::Commit | Self::Notice)
+        matches!(self, Self::End | Self::Commit | Self::Notice | Self::Refusal | Self::Question)
     }
 
     pub(super) fn is_timer(self) -> bool {
@@ -148,6 +178,18 @@ impl fmt::Display for Label {
 
 pub(super) fn no_value() -> Encoded {
     Encoded([].into())
+}
+
+/// Decodes the value at the start of `bytes`, and moves past it.
+pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeError> {
+    let (value, length) = bincode::serde::decode_from_slice(bytes, bincode::config::standard())?;
+    *bytes = &bytes[length..];
+    Ok(value)
+}
+
+/// Returns whether a value is encoded as an `Err`.
+pub(super) fn is_err(value: &[u8]) -> bool {
+    value.starts_with(ERR_PREFIX)
 }
 
 /// Iterates over the entries with their times. It ends after an error.

@@ -4,10 +4,15 @@
 
 use super::{
     Workflow, WorkflowError,
-    journal::{Attempts, Details, Label, Outcome},
+    journal::{Attempts, Details, Label, Outcome, take},
+    question::{Doubt, OperatorAnswer},
     state_change::StoredState,
+    terms::{Role, Terms},
 };
-use crate::actors::model::{ActorId, Encoded, Failure, value::encode};
+use crate::actors::model::{
+    ActorId, Encoded, Failure,
+    value::{append, encode},
+};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 /// The messages of a [`Run`](crate::actors::workflows::Run), for actors and simulations. Callers use a
@@ -46,6 +51,12 @@ pub enum WorkflowMessage<W: Workflow> {
     /// Ends a workflow whose undo has failed, with this note.
     #[doc(hidden)]
     Resolve(String),
+    /// Answers a saga's question. The reply is `false` while its value is being checked, and it must then be sent again.
+    #[doc(hidden)]
+    Answer(OperatorAnswer),
+    /// Makes a saga from before a restore ask.
+    #[doc(hidden)]
+    Question,
 }
 
 /// A workflow of format 2 that starts or awaits a child.
@@ -56,6 +67,12 @@ pub struct Parent {
     pub(super) seed: u64,
     /// Whether an operator has accepted a result that another parent may have undone.
     pub(super) accepts_undone: bool,
+    /// The role of the child, if the parent is a saga.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) role: Option<Role>,
+    /// The operation that has started that saga. A start that is queued in a backup leads to a child that is held too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) start_op: Option<u64>,
 }
 
 /// The messages that the library sends to a workflow of any type.
@@ -118,6 +135,14 @@ pub(super) enum Control {
     Undelivered(String),
     /// Like `Done` after one successful attempt, with what the code does next.
     DoneAhead(Waiter, Encoded, Lookahead, Box<Decision>),
+    /// Like `Done`, for a child that is a saga, and so has left nothing standing.
+    SagaFailed(Waiter, WorkflowError),
+    /// This step was not attempted, because it is from before a restore.
+    Held(Waiter),
+    /// Follows the start of a child whose parent may have run it before a restore.
+    MayHaveRun,
+    /// The `Decided` or `DoneAhead` of a saga in bincode, which costs far less than named fields.
+    Packed(Encoded),
 }
 
 /// What a step's job has assumed when it took the next turn: the length of the journal before the step's result, the time
@@ -138,6 +163,8 @@ impl NextTurn {
         from + entries.len() as u64
     }
 }
+
+const NEEDS_FORMAT_7: &str = "a saga needs format 7, which begins with the next version of the actors: raise that, and deploy it";
 
 /// Stands for the number of an operation if the turn itself is blocked.
 pub(super) const TURN_ID: u32 = u32::MAX;
@@ -198,9 +225,75 @@ pub(super) struct Decision {
     pub(super) has_returned: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) cause: Option<WorkflowError>,
+
+    // The rest needs format 7 of the actors.
+    /// The starts of calls that have an undo action tied to them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) tied_calls: Vec<u32>,
+    /// Whether it fails beside a step without a tied action, which was given up or dropped.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) has_loose_step: bool,
+    /// It travels only in [`Control::Packed`].
+    #[serde(skip)]
+    pub(super) saga: Option<SagaDecision>,
+}
+
+/// The contents of [`Control::Packed`].
+#[derive(Serialize, Deserialize)]
+enum Packed {
+    Decided(u64, u64, #[serde(with = "AllFields")] Decision),
+    DoneAhead(Waiter, Encoded, Lookahead, #[serde(with = "AllFields")] Decision),
+}
+
+/// Bincode cannot leave out a field that has its default.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Decision")]
+struct AllFields {
+    stops: Vec<u32>,
+    starts: Vec<(Label, Command)>,
+    has_more: bool,
+    seen: u64,
+    details: Vec<(u32, Details)>,
+    is_committed: bool,
+    leftovers: Leftovers,
+    state: Option<Result<StoredState, Failure>>,
+    has_returned: bool,
+    cause: Option<WorkflowError>,
+    saga: Option<SagaDecision>,
+
+    // Only plain workflows have these.
+    #[serde(skip)]
+    accepts_refusal: bool,
+    #[serde(skip)]
+    has_final_work: bool,
+    #[serde(skip)]
+    tied_children: Vec<u32>,
+    #[serde(skip)]
+    tied_calls: Vec<u32>,
+    #[serde(skip)]
+    has_loose_step: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SagaDecision {
+    /// By the numbers of the starts, in their order.
+    pub(super) terms: Vec<(u32, Terms)>,
+    /// Whether it has aborted with operations that the journal does not have yet.
+    pub(super) withdraws: bool,
+    /// The result for [`Turn::check`].
+    pub(super) checked: Option<Result<Encoded, String>>,
 }
 
 impl Decision {
+    /// Leaves out what release 0.1.4 cannot read, unless the group has format 7.
+    pub(super) fn for_format(self, has_format_7: bool) -> Result<Self, String> {
+        match self.saga {
+            _ if has_format_7 => Ok(self),
+            Some(_) => Err(NEEDS_FORMAT_7.into()),
+            None => Ok(Self { tied_calls: Vec::new(), has_loose_step: false, ..self }),
+        }
+    }
+
     pub(super) fn ends(&self) -> bool {
         matches!(self.starts.last(), Some((_, Command::End(_))))
     }
@@ -232,6 +325,8 @@ pub(super) enum Command {
     /// The same, if the operator must decide whether a retry is right.
     AskOperator(WorkflowError),
     Commit,
+    Refusal(u32, String),
+    Ask(Box<Doubt>),
 }
 
 /// Asks for the next [`Decision`].
@@ -253,6 +348,9 @@ pub(super) struct Turn {
     /// Whether the journal had no room for the first start of the last decision.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) lacks_room: bool,
+    /// A question, and the value that an operator has stated for it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) check: Option<(u32, Encoded)>,
 }
 
 /// Asks for an attempt at a step.
@@ -270,6 +368,11 @@ pub(super) struct Step {
     pub(super) is_undo: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) next: Option<NextTurn>,
+    /// Only in a saga: when the receiver may forget the key, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) expiry: Option<u64>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) undoes: Option<String>,
 }
 
 /// Stands for any workflow in a message without an input or a signal, because only the names of variants are stored.
@@ -299,6 +402,36 @@ impl Control {
     }
 
     pub(super) fn into_bytes(self) -> Vec<u8> {
-        bytes_of(&WorkflowMessage::<Untyped>::Internal(Internal(self)))
+        bytes_of(&WorkflowMessage::<Untyped>::Internal(Internal(self.packed())))
+    }
+
+    fn packed(self) -> Self {
+        let packed = match self {
+            Self::Decided { run, turn, decision: Ok(decision) } if decision.saga.is_some() => {
+                Packed::Decided(run, turn, *decision)
+            }
+            Self::DoneAhead(step, value, ahead, decision) if decision.saga.is_some() => {
+                Packed::DoneAhead(step, value, ahead, *decision)
+            }
+            other => return other,
+        };
+
+        let mut bytes = Vec::with_capacity(192);
+        append(&packed, &mut bytes);
+        Self::Packed(Encoded(bytes.into()))
+    }
+
+    pub(super) fn unpacked(self) -> Result<Self, Failure> {
+        let Self::Packed(bytes) = self else { return Ok(self) };
+        match take(&mut &bytes[..])
+            .map_err(|error| Failure::unencodable::<Self>(error.to_string()))?
+        {
+            Packed::Decided(run, turn, decision) => {
+                Ok(Self::Decided { run, turn, decision: Ok(Box::new(decision)) })
+            }
+            Packed::DoneAhead(step, value, ahead, decision) => {
+                Ok(Self::DoneAhead(step, value, ahead, Box::new(decision)))
+            }
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Workflows: an `async fn` that survives crashes.
 //!
 //! The function runs beside the primary. Each operation of its [`WorkflowContext`] is recorded in a replicated
-//! *journal*, from which the next primary brings the function back to where it was.
+//! *journal*, from which the next primary brings the function back to where it was. If a failure must take
+//! earlier work back, write the workflow as a [saga].
 //!
 //! ```
 //! use std::time::Duration;
@@ -17,12 +18,10 @@
 //! }
 //!
 //! async fn top_up(input: TopUp, cx: WorkflowContext<TopUp>) -> Result<u64, WorkflowError> {
-//!     cx.step_with("charge", input.cents, async |cents, attempt| Ok(println!("{cents} with the key {}", attempt.key)))
-//!         .undo(&cx, |cx, _| cx.step("refund", async |_| Ok(println!("refunding"))))
-//!         .await?;
 //!     if cx.signal(Duration::from_secs(86_400)).await? != Some(true) {
 //!         return Err("not approved".into());
 //!     }
+//!     cx.step_with("mail", input.cents, async |cents, attempt| Ok(println!("{cents} with the key {}", attempt.key))).await?;
 //!     cx.call::<Account>(input.account, Message::Deposit(input.cents)).await
 //! }
 //!
@@ -47,10 +46,13 @@
 //! A workflow that breaks a rule, panics, reaches a limit or no longer matches its journal becomes
 //! [stuck](WorkflowStatus::Stuck). Nothing is undone, and it continues once the cause is gone.
 
+mod answering;
 mod attention;
 mod check;
 mod client;
 mod context;
+mod declarations;
+mod describing;
 mod format;
 mod journal;
 mod journal_writer;
@@ -58,16 +60,20 @@ pub(super) mod listing;
 mod maintenance;
 mod messages;
 mod pending;
+mod question;
 mod reason;
 mod registration;
 mod replay;
 mod reports;
 mod run;
 mod runner;
+pub mod saga;
+mod standing;
 mod state;
 mod state_change;
 mod status;
 pub(super) mod stored;
+mod terms;
 mod test_workflow;
 mod timeline;
 mod timeline_entry;
@@ -136,7 +142,8 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     ///
     /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
     /// recognise a workflow that is started again after a restore has lost it. A key gets new ones once its workflow was
-    /// deleted, or has expired after an undo. A few bytes then stay permanently.
+    /// deleted, or has expired after an undo. A completed key stays taken, unless [`KEY_RETENTION`](Self::KEY_RETENTION) is set.
+    /// So a few bytes stay permanently.
     const UNIQUE_KEYS: bool = false;
 
     /// What callers can [send](WorkflowRef::signal) to a running workflow.

@@ -4,6 +4,7 @@ use super::{
     WorkflowError,
     journal::{Attempts, Outcome},
     messages::{Control, Decision, Obstacle, Step, Turn},
+    terms::NOT_IN_TIME,
 };
 use crate::actors::{
     model::{ActorError, GaveUp, limits::at_most, workflow::TURN},
@@ -53,8 +54,23 @@ pub(super) fn given_up(
     }
 
     let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
+    let step: Step = effect.effect.decode()?;
+    let is_stopped = effect.status == EffectStatus::Discarded && effect.progress.is_cancelled;
+    let reason = if is_stopped && step.expiry.is_some() {
+        with_last_error(NOT_IN_TIME, effect)
+    } else {
+        reason
+    };
+
     let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
-    Ok(effect.effect.decode::<Step>()?.done(Err(error), Attempts { count, error: None }))
+    Ok(step.done(Err(error), Attempts { count, error: None }))
+}
+
+pub(super) fn with_last_error(reason: &str, effect: &PendingEffect) -> String {
+    match &effect.progress.last_error {
+        Some(error) => format!("{reason}. Its last error was: {error}"),
+        None => reason.into(),
+    }
 }
 
 /// Tells the workflow if the step that has ended may not run again.

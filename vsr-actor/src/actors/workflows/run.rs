@@ -5,6 +5,7 @@ use super::{
     journal::{Entry, Outcome, entries},
     journal_writer::{Input, JournalWriter, Rules, Starter},
     messages::{Internal, Parent},
+    question::check_value,
     state::{DeclaredUpdate, shown},
     stored::Stored,
 };
@@ -147,7 +148,7 @@ const fn retention<W: Workflow>() -> Retention {
     Retention { result: W::RETENTION, key: W::KEY_RETENTION }
 }
 
-fn start_for<W: Workflow>(input: &Encoded, parent: Parent) -> Result<Encoded, Failure> {
+pub(super) fn start_for<W: Workflow>(input: &Encoded, parent: Parent) -> Result<Encoded, Failure> {
     let input = input.decode().map_err(|error| Failure::unencodable::<W>(error.why))?;
     encoded_checked(&WorkflowMessage::<W>::StartFor(input, parent))
 }
@@ -170,6 +171,8 @@ fn input_of<W: Workflow>(
         WorkflowMessage::Update(name, update) => {
             Input::Update(name.clone(), declared_update::<W>(&name)?, update)
         }
+        WorkflowMessage::Answer(answer) => Input::Answer(answer),
+        WorkflowMessage::Question => Input::Question,
         WorkflowMessage::Refresh => Input::Refresh,
         WorkflowMessage::Resolve(note) => Input::Resolve(note),
 
@@ -181,7 +184,9 @@ fn input_of<W: Workflow>(
         WorkflowMessage::StartFor(input, parent) => {
             Input::Start(encoded_checked(&input)?, Starter::Parent(parent))
         }
-        WorkflowMessage::Internal(Internal(control)) => Input::Control(control, cx.answer.take()),
+        WorkflowMessage::Internal(Internal(control)) => {
+            Input::Control(control.unpacked()?, cx.answer.take())
+        }
     })
 }
 
@@ -206,6 +211,7 @@ impl<W: Workflow> Actor for Run<W> {
             has_updates: || !W::reads().0.updates.is_empty(),
             event: |outcome| encoded_checked(&typed::<W>(outcome)),
             start_for: start_for::<W>,
+            check_output: check_value::<W::Output>,
         };
         JournalWriter::handle(&mut self.stored, &mut cx.call, rules, input)
     }

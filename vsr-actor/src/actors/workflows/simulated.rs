@@ -3,8 +3,9 @@
 
 use super::{
     Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
-    journal::{Attempts, Entry, entries, no_value, step_key},
+    journal::{Attempts, Entry, MILLISECOND, entries, no_value, step_key},
     messages::{Command, Control, Step, Turn, Untyped, encoded},
+    question::{Choice, OperatorAnswer},
     replay::{Code, Replay},
     reports::given_up,
     stored::Stored,
@@ -81,16 +82,19 @@ impl WorkflowCode {
 
         let replay = Replay::of(&self.code, self.deployed, &effect.actor, &stored);
         let stuck = replay.as_ref().err().cloned();
-        let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay)
-        {
-            (Ok(turn), _, replay) => turn.decided(replay.map(|replay| replay.decision(&turn))),
-            (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
-            (_, Ok(step), Ok(_)) => {
-                let gave_up = |reason| WorkflowError::GaveUp { step: effect.name().into(), reason };
-                step.done(output(&step.key).map_err(gave_up), Attempts::default())
-            }
-            _ => unreachable!("a workflow has only turns and steps"),
-        };
+        let control =
+            match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay) {
+                (Ok(turn), _, replay) => turn.decided(replay.and_then(|replay| {
+                    replay.decision(&turn).for_format(view.0.head.sagas.is_some())
+                })),
+                (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
+                (_, Ok(step), Ok(_)) => {
+                    let gave_up =
+                        |reason| WorkflowError::GaveUp { step: effect.name().into(), reason };
+                    step.done(output(&step.key).map_err(gave_up), Attempts::default())
+                }
+                _ => unreachable!("a workflow has only turns and steps"),
+            };
         (Some(control.into_message()), stuck)
     }
 
@@ -109,6 +113,7 @@ impl WorkflowCode {
             bytes_max: u64::MAX,
             is_format_2: true,
             lacks_room: false,
+            check: None,
         });
         let ends_with_error = matches!(decision.starts.last(), Some((_, Command::End(Err(_)))));
         if decision.cause.is_none() && !ends_with_error {
@@ -173,6 +178,19 @@ impl View<'_> {
 }
 
 impl Input {
+    /// Returns the answer to a saga's question, if one lets it continue.
+    pub fn answer_for(view: View<'_>, to: ActorId) -> Option<Self> {
+        let stored = stored(view, &to)?;
+        let question = stored.safeguards.declared.question()?;
+        let choices = question.doubt.choices(view.0.head.time / MILLISECOND);
+        let choice =
+            [Choice::Retry, Choice::NotDone].into_iter().find(|choice| choices.contains(choice))?;
+
+        let message =
+            WorkflowMessage::<Untyped>::Answer(OperatorAnswer::new(question.number, choice));
+        Some(Self::Call { to, message: encoded(&message), idempotency: None })
+    }
+
     /// Returns an operator's cancellation of a workflow, or else a retry.
     pub fn for_workflow(to: ActorId, cancels: bool) -> Self {
         let message: WorkflowMessage<Untyped> =

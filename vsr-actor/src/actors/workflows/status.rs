@@ -39,7 +39,7 @@ pub struct WorkflowInfo {
     /// The number of signals that it has accepted, but has not taken before its end. Its timeline has their values.
     #[serde(default)]
     pub unread_signals: u64,
-    /// Whether a retry would accept a risk, which `stuck` or `error` describes.
+    /// Whether it asks a question, or a retry would accept a risk, which `stuck` or `error` describes.
     #[serde(default)]
     pub needs_decision: bool,
     /// Its [state](crate::actors::workflows::WorkflowState), which is empty while that is the default. A list leaves this out.
@@ -54,12 +54,22 @@ pub struct WorkflowInfo {
     /// Whether it has failed, and has not finished its undo actions.
     #[serde(default)]
     pub undoing: bool,
-    /// Since when it is stuck, or its undo has failed.
+    /// Since when it is stuck, its undo has failed, or it has a possible loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_operator_since: Option<u64>,
     /// In a list and a timeline, the operation that it waits for: one that fails, or else the oldest, with timers last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<Box<TimelineEntry>>,
+    /// Whether it is a [saga](crate::actors::workflows::saga). That is known from its first turn on.
+    #[serde(default)]
+    pub is_saga: bool,
+    /// The number of the [question](crate::actors::workflows::Timeline::question) for which it waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question: Option<u64>,
+    /// Why it may have left work half done, if it has failed and is no saga. An operator checks that, and
+    /// [resolves](crate::actors::ActorSystem::resolve_workflow) it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub possible_loss: Option<String>,
     /// Whether a step makes it stuck that an operator's cancellation would give up.
     #[serde(default)]
     pub(super) is_blocked: bool,
@@ -81,6 +91,7 @@ impl WorkflowInfo {
             committed: safeguards.is_committed,
             unread_signals: safeguards.unread_signals,
             needs_decision: safeguards.has_question
+                || safeguards.declared.question().is_some()
                 || safeguards.blocked.values().any(Obstacle::needs_decision),
             state: safeguards.state.as_ref().map(|state| state.value.clone()),
             cause: safeguards.cause.clone(),
@@ -88,6 +99,9 @@ impl WorkflowInfo {
             undoing: safeguards.cause.is_some(),
             needs_operator_since: stored.needs_operator_since().map(|time| time * MILLISECOND),
             waits_for: None,
+            is_saga: safeguards.declared.is_saga,
+            question: safeguards.declared.question().map(|question| question.number),
+            possible_loss: safeguards.declared.possible_loss.clone(),
             is_blocked: !safeguards.blocked.is_empty(),
         })
     }

@@ -2,8 +2,9 @@
 
 use super::{
     WorkflowError,
+    declarations::Declarations,
     format::Format,
-    journal::{MILLISECOND, Outcome},
+    journal::{MILLISECOND, Outcome, take},
     messages::{Leftovers, Obstacle, Waiter},
     state_change::StoredState,
 };
@@ -16,6 +17,7 @@ use crate::{
     },
     util::random::mix,
 };
+use bincode::error::DecodeError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,6 +112,9 @@ pub(super) struct Safeguards {
     pub(super) parent: Option<ActorId>,
     /// Those of a workflow whose undo has failed, in case an operator resolves it.
     pub(super) leftovers: Option<Box<Leftovers>>,
+    /// Format 3 stores these behind the rest.
+    #[serde(skip)]
+    pub(super) declared: Declarations,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
@@ -133,6 +138,7 @@ pub(super) enum PendingOperation {
     },
     Child(ActorId),
     Operator,
+    Question,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -187,6 +193,28 @@ pub(super) fn seed_of(workflow: &ActorId) -> u64 {
     mix(checksum(workflow.type_name().as_bytes())) ^ checksum(workflow.key().as_bytes())
 }
 
+impl Stored {
+    /// Returns the oldest format that can hold this workflow.
+    fn format_number(&self) -> u8 {
+        if self.safeguards.declared != Declarations::default() {
+            3
+        } else if self.safeguards != Safeguards::default() {
+            2
+        } else {
+            1
+        }
+    }
+}
+
+fn decode_progress(format: u8, mut bytes: &[u8]) -> Result<(Progress, Safeguards), DecodeError> {
+    let progress = take(&mut bytes)?;
+    let mut safeguards = if format >= 2 { take(&mut bytes)? } else { Safeguards::default() };
+    if format >= 3 {
+        safeguards.declared = take(&mut bytes)?;
+    }
+    Ok((progress, safeguards))
+}
+
 /// The journal comes first, so that a patch keeps it in place.
 impl Serialize for Stored {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -196,9 +224,12 @@ impl Serialize for Stored {
 
         let mut progress = Vec::with_capacity(256);
         append(&self.progress, &mut progress);
-        let format: u8 = if self.safeguards == Safeguards::default() { 1 } else { 2 };
-        if format == 2 {
+        let format = self.format_number();
+        if format >= 2 {
             append(&self.safeguards, &mut progress);
+        }
+        if format >= 3 {
+            append(&self.safeguards.declared, &mut progress);
         }
         (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
     }
@@ -208,20 +239,14 @@ impl<'de> Deserialize<'de> for Stored {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (format, journal, progress): (u8, Encoded, Encoded) =
             Deserialize::deserialize(deserializer)?;
-        if !matches!(format, 1 | 2) {
+        if !matches!(format, 1..=3) {
             return Err(D::Error::custom(format!(
-                "the workflow has format {format}, but this binary reads 1 and 2"
+                "the workflow has format {format}, but this binary reads 1 to 3"
             )));
         }
 
-        let config = bincode::config::standard();
-        let decoded = if format == 1 {
-            bincode::serde::decode_from_slice(&progress, config)
-                .map(|(progress, _)| (progress, Safeguards::default()))
-        } else {
-            bincode::serde::decode_from_slice(&progress, config).map(|(both, _)| both)
-        };
-        let (progress, safeguards) = decoded.map_err(D::Error::custom)?;
+        let (progress, safeguards) =
+            decode_progress(format, &progress).map_err(D::Error::custom)?;
 
         // Most messages append a few entries.
         let mut with_room = Vec::with_capacity(journal.len() + 96);

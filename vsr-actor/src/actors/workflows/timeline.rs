@@ -2,9 +2,13 @@
 
 use super::{
     WorkflowError, WorkflowInfo,
+    declarations::{OpenQuestion, PlannedOperation},
     journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
     messages::encoded,
+    question::{Choice, OperatorAnswer, Question},
+    standing::Standing,
     stored::{PendingOperation, Stored},
+    terms::Role,
     timeline_entry::TimelineEntry,
 };
 use crate::actors::{
@@ -26,6 +30,8 @@ pub struct Timeline {
     pub entries: Vec<TimelineEntry>,
     /// The workflow that has started it, and the others that await it.
     pub parents: Vec<ActorId>,
+    /// The question for which a saga waits.
+    pub question: Option<Question>,
 }
 
 impl Timeline {
@@ -39,13 +45,17 @@ impl Timeline {
             reader.end(ended_at);
         }
         reader.add_pending(stored);
+        reader.add_roles();
+        let declared = &stored.safeguards.declared;
+        let question = declared.question().map(|open| reader.question(open, &declared.planned));
 
         let owner = stored.safeguards.parent.as_ref();
         let waiting = stored.progress.parents.iter().map(|(parent, _)| parent);
         let others = waiting.filter(|parent| Some(*parent) != owner);
         let parents = owner.into_iter().chain(others).cloned().collect();
 
-        let mut timeline = Self { info, input: reader.input, entries: reader.lines, parents };
+        let mut timeline =
+            Self { info, input: reader.input, entries: reader.lines, parents, question };
         timeline.info.undoing |=
             stored.progress.is_unfinished() && timeline.entries.iter().any(|line| line.is_undo);
         timeline.find_wait();
@@ -91,6 +101,9 @@ struct Reader {
     details: Details,
     /// `None` in format 1.
     seed: Option<u64>,
+    /// The line of each operation.
+    places: BTreeMap<u32, usize>,
+    standing: Standing,
 }
 
 /// Returns `None` for an entry that has no value, or whose value was not kept.
@@ -100,8 +113,23 @@ fn shown(value: Encoded) -> Option<Encoded> {
 
 impl Reader {
     fn read(&mut self, time: u64, entry: Entry) {
+        self.standing.read(&entry);
         match entry {
-            Entry::Seed(_) | Entry::Repeatable(..) | Entry::ChildCommitted(_) => {}
+            Entry::Seed(_)
+            | Entry::StartOp(_)
+            | Entry::Repeatable(..)
+            | Entry::ChildCommitted(_)
+            | Entry::Saga
+            | Entry::Terms(_)
+            | Entry::Withdrawn => {}
+            Entry::Refusal(id, reason) => {
+                if let Some(&index) = self.places.get(&id) {
+                    self.lines[index].has_failed = true;
+                    self.lines[index].error = Some(reason);
+                }
+            }
+            Entry::Asked(doubt) => self.add("question", time, Some(encoded(&doubt.text))),
+            Entry::Answered(subject, answer) => self.answer(time, subject, *answer),
             Entry::Start { input, .. } => self.input = shown(input),
             Entry::Details(details) => self.details = details,
             Entry::Update(name, change) => {
@@ -145,6 +173,68 @@ impl Reader {
         line.value = outcome.ok().and_then(shown);
     }
 
+    fn answer(&mut self, time: u64, subject: Option<u32>, answer: OperatorAnswer) {
+        let OperatorAnswer { choice, value, note, .. } = answer;
+        if choice == Choice::Done
+            && let Some(&index) = subject.and_then(|id| self.places.get(&id))
+        {
+            self.lines[index].has_failed = false;
+            self.lines[index].value = value;
+        }
+        self.add(&format!("answer {choice}"), time, (!note.is_empty()).then(|| encoded(&note)));
+    }
+
+    fn add_roles(&mut self) {
+        for (id, role, stands) in self.standing.operations() {
+            let Some(&index) = self.places.get(&id) else { continue };
+            self.lines[index].role = Some(role);
+            self.lines[index].stands = stands;
+        }
+    }
+
+    fn question(
+        &self,
+        OpenQuestion { number, since, doubt, id, .. }: &OpenQuestion,
+        planned: &[PlannedOperation],
+    ) -> Question {
+        let place = doubt.subject.and_then(|id| self.places.get(&id).copied());
+        let standing = self
+            .lines
+            .iter()
+            .enumerate()
+            .filter(|(index, line)| line.stands && Some(*index) != place);
+        let mut next = Vec::new();
+        if id.is_none() {
+            // A retry also sends the steps again that were in flight at the backup.
+            let is_paused = |line: &&TimelineEntry| {
+                line.ended_at.is_none()
+                    && line.key.is_some()
+                    && line.role != Some(Role::Independent)
+            };
+            next.extend(self.lines.iter().filter(is_paused).cloned());
+            next.extend(planned.iter().map(|operation| self.planned(operation, *since)));
+        }
+
+        Question {
+            number: *number,
+            kind: doubt.kind,
+            text: doubt.text.clone(),
+            operation: place.map(|index| self.lines[index].clone()),
+            standing: standing.map(|(_, line)| line.clone()).collect(),
+            planned: next,
+            choices: doubt.choices(*since),
+            retry_until: doubt
+                .retry_until
+                .checked_mul(MILLISECOND)
+                .filter(|_| doubt.retry_until > *since),
+        }
+    }
+
+    fn planned(&self, next: &PlannedOperation, time: u64) -> TimelineEntry {
+        let line = self.line(time * MILLISECOND, &next.label, next.number, next.input.clone());
+        TimelineEntry { role: next.role, ..line }
+    }
+
     /// Adds what the journal does not say about the operations in flight.
     fn add_pending(&mut self, stored: &Stored) {
         let seed = stored.safeguards.seed.unwrap_or(stored.progress.run);
@@ -166,14 +256,19 @@ impl Reader {
     fn issue(&mut self, time: u64, label: &Label) {
         let Details { input, number, .. } = std::mem::take(&mut self.details);
         match label.kind {
-            Kind::End | Kind::Notice => return,
+            Kind::End | Kind::Notice | Kind::Refusal | Kind::Question => return,
             Kind::Commit => return self.add("commit", time, None),
             _ => {}
         }
 
-        let child = label.name.split_once(' ').filter(|_| label.kind == Kind::Child);
+        self.places.insert(label.id, self.lines.len());
         self.unfinished.insert(label.id, (label.kind, self.lines.len()));
-        self.lines.push(TimelineEntry {
+        self.lines.push(self.line(time, label, number, input));
+    }
+
+    fn line(&self, time: u64, label: &Label, number: u64, input: Option<Encoded>) -> TimelineEntry {
+        let child = label.name.split_once(' ').filter(|_| label.kind == Kind::Child);
+        TimelineEntry {
             text: label.to_string(),
             started_at: time,
             input,
@@ -186,7 +281,7 @@ impl Reader {
             has_effect: label.kind.has_effect(),
             is_undo: label.is_undo,
             ..Default::default()
-        });
+        }
     }
 
     /// Adds a line for something that takes no time.

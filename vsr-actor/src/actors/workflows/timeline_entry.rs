@@ -1,5 +1,6 @@
 //! One line of a timeline.
 
+use super::terms::Role;
 use crate::actors::model::{ActorId, Encoded, Position};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -26,7 +27,8 @@ pub struct TimelineEntry {
     pub due: Option<u64>,
     /// The effect of a step in flight.
     pub effect: Option<Position>,
-    /// The input of a [step that has one](crate::actors::workflows::WorkflowContext::step_with).
+    /// The input of a [step that has one](crate::actors::workflows::WorkflowContext::step_with), or the message of a
+    /// saga's call or child if that has up to 1 KiB.
     pub input: Option<Encoded>,
     /// Whether it is a step whose outcome is unknown, because the workflow has ended without it, or a sleep that the
     /// code has given up.
@@ -39,6 +41,10 @@ pub struct TimelineEntry {
     pub has_effect: bool,
     /// Whether it belongs to an undo action.
     pub is_undo: bool,
+    /// Its role in a saga.
+    pub role: Option<Role>,
+    /// Whether it is an undoable or irreversible operation that was done or awaits its void, and is not undone.
+    pub stands: bool,
 }
 
 impl fmt::Display for TimelineEntry {

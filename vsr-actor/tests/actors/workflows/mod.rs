@@ -1,4 +1,5 @@
 //! Workflows in a group. Each test brings its own code for one type.
+#![expect(deprecated, reason = "workflows with undo actions must keep working")]
 
 mod attention;
 mod backups;

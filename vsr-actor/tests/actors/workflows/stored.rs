@@ -105,7 +105,7 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_existing_group_writes_format_2_only_under_a_new_version() {
+async fn an_existing_group_writes_a_new_format_only_under_a_new_version() {
     let format_of = async |system: &ActorSystem, key| {
         system.workflow(key).start(Flow(0)).await.unwrap();
         // It is the first element of an array.
@@ -117,7 +117,7 @@ async fn an_existing_group_writes_format_2_only_under_a_new_version() {
     replica.shutdown().await.unwrap();
 
     for (holds_version, key, format) in
-        [(true, "held", 1), (false, "active", 2), (false, "restarted", 2)]
+        [(true, "held", 1), (false, "active", 3), (false, "restarted", 3)]
     {
         let mut config = patient();
         config.cluster = ClusterId(9);
@@ -138,6 +138,28 @@ async fn an_existing_group_writes_format_2_only_under_a_new_version() {
         );
         replica.shutdown().await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_in_a_group_of_0_1_4_is_stuck_until_the_next_version() {
+    let directory = Directory::new();
+    let effects = Effects::new().saga(async |_: Flow, _| Ok("done".into()));
+    let (replica, system) = restored(&directory, BACKUP_2, effects.clone()).await;
+    system.resume_effects().await.unwrap();
+    let saga = system.workflow("saga");
+    saga.start(Flow(0)).await.unwrap();
+    sleep(SECOND).await;
+    assert!(saga.status().await.unwrap().unwrap().stuck.unwrap().contains("needs format 7"));
+    assert_eq!(system.inspect("flow", "saga").await.unwrap().unwrap().state[1], 2);
+    replica.shutdown().await.unwrap();
+
+    let mut config = patient();
+    config.cluster = ClusterId(9);
+    let next = Actors::<(Probe, Counter, Run<Flow>), 1>::default();
+    let builder = ReplicaBuilder::new(ID, [ID], next).config(config).data_dir(&directory.0);
+    let replica = builder.effects(effects).start().await.unwrap();
+    assert_eq!(ended(&ActorSystem::new(replica.client()).workflow("saga")).await.unwrap(), "done");
+    replica.shutdown().await.unwrap();
 }
 
 /// Two runs with the same start stand for the original group and a restored one.

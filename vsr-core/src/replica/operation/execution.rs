@@ -114,7 +114,7 @@ impl Replica {
             view: self.view,
             starts_over,
             version: self.version(),
-            has_older_member: self.has_older_member(),
+            result_generation: self.result_generation(),
             first: self.log.op().next(),
             timestamp,
             result_bytes_max: self.config.limits.operation_bytes_max,

@@ -41,6 +41,12 @@ const READS_LATER_RESULTS: u128 = 1 << 35;
 /// The bit of a binary that has flow control (rule W7).
 pub(super) const HAS_WINDOWS: u128 = 1 << 36;
 
+/// The bit of a binary that logs results, and whose release is later than `a2346846`.
+const READS_THIRD_RESULTS: u128 = 1 << 37;
+
+/// What this release reports if it can log results.
+const RESULT_FLAGS: u128 = CAN_LOG_RESULTS | READS_LATER_RESULTS | READS_THIRD_RESULTS;
+
 /// The version that executes the operations after `since`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Activation {
@@ -92,7 +98,7 @@ impl Replica {
     fn own_flags(&self) -> u128 {
         let flag = |flag, is_set| if is_set { flag } else { 0 };
         flag(HOLDS, self.config.holds_version)
-            | flag(CAN_LOG_RESULTS | READS_LATER_RESULTS, self.config.can_log_results)
+            | flag(RESULT_FLAGS, self.config.can_log_results)
             | flag(HAS_WINDOWS, self.has_windows())
             | flag(REPLAYS_REQUESTS, self.replays_requests())
     }
@@ -107,10 +113,8 @@ impl Replica {
 
     /// Records another replica's version report.
     pub(crate) fn on_build(&mut self, id: ReplicaId, said: Hash) {
-        let (version, flags) = (
-            said.0 as u32,
-            said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS | READS_LATER_RESULTS),
-        );
+        let version = said.0 as u32;
+        let flags = said.0 & (HOLDS | REPLAYS_REQUESTS | RESULT_FLAGS);
         let build = Build { id, version, flags, heard: self.now.monotonic };
         let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
         let is_news =
@@ -150,12 +154,14 @@ impl Replica {
         self.members_with(REPLAYS_REQUESTS)
     }
 
-    /// See [`Work::has_older_member`](crate::Work::has_older_member).
-    pub(crate) fn has_older_member(&self) -> bool {
+    /// See [`Work::result_generation`](crate::Work::result_generation).
+    pub(crate) fn result_generation(&self) -> u8 {
         // A lower version cannot return, so its report is out of date.
-        let mut builds = self.gossip.builds.iter().filter(|build| build.version >= self.version());
-        builds
-            .any(|build| !build.has(READS_LATER_RESULTS) && self.config.members.contains(&build.id))
+        let builds = self.gossip.builds.iter().filter(|build| {
+            build.version >= self.version() && self.config.members.contains(&build.id)
+        });
+        let common = builds.fold(RESULT_FLAGS, |common, build| common & build.flags);
+        1 + (common & (READS_LATER_RESULTS | READS_THIRD_RESULTS)).count_ones() as u8
     }
 
     fn members_with(&self, flag: u128) -> Vec<ReplicaId> {

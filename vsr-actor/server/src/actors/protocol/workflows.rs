@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use vsr_actor::actors::workflows::saga::Choice;
 
 pub(crate) const STATUSES: [&str; 6] =
     ["running", "stuck", "undo-failed", "completed", "failed", "cancelled"];
@@ -44,6 +45,7 @@ pub(crate) enum Request {
     /// Only counts it, in one line, which is empty if there is nothing.
     Headline,
     Signal(Message),
+    Release,
     Update {
         update: String,
         message: Message,
@@ -57,6 +59,26 @@ pub(crate) enum Change {
     Retry,
     Delete,
     Resolve { note: String },
+    Answer(Reply),
+    Question,
+}
+
+/// An operator's answer to the question of a saga.
+#[derive(Debug, Serialize, Deserialize, clap::Args)]
+#[serde(deny_unknown_fields)]
+#[command(about = None, long_about = None)]
+pub(crate) struct Reply {
+    /// The number of the question, from `workflows show`.
+    pub(crate) question: u64,
+    /// One of retry, done, not-done, completed, failed and resume. `workflows show` says which are possible, and what they do.
+    #[arg(value_parser = |word: &str| serde_json::from_value::<Choice>(word.into()))]
+    pub(crate) choice: Choice,
+    /// The value of the operation for done, or the saga's output for completed, such as '"wire-17"'.
+    #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
+    pub(crate) value: Option<String>,
+    /// How you know. The timeline keeps it.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) note: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, clap::Args)]
@@ -100,7 +122,7 @@ pub(crate) struct Message {
 impl Request {
     pub(crate) fn type_name(&self) -> Option<&str> {
         match self {
-            Self::Counts { .. } | Self::Attention { .. } | Self::Headline => None,
+            Self::Counts { .. } | Self::Attention { .. } | Self::Headline | Self::Release => None,
             Self::List { name, .. }
             | Self::Show { name, .. }
             | Self::Change { name, .. }
@@ -111,6 +133,6 @@ impl Request {
 
     /// Signals and updates are not logged, because they and their replies are the application's data.
     pub(super) fn is_logged(&self) -> bool {
-        matches!(self, Self::Change { .. } | Self::RetryAll { .. })
+        matches!(self, Self::Change { .. } | Self::RetryAll { .. } | Self::Release)
     }
 }

@@ -3,7 +3,7 @@
 use super::{Group, changed, total};
 use crate::actors::{
     json,
-    monitor::{held, held_effects},
+    monitor::{held, held_effects, held_sagas},
     protocol::{Answer, Outcome, Request},
     workflows,
 };
@@ -44,6 +44,8 @@ pub(super) async fn resume_all(system: &ActorSystem, stats: &Stats) -> Outcome {
     // The operator may not expect that the holds of single types end too.
     let ended = if stats.held_effect_types.is_empty() { None } else { held_effects(stats) };
     let note = ended.map(|effects| format!("This has ended the hold of {effects}."));
+    let note =
+        note.into_iter().chain(held_sagas(stats)).reduce(|ended, sagas| format!("{ended} {sagas}"));
     Ok(Answer { output: output.into(), note, next: None })
 }
 

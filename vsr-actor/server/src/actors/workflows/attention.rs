@@ -3,7 +3,7 @@
 use super::rows::{self, cell};
 use crate::actors::{
     json,
-    monitor::held_effects,
+    monitor::{held_effects, held_sagas},
     protocol::{Answer, Outcome},
     table::{self, Row, id_object, page_text, short, time},
 };
@@ -83,10 +83,12 @@ impl Failing {
         let parts = [
             counted(stuck, "", "stuck", "stuck"),
             counted(undo_failed, "", "undo failed", "undo failed"),
+            counted(stats.possible_losses.values().sum(), "", "possible loss", "possible losses"),
             counted(steps, more, "step failing", "steps failing"),
             counted(self.others.len() as u64, more, "effect failing", "effects failing"),
             counted(stats.dead_letters, "", "dead letter", "dead letters"),
             held_effects(stats).map(|_| "effects held".into()),
+            stats.sagas_held.then(|| "sagas held".into()),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
@@ -111,7 +113,8 @@ pub(super) async fn headline(system: &ActorSystem, stats: &Stats) -> Outcome {
 
 pub(super) async fn report(system: &ActorSystem, stats: &Stats, as_json: bool) -> Outcome {
     let failing = Failing::read(system, stats).await?;
-    let (workflows, note) = oldest(system, stats).await;
+    let (workflows, gap) = oldest(system, stats).await;
+    let note = held_sagas(stats).into_iter().chain(gap).reduce(|hold, gap| format!("{hold} {gap}"));
     let headline = failing.headline(stats);
     let steps = failing.step_rows();
 
@@ -143,7 +146,7 @@ async fn oldest(system: &ActorSystem, stats: &Stats) -> (Vec<Row>, Option<String
     let mut found = Vec::new();
     let mut gap = None;
     for (name, counts) in &stats.workflows {
-        if counts.stuck + counts.undo_failed == 0 {
+        if counts.stuck + counts.undo_failed == 0 && !stats.possible_losses.contains_key(name) {
             continue;
         }
         match system.workflows_needing_operator(name, None).await {
@@ -176,7 +179,7 @@ fn workflow_row(name: &str, info: &WorkflowInfo) -> Row {
         json::word(&info.key),
         info.status.to_string(),
         cell(info.needs_operator_since.map(time)),
-        cell(rows::reason(info).as_deref().map(json::string)),
+        cell(info.possible_loss.clone().or(rows::reason(info)).as_deref().map(json::string)),
     ];
     Row { cells, ..rows::workflow(name, info, &[]) }
 }

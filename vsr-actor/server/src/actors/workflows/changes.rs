@@ -2,14 +2,14 @@
 
 use super::{
     list::{candidates, is_unfinished, needs_operator},
-    rows,
+    questions, rows,
 };
 use crate::actors::{
     json,
     plain::Plain,
     protocol::{
         Answer, Outcome, Request as ActorRequest,
-        workflows::{Change, Message, Request},
+        workflows::{Change, Message, Reply, Request},
     },
     send::{Call, SendJson, failed},
 };
@@ -21,7 +21,7 @@ use tokio::{
 };
 use vsr_actor::actors::{
     ActorSystem, Failure, Stats,
-    workflows::{Timeline, TimelineEntry, WorkflowStatus},
+    workflows::{Timeline, TimelineEntry, WorkflowStatus, saga::OperatorAnswer},
 };
 
 /// How long a retry waits for the workflow's code, which does not run while effects are held.
@@ -33,8 +33,9 @@ const NAMES_MAX: usize = 20;
 
 const UNCHANGED: &str =
     "the workflow has ended, has committed, or was cancelled before: see `workflows show`";
-const NOT_UNDO_FAILED: &str =
-    "only a workflow that is undo-failed can be resolved: see `workflows show`";
+const ASKS: &str =
+    "the saga asks a question, which only `workflows answer` ends: see `workflows show`";
+const NOT_UNDO_FAILED: &str = "only a workflow that is undo-failed, is stuck while it undoes its work, or has a possible loss can be resolved: see `workflows show`";
 
 pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: Change) -> Outcome {
     let before = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?;
@@ -45,6 +46,12 @@ pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: 
             }
             ("requested the cancellation of", cancellation_note(&before).map(Into::into))
         }
+        Change::Question => return questions::raise(system, name, key).await,
+        Change::Answer(reply) => {
+            system.answer_saga(name, key, answer_of(reply)?).await?;
+            ("answered the question of", Some(next_status(system, name, key).await))
+        }
+        Change::Resolve { .. } if before.question.is_some() => return Err(ASKS.into()),
         Change::Retry => ("retried", Some(retry(system, name, &before).await?)),
         Change::Resolve { note } => {
             if !system.resolve_workflow(name, key, &note).await? {
@@ -66,6 +73,9 @@ pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: 
 }
 
 fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
+    if timeline.question.is_some() {
+        return Some("It asks a question, and the cancellation waits for `workflows answer`.");
+    }
     if timeline.info.status == WorkflowStatus::Stuck {
         return Some(
             "It was stuck. If its code does not match its journal, it undoes its work once that is fixed.",
@@ -75,8 +85,7 @@ fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
     let is_failing =
         timeline.entries.iter().any(|entry| entry.effect.is_some() && entry.error.is_some());
     is_failing.then_some(
-        "It waits for a step that is being retried. If that cannot succeed, `workflows show` has its effect \
-         for `effects discard`.",
+        "It waits for a step that is being retried, and that may have reached its receiver.",
     )
 }
 
@@ -123,15 +132,28 @@ async fn retry(system: &ActorSystem, name: &str, before: &Timeline) -> Outcome<S
         }
     }
 
-    // The retry has happened, so a read that fails must not fail the command.
-    Ok(match timeout(TURN_TIMEOUT, status_after_turn(system, name, key)).await {
+    let status = next_status(system, name, key).await;
+    if before.question.is_some() { Err(ASKS.into()) } else { Ok(status) }
+}
+
+fn answer_of(Reply { question, choice, value, note }: Reply) -> Outcome<OperatorAnswer> {
+    let answer = OperatorAnswer::new(question, choice).with_note(note.unwrap_or_default());
+    match value {
+        Some(value) => Ok(answer.with_value(Plain(&parse(&value)?))?),
+        None => Ok(answer),
+    }
+}
+
+/// The change has happened, so a read that fails must not fail the command.
+async fn next_status(system: &ActorSystem, name: &str, key: &str) -> String {
+    match timeout(TURN_TIMEOUT, status_after_turn(system, name, key)).await {
         Ok(Ok(status)) => json::harmless(&status),
         Ok(Err(error)) => format!("Its new status cannot be read: {error}."),
         Err(_) => {
             "Its code has not finished its turn yet: see `workflows show` and `effects list`."
                 .into()
         }
-    })
+    }
 }
 
 async fn status_after_turn(system: &ActorSystem, name: &str, key: &str) -> Outcome<String> {
@@ -165,7 +187,9 @@ pub(super) async fn retry_page(
     let mut output = String::new();
     let mut retries = JoinSet::new();
     for info in page {
-        if info.needs_decision {
+        if info.question.is_some() {
+            output += &format!("skipped {}: it asks a question\n", json::word(&info.key));
+        } else if info.needs_decision {
             output += &format!(
                 "skipped {}: read its reason, and retry it by its key\n",
                 json::word(&info.key)

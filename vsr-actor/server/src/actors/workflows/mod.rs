@@ -5,6 +5,7 @@ mod changes;
 mod check;
 pub(super) mod discards;
 mod list;
+mod questions;
 pub(super) mod route;
 mod rows;
 mod show;
@@ -14,7 +15,7 @@ use super::{
     client::{Format, send, unquoted},
     protocol::{
         Request as ActorRequest,
-        workflows::{Change, Filter, Message, Request},
+        workflows::{Change, Filter, Message, Reply, Request},
     },
 };
 use crate::{
@@ -80,7 +81,7 @@ enum Action<S: Args> {
         #[arg(long, conflicts_with = "key")]
         all: bool,
     },
-    /// Ends a workflow whose undo has failed, after you have done the rest by hand. It keeps its record and its first error.
+    /// Ends a workflow whose undo has failed or is stuck, or clears a possible loss, after you have done the rest by hand.
     Resolve {
         #[command(flatten)]
         workflow: One,
@@ -88,6 +89,17 @@ enum Action<S: Args> {
         #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
         note: String,
     },
+    /// Answers the question of a saga. An answer that is invalid or repeated changes nothing.
+    Answer {
+        #[command(flatten)]
+        workflow: One,
+        #[command(flatten)]
+        reply: Reply,
+    },
+    /// After a restore, makes a saga and its children ask, because a provider has heard from them since the backup.
+    Question(One),
+    /// Ends the hold of sagas after a restore or a force. First redeliver webhooks, and use `workflows question`.
+    Release,
     /// Queues a signal for a workflow.
     Signal {
         #[command(flatten)]
@@ -218,6 +230,9 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
             key => key.map(|key| Request::Show { name, key, json: layout.json, wide: false }),
         },
         Action::Cancel(workflow) => workflow.change(Change::Cancel),
+        Action::Answer { workflow, reply } => workflow.change(Change::Answer(reply)),
+        Action::Question(workflow) => workflow.change(Change::Question),
+        Action::Release => Some(Request::Release),
         Action::Delete(workflow) => workflow.change(Change::Delete),
         Action::Resolve { workflow, note } => workflow.change(Change::Resolve { note }),
         Action::Retry { name, key: Some(key), quoted, .. } => {

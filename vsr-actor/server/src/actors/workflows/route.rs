@@ -1,6 +1,6 @@
 //! Answers the requests of the command `workflows`, and of the live page.
 
-use super::{attention, changes, list, show};
+use super::{attention, changes, list, questions, show};
 use crate::actors::{
     json,
     protocol::{Outcome, workflows::Request},
@@ -34,6 +34,7 @@ pub(in crate::actors) async fn answer(
         Request::RetryAll { name, after, count } => {
             changes::retry_page(system, name, after, count).await
         }
+        Request::Release => questions::release(system, stats).await,
         Request::Signal(message) => changes::signal(system, send, message).await,
         Request::Update { update, message } => {
             changes::update(system, stats, &update, message).await

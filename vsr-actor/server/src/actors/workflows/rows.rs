@@ -61,6 +61,8 @@ pub(super) fn workflow(name: &str, info: &WorkflowInfo, more: &[(&str, String)])
         ("undoing", is_undoing(info).to_string()),
         ("cancel_requested", info.cancel_requested.to_string()),
         ("cause", json_text(info.cause.as_ref())),
+        ("saga", info.is_saga.to_string()),
+        ("possible_loss", json_text(info.possible_loss.as_ref())),
         ("needs_decision", info.needs_decision.to_string()),
         ("needs_operator_since", json_text(info.needs_operator_since.map(time))),
         ("waits_for", or_null(info.waits_for.as_ref().map(|wait| entry(wait, &[]).json))),
@@ -109,6 +111,8 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
         ("effect", json_text(entry.effect)),
         ("input", or_null(entry.input.as_ref().map(json::value))),
         ("key", json_text(entry.key.as_ref())),
+        ("role", json_text(entry.role)),
+        ("stands", entry.stands.to_string()),
         ("undo", entry.is_undo.to_string()),
         ("child", or_null(entry.child.as_ref().map(id_object))),
     ];

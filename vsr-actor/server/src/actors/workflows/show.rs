@@ -1,6 +1,9 @@
 //! Answers `workflows show`.
 
-use super::rows::{self, cell, json_text};
+use super::{
+    questions,
+    rows::{self, cell, json_text},
+};
 use crate::actors::{
     json,
     protocol::Outcome,
@@ -42,7 +45,7 @@ impl Details {
     }
 
     pub(super) fn json(&self, name: &str, stats: &Stats) -> String {
-        let Timeline { info, input, entries, parents, .. } = &self.timeline;
+        let Timeline { info, input, entries, parents, question, .. } = &self.timeline;
         let entries = entries.iter().map(|entry| {
             rows::entry(entry, &[("child_error", json_text(self.child_error(entry)))]).json
         });
@@ -52,6 +55,7 @@ impl Details {
         let fields = [
             ("input", or_null(input.as_ref().map(json::value))),
             ("output", or_null(info.output.as_ref().map(json::value))),
+            ("question", or_null(question.as_ref().map(questions::as_json))),
             ("timeline", json::array(entries)),
             ("state", or_null(state.filter(|state| !state.is_empty()).map(json::value))),
             ("has_default_state", state.is_some_and(|state| state.is_empty()).to_string()),
@@ -65,7 +69,8 @@ impl Details {
         let header = [rows::ENTRY_HEADER, if is_wide { &["key"] } else { &[] }].concat();
         let row = |entry| if is_wide { self.wide_row(entry) } else { rows::entry(entry, &[]) };
         let rows = self.timeline.entries.iter().map(row).collect();
-        format!("{}\n{}", columns(&self.facts(is_wide)), page_text(&header, rows, false))
+        let question = self.timeline.question.as_ref().map(questions::as_text).unwrap_or_default();
+        format!("{}\n{}{question}", columns(&self.facts(is_wide)), page_text(&header, rows, false))
     }
 
     fn wide_row(&self, entry: &TimelineEntry) -> Row {
@@ -86,6 +91,7 @@ impl Details {
         let mut facts = vec![
             ("status", Some(info.status.to_string())),
             ("reason", rows::reason(info).as_deref().map(json::string)),
+            ("possible loss", info.possible_loss.clone()),
             ("version", Some(info.version.to_string())),
             ("started", Some(time(info.started_at))),
             ("ended", info.ended_at.map(time)),

@@ -9,6 +9,7 @@ use crate::actors::{
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle, Parent, Waiter},
         stored::{PendingOperation, Safeguards},
+        terms::Role,
     },
 };
 use std::fmt::Display;
@@ -26,6 +27,18 @@ pub(in crate::actors::workflows) enum Starter {
 }
 
 impl Starter {
+    fn role(self) -> Option<Role> {
+        if let Self::Parent(parent) = self { parent.role } else { None }
+    }
+
+    pub(super) fn start_op(self) -> Option<u64> {
+        if let Self::Parent(parent) = self { parent.start_op } else { None }
+    }
+
+    pub(super) fn is_exclusive(self) -> bool {
+        self.role().is_some_and(|role| role != Role::Independent)
+    }
+
     pub(super) fn waiter(self) -> Option<Waiter> {
         match self {
             Self::Caller => None,
@@ -36,6 +49,27 @@ impl Starter {
 
 /// The child's side.
 impl JournalWriter<'_, '_> {
+    /// Lets a saga run its own child again, with new keys, if the work of the last run does not stand.
+    pub(super) fn make_room_for_retry(&mut self, starter: Starter) {
+        let is_own =
+            starter.role().is_some() && self.safeguards.parent.as_ref() == self.call.sender;
+        if is_own && self.can_run_again() {
+            self.delete();
+        }
+    }
+
+    pub(super) fn can_run_again(&self) -> bool {
+        let has_failed = matches!(self.progress.end, Some((_, Err(_))));
+        let needs_operator =
+            self.progress.is_unfinished() || self.safeguards.declared.possible_loss.is_some();
+        (has_failed || self.safeguards.undone_by.is_some()) && !needs_operator
+    }
+
+    pub(super) fn check_sharing(&self, starter: Starter) -> Result<(), Failure> {
+        let is_taken = self.safeguards.declared.is_exclusive && starter.waiter().is_some();
+        if is_taken || starter.is_exclusive() { Err(Failure::ChildTaken) } else { Ok(()) }
+    }
+
     /// Answers a parent, or lets it wait. Returns the error for any other sender.
     pub(super) fn admit(
         &mut self,
@@ -115,11 +149,18 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn mark_undone(&mut self, parent: u64) {
-        if !matches!(self.progress.end, Some((_, Ok(_)))) {
-            return;
+        let is_kept_child =
+            self.safeguards.key_kept_since.is_some() && self.safeguards.parent.is_some();
+        if matches!(self.progress.end, Some((_, Ok(_)))) || is_kept_child {
+            self.safeguards.undone_by = Some(parent);
+            self.undo_children(parent);
+        } else if self.is_saga() && self.progress.end.is_some() {
+            // An operator has settled it as failed.
+            self.undo_children(parent);
         }
-        self.safeguards.undone_by = Some(parent);
+    }
 
+    pub(super) fn undo_children(&mut self, parent: u64) {
         // One message has few outputs, so the workflow reminds itself of the remaining children.
         let batch = self.within_outputs(PARENTS_MAX) as usize;
         let remaining = self.safeguards.children.len().saturating_sub(batch);
@@ -134,6 +175,7 @@ impl JournalWriter<'_, '_> {
     /// Sends a parent the outcome that it waits for.
     pub(super) fn tell(&mut self, parent: ActorId, waiter: Waiter, outcome: Outcome) {
         let control = match outcome {
+            Err(error) if self.is_saga() => Control::SagaFailed(waiter, error),
             Err(error) if self.safeguards.has_final_work => {
                 Control::FailedAfterCommit(waiter, error)
             }
@@ -154,8 +196,16 @@ impl JournalWriter<'_, '_> {
         self.done(id, Err(WorkflowError::Cancelled));
     }
 
+    pub(super) fn child_failed(&mut self, id: u32, error: WorkflowError) {
+        let Some(PendingOperation::Child(child)) = self.open(id) else { return };
+        let key = child.key().to_owned();
+        let error =
+            if self.format().tracks_children() { self.error_of_child(key, error) } else { error };
+        self.done(id, Err(error));
+    }
+
     /// Replaces the errors that would seem to describe the parent.
-    pub(super) fn error_of_child(&self, key: String, error: WorkflowError) -> WorkflowError {
+    fn error_of_child(&self, key: String, error: WorkflowError) -> WorkflowError {
         match error {
             WorkflowError::Cancelled
                 if !self.progress.is_cancelled || self.safeguards.is_undoing =>
@@ -173,7 +223,7 @@ impl JournalWriter<'_, '_> {
         if self.format().records_commits() && self.open(id).is_some() {
             self.append_uncounted(&Entry::ChildCommitted(id), 0);
         }
-        self.finish(id, Err(error), Attempts::default());
+        self.child_failed(id, error);
     }
 
     /// Fails if the code can no longer learn of the refusal, which then becomes a dead letter.
@@ -185,7 +235,12 @@ impl JournalWriter<'_, '_> {
         if run != self.progress.run || self.open(id).is_none() {
             return Err(self.unnoticed_child(failure));
         }
-        self.replied(id, Some(Err(failure)));
+        if self.is_saga() && failure == Failure::NoWorkflow {
+            // The child has run before, and only its key is left.
+            self.failed_after_commit(id, failure.into());
+        } else {
+            self.replied(id, Some(Err(failure)));
+        }
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use crate::actors::{
         },
         messages::{Command, Control, Decision, NextTurn, Step, encoded},
         stored::{Drain, PendingOperation},
+        terms::{NOT_IN_TIME, Role, Terms},
     },
 };
 use std::mem;
@@ -33,6 +34,11 @@ impl JournalWriter<'_, '_> {
             return;
         }
 
+        if self.safeguards.declared.question().is_some() {
+            self.progress.needs_turn = true;
+            return self.take_check(decision);
+        }
+
         let is_outdated =
             decision.as_ref().is_ok_and(|decision| decision.seen < self.safeguards.must_see);
         if is_outdated || !self.safeguards.blocked.is_empty() {
@@ -48,6 +54,7 @@ impl JournalWriter<'_, '_> {
 
     /// Returns why the workflow is stuck, if an operation cannot start.
     fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
+        let terms = self.take_saga_decision(&mut decision);
         self.publish(&mut decision)?;
         self.safeguards
             .drain
@@ -67,11 +74,16 @@ impl JournalWriter<'_, '_> {
             }
         }
 
-        self.start_operations(&mut decision)
+        self.start_operations(&mut decision, terms)
     }
 
     /// Records and starts the operations in their order, up to the first that cannot start.
-    fn start_operations(&mut self, decision: &mut Decision) -> Result<(), String> {
+    fn start_operations(
+        &mut self,
+        decision: &mut Decision,
+        terms: Vec<(u32, Terms)>,
+    ) -> Result<(), String> {
+        let mut terms = terms.into_iter().peekable();
         let awaits_replies = !(decision.ends() && self.format().tracks_children());
         let mut details = mem::take(&mut decision.details).into_iter().peekable();
         let last_start =
@@ -97,6 +109,9 @@ impl JournalWriter<'_, '_> {
                 return Err(format!("`{label}` cannot be recorded: {failure}"));
             }
 
+            if let Some((id, terms)) = terms.next_if(|(id, _)| *id == label.id) {
+                self.declare(id, terms, &command);
+            }
             self.note_issued(&label, details, input_bytes);
             let id = label.id;
             let is_last = last_start == Some(id);
@@ -174,7 +189,8 @@ impl JournalWriter<'_, '_> {
         match command {
             Command::Refused(failure) => return Some(Err(failure.into())),
             Command::Send(to, message) => {
-                return self.issue_message(&label, to, message, awaits_replies);
+                let is_tied = decision.tied_calls.contains(&id);
+                return self.issue_message(&label, to, message, awaits_replies, is_tied);
             }
             Command::Step(number) => {
                 let name = label.name;
@@ -196,7 +212,18 @@ impl JournalWriter<'_, '_> {
                 self.progress.open.push((id, PendingOperation::Timer(time)))
             }
             Command::Commit => {}
-            Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
+            Command::Refusal(subject, reason) => self.append(&Entry::Refusal(subject, reason)),
+            Command::Ask(doubt) => {
+                self.safeguards.leftovers = Some(Box::new(decision.leftovers.clone()));
+                self.progress.open.push((id, PendingOperation::Question));
+                self.ask(Some(id), *doubt);
+            }
+            Command::End(outcome) => {
+                if outcome.is_err() && !self.is_saga() {
+                    self.mark_possible_loss(decision.has_loose_step);
+                }
+                self.end_for_good(outcome, &decision.leftovers);
+            }
             Command::AwaitOperator(error) => self.await_operator(id, error, &decision.leftovers),
             Command::AskOperator(error) => {
                 self.safeguards.has_question = true;
@@ -212,10 +239,13 @@ impl JournalWriter<'_, '_> {
         to: ActorId,
         message: Encoded,
         awaits_reply: bool,
+        is_tied: bool,
     ) -> Option<Outcome> {
         let waiter = self.waiter(label.id);
         let message = match label.kind {
-            Kind::Call if self.safeguards.is_undoing => {
+            Kind::Call
+                if is_tied && awaits_reply || self.safeguards.is_undoing && !self.is_saga() =>
+            {
                 let changed = Control::Replied(waiter).into_message();
                 let unchanged = Control::RepliedUnchanged(waiter).into_message();
                 AskHeader::AskIfChanged { changed, unchanged }.with(&message)
@@ -227,6 +257,9 @@ impl JournalWriter<'_, '_> {
             _ => message,
         };
         self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
+        if label.kind == Kind::Child && self.safeguards.declared.may_have_run {
+            self.send(to.clone(), Control::MayHaveRun);
+        }
 
         match label.kind {
             Kind::Call => self.progress.open.push((label.id, PendingOperation::Call)),
@@ -251,11 +284,14 @@ impl JournalWriter<'_, '_> {
         else {
             return;
         };
+        let declared = self.safeguards.declared.in_flight(id);
         if *is_stopped && !self.safeguards.succeeded.contains(&id) {
-            let error = WorkflowError::GaveUp {
-                step: name.to_string(),
-                reason: "the workflow has dropped it".into(),
-            };
+            if declared.is_some() && !self.safeguards.repeats.contains(&id) {
+                return self.done(id, Err(WorkflowError::Cancelled));
+            }
+            let reason =
+                if declared.is_some() { NOT_IN_TIME } else { "the workflow has dropped it" };
+            let error = WorkflowError::GaveUp { step: name.to_string(), reason: reason.into() };
             return self.done(id, Err(error));
         }
 
@@ -268,11 +304,22 @@ impl JournalWriter<'_, '_> {
             is_repeat: self.safeguards.repeats.contains(&id),
             is_undo: self.safeguards.is_undoing,
             next,
+            expiry: declared.map(|step| step.terms.key_expiry(step.requested_at)),
+            undoes: declared.and_then(|step| step.terms.undone_key.clone()),
         });
         *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
     }
 
     fn stop(&mut self, id: u32, needs_result: bool) {
+        if self.withdraw_if_untried(id) || self.interrupt(id, needs_result) {
+            self.append(&Entry::Stopped(id));
+        }
+    }
+
+    /// Ends a timer or the retries of a step, or cancels a child. Returns `false` for any other operation.
+    pub(super) fn interrupt(&mut self, id: u32, needs_result: bool) -> bool {
+        let needs_result =
+            needs_result || self.role_of(id).is_some_and(|role| role != Role::Independent);
         let waiter = self.waiter(id);
         let has_succeeded = self.safeguards.succeeded.contains(&id);
         match self.open(id) {
@@ -292,9 +339,9 @@ impl JournalWriter<'_, '_> {
                 self.send(child, cancellation);
             }
             Some(PendingOperation::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
-            _ => return,
+            _ => return false,
         }
-        self.append(&Entry::Stopped(id));
+        true
     }
 
     /// Ends the operations that have not begun. For a step with an effect, only the runner can tell.

@@ -24,7 +24,10 @@ const KEPT_ENTRIES: usize = 200;
 /// The largest result or input of an operation that stays with them.
 const KEPT_VALUE_BYTES: usize = 128;
 
-const NOTE_BYTES_MAX: u64 = 4096;
+pub(super) const NOTE_BYTES_MAX: u64 = 4096;
+
+/// A time beyond the end of the clock. A key that is kept since then never expires.
+const NEVER: u64 = u64::MAX / 2;
 
 impl JournalWriter<'_, '_> {
     fn end(&mut self, outcome: Outcome) {
@@ -77,30 +80,87 @@ impl JournalWriter<'_, '_> {
         self.progress.open.push((id, PendingOperation::Operator));
     }
 
-    /// Ends a workflow whose undo has failed, with the error that it was undoing. Returns `false` for any other.
+    /// Shows an operator a failure that may have left work half done. Only a saga could have prevented that.
+    pub(super) fn mark_possible_loss(&mut self, has_loose_step: bool) {
+        let has_undone = self.safeguards.is_undoing;
+        let reason = if self.safeguards.is_committed {
+            "it has failed after its commit, so its earlier work stands"
+        } else if has_undone && self.is_restored() {
+            "it has run undo actions after a restore, and may have done more after the backup"
+        } else if has_undone && has_loose_step {
+            "it has run undo actions beside a step that was given up or dropped, which may have taken effect"
+        } else {
+            return;
+        };
+
+        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, reason, "a failed workflow may have left work half done");
+        self.safeguards.declared.possible_loss = self.call.sagas.map(|_| reason.into());
+    }
+
+    /// Whether a receiver may still be working for this workflow.
+    pub(super) fn has_work_in_flight(&self) -> bool {
+        self.progress.open.iter().any(|(_, open)| {
+            matches!(
+                open,
+                PendingOperation::Call
+                    | PendingOperation::Child(_)
+                    | PendingOperation::Step { effect: Some(_), .. }
+            )
+        })
+    }
+
+    fn is_stuck_in_undo(&self) -> bool {
+        self.progress.status() == Some(WorkflowStatus::Stuck)
+            && self.safeguards.cause.is_some()
+            && self.safeguards.declared.question().is_none()
+            && !self.has_work_in_flight()
+    }
+
+    /// Ends a workflow without its code, because an operator has done the rest.
+    pub(super) fn end_by_hand(&mut self, outcome: Outcome) {
+        self.progress.stuck = None;
+        self.safeguards.blocked.clear();
+        self.safeguards.cause = None;
+        self.safeguards.has_question = false;
+        // The operator has undone the work, even if no action has run.
+        self.safeguards.is_undoing = outcome.is_err() && self.format().records_undoing();
+        self.safeguards.declared.in_flight.clear();
+
+        // Only the code knows which signals it has read.
+        let unknown = Leftovers { signals_read: usize::MAX, ..Leftovers::default() };
+        let leftovers = take(&mut self.safeguards.leftovers).map_or(unknown, |known| *known);
+        self.end_for_good(outcome, &leftovers);
+    }
+
+    /// Clears a possible loss, or ends a workflow that cannot finish its undo with the error that it was undoing. Returns
+    /// `false` for any other.
     pub(super) fn resolve(&mut self, note: &str) -> Result<bool, Failure> {
         at_most("the size of a note", note.len() as u64, NOTE_BYTES_MAX)?;
-        if self.progress.status() != Some(WorkflowStatus::UndoFailed) {
-            return Ok(false);
+        if self.safeguards.declared.possible_loss.take().is_some() {
+            self.append(&Entry::Resolved(note.into()));
+            return Ok(true);
         }
-        let Some((_, Err(failure))) = &self.progress.end else { return Ok(false) };
+
+        let cause = match (self.safeguards.cause.clone(), &self.progress.end) {
+            (Some(cause), None) if self.is_stuck_in_undo() => cause,
+            (cause, Some((_, Err(failure)))) if self.progress.is_unfinished() => {
+                cause.unwrap_or_else(|| cause_in(&failure.to_string()))
+            }
+            _ => return Ok(false),
+        };
         if !self.call.has_format_6 {
             return Err(Failure::NeedsFormat6 { feature: "resolving a workflow".into() });
         }
 
-        let cause = self.safeguards.cause.take().unwrap_or_else(|| cause_in(&failure.to_string()));
-        self.safeguards.has_question = false;
-        // The operator has undone the work, even if no action has run.
-        self.safeguards.is_undoing = self.format().records_undoing();
         self.append(&Entry::Resolved(note.into()));
-
-        let leftovers = take(&mut self.safeguards.leftovers);
-        self.end_for_good(Err(cause), &leftovers.unwrap_or_default());
+        self.end_by_hand(Err(cause));
         Ok(true)
     }
 
     pub(super) fn delete(&mut self) {
         if self.progress.run != 0 && self.progress.end.is_none() {
+            // Its parent must not take this for the end of a saga, which leaves nothing standing.
+            self.safeguards.declared.is_saga = false;
             self.end(Err("an operator has deleted the workflow".into()));
         }
         // The next workflow with this key is new work, so its steps need other keys.
@@ -112,21 +172,40 @@ impl JournalWriter<'_, '_> {
 
     /// Removes the result, and the key unless that is kept for longer.
     pub(super) fn expire(&mut self) {
-        let keeps_key =
-            self.format().keeps_keys() && self.rules.retention.key > self.rules.retention.result;
-        let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
+        let is_completed = self.progress.status() == Some(WorkflowStatus::Completed);
+        let has_undone = !is_completed && (self.safeguards.is_undoing || self.is_saga());
+        let is_undone =
+            self.progress.end.is_some() && (has_undone || self.safeguards.undone_by.is_some());
+
+        let keeps_unique_keys = self.rules.has_unique_keys && self.rules.retention.key.is_zero();
+        let kept_since = if !self.format().keeps_keys() {
+            None
+        } else if keeps_unique_keys && is_completed && !is_undone {
+            // The receivers would recognise the steps of a second run, but actors would repeat its calls.
+            Some(NEVER)
+        } else {
+            let is_kept = self.rules.retention.key > self.rules.retention.result;
+            self.progress.end.as_ref().map(|(time, _)| *time).filter(|_| is_kept)
+        };
         let fingerprint = self.progress.input_fingerprint;
 
+        // A saga may still undo this child, or start it again.
+        let undone_by = self.safeguards.owner.filter(|_| self.can_run_again());
+        let is_needed = undone_by.is_some() || self.safeguards.declared.is_exclusive;
+        let family =
+            is_needed.then(|| (self.safeguards.parent.take(), take(&mut self.safeguards.children)));
+
         // The receivers would take a new charge for the one that was refunded.
-        let is_undone = self.safeguards.is_undoing || self.safeguards.undone_by.is_some();
         if self.rules.has_unique_keys && is_undone {
             self.safeguards.deletions += 1;
         }
-        self.forget();
 
-        if keeps_key {
+        self.forget();
+        if kept_since.is_some() {
             self.progress.input_fingerprint = fingerprint;
-            self.safeguards.key_kept_since = ended_at;
+            self.safeguards.key_kept_since = kept_since;
+            self.safeguards.undone_by = undone_by;
+            (self.safeguards.parent, self.safeguards.children) = family.unwrap_or_default();
         }
     }
 
@@ -170,6 +249,9 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
     for (index, (time, mut entry)) in entries.into_iter().enumerate() {
         match &mut entry {
             Entry::Signal(value) | Entry::LateSignal(_, value) => *value = no_value(),
+            Entry::Answered(_, answer) => {
+                _ = answer.value.take_if(|value| value.len() > KEPT_VALUE_BYTES)
+            }
             Entry::Update(_, change) => *change = Default::default(),
             Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
             Entry::Details(details) => {
@@ -181,6 +263,7 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
         let is_kept = match entry {
             Entry::Start { .. } | Entry::UnreadSignal(_) => true,
             Entry::Details(_) => index + 1 >= first_kept,
+            Entry::Terms(_) => index + 2 >= first_kept,
             _ => index >= first_kept,
         };
         if is_kept {

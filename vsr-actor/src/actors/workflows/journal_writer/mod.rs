@@ -6,7 +6,10 @@ mod decisions;
 mod ending;
 mod lookahead;
 mod outcomes;
+mod questions;
+mod restored;
 mod room;
+mod saga;
 mod schedule;
 mod signals;
 mod updates;
@@ -17,6 +20,7 @@ use super::{
     format::Format,
     journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
     messages::{Control, Parent, Waiter},
+    question::{CheckValue, OperatorAnswer},
     state::DeclaredUpdate,
     stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
 };
@@ -41,6 +45,8 @@ pub(super) enum Input {
     Update(String, DeclaredUpdate, Encoded),
     Refresh,
     Resolve(String),
+    Answer(OperatorAnswer),
+    Question,
     Cancel,
     Abandon,
     Retry,
@@ -58,6 +64,7 @@ pub(super) struct Rules {
     pub(super) event: fn(&Outcome) -> Result<Encoded, Failure>,
     /// Makes the message that starts a child with this input.
     pub(super) start_for: fn(&Encoded, Parent) -> Result<Encoded, Failure>,
+    pub(super) check_output: CheckValue,
 }
 
 pub(super) struct JournalWriter<'a, 'b> {
@@ -84,6 +91,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
         let mut journal_writer = Self { progress, safeguards, journal, call, rules, now };
         let handled = input.and_then(|input| journal_writer.dispatch(input));
+        journal_writer.show_question();
         journal_writer.schedule();
 
         let after = journal_writer.progress.status();
@@ -111,6 +119,10 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                     self.signal(signal).map(|()| is_new)
                 }
             }
+            Input::Control(control, _) if self.must_wait(&control) => {
+                self.call.outputs.is_held = true;
+                Ok(false)
+            }
             Input::Control(control, answer) => self.control(control, answer).map(|()| true),
             Input::Delete if self.progress.run != 0 || has_only_key => {
                 self.delete();
@@ -122,6 +134,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Input::Update(name, declared, update) => self.update(name.into(), declared, &update),
             Input::Refresh => Ok(self.refresh()),
             Input::Resolve(note) => self.resolve(&note),
+            Input::Answer(answer) => self.answer(answer),
+            Input::Question => Ok(self.question_restored()),
             Input::Cancel => Ok(self.cancel()),
             Input::Abandon => {
                 let has_cancelled = self.cancel();
@@ -137,6 +151,8 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
     }
 
     fn start(&mut self, input: &Encoded, starter: Starter) -> Result<bool, Failure> {
+        self.make_room_for_retry(starter);
+
         let is_new = self.progress.run == 0 && self.safeguards.key_kept_since.is_none();
         let first_fingerprint = (!is_new).then_some(self.progress.input_fingerprint);
         let (fingerprint, is_repeat) = (self.rules.compare)(input, first_fingerprint)?;
@@ -144,7 +160,13 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             self.begin(input.clone(), fingerprint, starter);
         }
 
-        let accepted = if is_new || is_repeat { Ok(()) } else { Err(Failure::WorkflowKeyReused) };
+        let accepted = if is_new {
+            Ok(())
+        } else if is_repeat {
+            self.check_sharing(starter)
+        } else {
+            Err(Failure::WorkflowKeyReused)
+        };
         self.admit(starter, input, accepted).map(|()| is_new)
     }
 
@@ -174,6 +196,12 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             self.safeguards.parent = starter.waiter().and_then(|_| self.call.sender.cloned());
             self.safeguards.state = (self.rules.has_updates)().then(Default::default);
             self.append_uncounted(&Entry::Seed(seed), 0);
+        }
+        if self.call.sagas.is_some() {
+            let start_op = starter.start_op().unwrap_or(self.call.commit.op.0);
+            self.safeguards.declared.start_op = start_op;
+            self.safeguards.declared.is_exclusive = starter.is_exclusive();
+            self.append_uncounted(&Entry::StartOp(start_op), 0);
         }
 
         self.feed(&Entry::Start { input, version, time: self.now });
@@ -206,6 +234,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
         self.progress.end = None;
         self.safeguards.has_question = false;
+        if let Some(question) = self.safeguards.declared.question_mut() {
+            question.proposal = None;
+        }
         self.unblock(true);
         if let Some(&(id, _)) =
             self.progress.open.iter().find(|(_, open)| matches!(open, PendingOperation::Operator))
@@ -231,12 +262,12 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
                 self.finish_ahead(id, value, ahead, *decision)
             }
             Control::DoneOnce(Waiter { run, id }, outcome, attempts) if run == own => {
-                self.note_repeatable(id, false);
+                self.note_only_run(id);
                 self.keep_for_good(id, outcome, attempts);
             }
             Control::Replied(Waiter { run, id }) if run == own => self.replied(id, answer),
             Control::RepliedUnchanged(Waiter { run, id }) if run == own => {
-                self.note_repeatable(id, true);
+                self.note_unchanged(id);
                 self.replied(id, answer);
             }
             Control::Overflow(Waiter { run, id }, outcome) if run == own => {
@@ -252,11 +283,18 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Control::FailedAfterCommit(Waiter { run, id }, error) if run == own => {
                 self.failed_after_commit(id, error)
             }
+            Control::SagaFailed(Waiter { run, id }, error) if run == own => {
+                self.child_failed(id, error)
+            }
+            Control::Held(Waiter { run, id }) if run == own => self.resume_held_step(id),
             Control::NotStarted(waiter, failure) => self.not_started(waiter, failure)?,
             Control::CancelChild(parent) => self.release(parent, false),
             Control::CancelOwnChild(parent) => self.release(parent, true),
             Control::Undone { by } => self.mark_undone(by),
             Control::Undelivered(reason) => return Err(Failure::Unnoticed { reason }),
+            Control::MayHaveRun if self.progress.is_unfinished() => {
+                self.safeguards.declared.may_have_run = true
+            }
             Control::Wake => self.wake(),
             _ => {}
         }

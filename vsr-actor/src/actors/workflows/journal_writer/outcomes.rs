@@ -11,6 +11,7 @@ use crate::actors::{
         journal::{Attempts, Entry, Outcome},
         messages::{Control, Obstacle},
         stored::PendingOperation,
+        terms::Role,
     },
 };
 
@@ -28,6 +29,7 @@ impl JournalWriter<'_, '_> {
             return self.record(id, outcome, attempts);
         }
 
+        let is_saga = self.is_saga();
         let is_cancelled = self.progress.is_cancelled;
         let fits = outcome.as_ref().map_or(true, |value| self.has_room_for_result(value.len()));
         match (self.open(id), outcome) {
@@ -35,21 +37,23 @@ impl JournalWriter<'_, '_> {
             (
                 Some(PendingOperation::Step { effect, is_stopped: false, .. }),
                 Err(WorkflowError::Cancelled),
-            ) if !is_cancelled => {
+            ) if !is_cancelled && !is_saga => {
                 *effect = None;
                 self.request_step(id);
             }
             (Some(PendingOperation::Step { .. }), Ok(value)) if !fits => {
                 self.block(id, Obstacle::NoRoom(value.len() as u64))
             }
-            (Some(PendingOperation::Child(child)), Err(error)) => {
-                let key = child.key().to_owned();
-                self.done(id, Err(self.error_of_child(key, error)));
+            // Only a saga says that it has left nothing behind.
+            (Some(PendingOperation::Child(_)), Err(error)) if is_saga => {
+                self.failed_after_commit(id, error)
             }
+            (Some(PendingOperation::Child(_)), Err(error)) => self.child_failed(id, error),
             (Some(PendingOperation::Child(child)), outcome) => {
                 let child = child.clone();
-                // Only a workflow with a parent can be told that its work is undone.
-                if self.safeguards.owner.is_some() {
+                // Only a parent, or the operator of a saga, can say that this work is undone.
+                let can_be_undone = self.safeguards.owner.is_some() || is_saga;
+                if can_be_undone && self.role_of(id) != Some(Role::Independent) {
                     self.safeguards.children.push(child);
                 }
                 self.keep_for_good(id, outcome, attempts);
@@ -101,9 +105,15 @@ impl JournalWriter<'_, '_> {
     }
 
     /// Only the retry of an undo action repeats operations.
-    pub(super) fn note_repeatable(&mut self, id: u32, is_repeatable: bool) {
+    pub(super) fn note_only_run(&mut self, id: u32) {
         if self.safeguards.is_undoing && self.open(id).is_some() {
-            self.append_uncounted(&Entry::Repeatable(id, is_repeatable), 0);
+            self.append_uncounted(&Entry::Repeatable(id, false), 0);
+        }
+    }
+
+    pub(super) fn note_unchanged(&mut self, id: u32) {
+        if self.open(id).is_some() {
+            self.append_uncounted(&Entry::Repeatable(id, true), 0);
         }
     }
 
@@ -116,6 +126,7 @@ impl JournalWriter<'_, '_> {
         self.safeguards.blocked.remove(&id);
         self.safeguards.repeats.remove(&id);
         self.safeguards.succeeded.remove(&id);
+        self.safeguards.declared.in_flight.retain(|operation| operation.id != id);
 
         let size = size_of(&outcome);
         if !self.has_room(size + OUTCOME_BYTES, Share::Outcomes) {

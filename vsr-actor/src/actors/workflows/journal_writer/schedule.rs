@@ -22,6 +22,7 @@ impl JournalWriter<'_, '_> {
     pub(super) fn wake(&mut self) {
         self.progress.wake_at = None;
         self.end_due_timers();
+        self.enforce_deadlines();
 
         if let Some(stuck) = &mut self.progress.stuck
             && stuck.retry_at.is_some_and(|time| time <= self.now)
@@ -36,6 +37,10 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn end_due_timers(&mut self) {
+        if self.is_held() {
+            return;
+        }
+
         let mut due: Vec<_> = self.timers().filter(|(due, _)| *due <= self.now).collect();
         due.sort_unstable();
         for (_, id) in due {
@@ -50,8 +55,12 @@ impl JournalWriter<'_, '_> {
             return;
         }
 
-        let is_free = !self.progress.is_in_turn && self.safeguards.blocked.is_empty();
-        if is_free && self.progress.needs_turn {
+        let declared = &self.safeguards.declared;
+        let is_due = match declared.question() {
+            Some(_) => declared.unchecked_value().is_some(),
+            None => self.progress.needs_turn && self.safeguards.blocked.is_empty(),
+        };
+        if is_due && !self.progress.is_in_turn {
             self.progress.needs_turn = false;
             if self.progress.end.is_none() {
                 self.request_turn();
@@ -63,7 +72,8 @@ impl JournalWriter<'_, '_> {
     fn set_timer(&mut self) {
         let retry_at = self.progress.stuck.as_ref().and_then(|stuck| stuck.retry_at);
         let timers = self.timers().map(|(due, _)| due);
-        let wake_at = timers.chain(retry_at).chain(self.expires_at()).min();
+        let deadline = self.safeguards.declared.next_deadline();
+        let wake_at = timers.chain(deadline).chain(retry_at).chain(self.expires_at()).min();
         if mem::replace(&mut self.progress.wake_at, wake_at) == wake_at {
             return;
         }
@@ -108,16 +118,17 @@ impl JournalWriter<'_, '_> {
             bytes_max: self.call.limits.message_bytes_max,
             is_format_2: self.format().is_announced(),
             lacks_room: self.safeguards.lacks_room,
+            check: self.safeguards.declared.unchecked_value(),
         });
         self.call.emit_numbered(|_| Ok(Output::Effect(TURN.into(), turn)));
     }
 
-    /// There are none while a limit holds back the result of an operation that was in time.
+    /// There are none while a limit holds back the result of an operation that was in time, or while a saga asks.
     fn timers(&self) -> impl Iterator<Item = (u64, u32)> {
-        self.progress.open.iter().filter_map(|(id, open)| match open {
-            PendingOperation::Timer(due) if self.safeguards.succeeded.is_empty() => {
-                Some((*due, *id))
-            }
+        let are_running =
+            self.safeguards.succeeded.is_empty() && self.safeguards.declared.question().is_none();
+        self.progress.open.iter().filter_map(move |(id, open)| match open {
+            PendingOperation::Timer(due) if are_running => Some((*due, *id)),
             _ => None,
         })
     }

@@ -11,14 +11,16 @@ const SIGNAL_BYTES: usize = 48;
 
 impl JournalWriter<'_, '_> {
     pub(super) fn signal(&mut self, signal: Encoded) -> Result<(), Failure> {
-        if self.progress.end.is_some() {
+        let has_aborted = self.is_saga() && self.safeguards.cause.is_some();
+        if self.progress.end.is_some() || has_aborted {
             return Err(Failure::WorkflowEnded);
         }
         self.take_room_for_signal(signal.len())?;
 
         // After an outage, the actor's timer may wait behind thousands of others.
         self.end_due_timers();
-        if self.has_overdue_timer() {
+        let stands_still = self.is_held() || self.safeguards.declared.question().is_some();
+        if self.has_overdue_timer() && !stands_still {
             // The timer waits for a blocked result, and the signal must not overtake it.
             return Err(Failure::overloaded("a limit that makes this workflow stuck"));
         }

@@ -67,6 +67,8 @@ impl JournalWriter<'_, '_> {
             return refused("it undoes its work, or is about to end");
         } else if progress.stuck.is_some() {
             return refused("it is stuck");
+        } else if self.is_held() {
+            return refused("it is held after a restore");
         }
 
         // The code must have seen all that came before, and that includes a deadline whose timer is late.
@@ -78,7 +80,7 @@ impl JournalWriter<'_, '_> {
     }
 
     /// Another primary may have other code, which writes more into the state.
-    fn is_state_stale(&self) -> bool {
+    pub(super) fn is_state_stale(&self) -> bool {
         self.safeguards.turn_era != self.call.position.era
     }
 

@@ -4,7 +4,10 @@ use super::{
     history::Signature,
     operations::{Operations, Start},
 };
-use crate::actors::workflows::journal::{Details, Kind, Label};
+use crate::actors::workflows::{
+    journal::{Details, Kind, Label},
+    terms::{Role, Terms},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 const ADVICE: &str = "roll back, and guard the change with `cx.version()`. If the code has not changed, it is not \
@@ -26,33 +29,76 @@ struct Replies<'a> {
     received: Vec<Option<Option<&'a [u8]>>>,
 }
 
-/// Matches an entry with the next operation that the code has created. `details` is `None` in format 1.
+/// What the journal has recorded about the start of an operation.
+pub(super) struct Issued {
+    pub(super) label: Label,
+    /// `None` in format 1.
+    pub(super) details: Option<Details>,
+    pub(super) terms: Option<Terms>,
+    pub(super) time: u64,
+}
+
+pub(super) fn saga_mark(operations: &mut Operations) -> Result<(), String> {
+    let saga = operations.saga.as_mut();
+    saga.ok_or_else(|| format!("it has begun as a saga, but the code is none: {ADVICE}"))?
+        .is_recorded = true;
+    Ok(())
+}
+
+/// Matches an entry with the next operation that the code has created.
 pub(super) fn issue(
     operations: &mut Operations,
-    recorded: &Label,
-    details: Option<Details>,
+    Issued { label: recorded, details, terms, time }: Issued,
     changed: &mut ChangedMessages,
 ) -> Result<(), String> {
+    if operations.saga.as_ref().is_some_and(|saga| !saga.is_recorded) {
+        return Err(format!("it has begun as a plain workflow, but the code is a saga: {ADVICE}"));
+    }
+
     let id = recorded.id;
     let differs =
         |how: String| format!("operation {id} was `{recorded}`, but the code now {how}: {ADVICE}");
-    let start = operations.starts.pop_front().ok_or_else(|| differs("does nothing".into()))?;
-    if start.label != *recorded {
+    let mut start = operations.starts.pop_front().ok_or_else(|| differs("does nothing".into()))?;
+
+    // A saga's action is known by what it undoes, so a deploy can correct its input or its receiver.
+    let is_action = terms.as_ref().is_some_and(|terms| terms.role == Role::Undo);
+    if is_action && recorded.kind.is_message() {
+        start.label.name.clone_from(&recorded.name);
+    }
+    if start.label != recorded {
         return Err(differs(format!("does `{}`", start.label)));
+    }
+    if let Some((own, recorded)) = start.terms.as_ref().zip(terms.as_ref()) {
+        compare_terms(own, recorded).map_err(differs)?;
     }
     if let Some(operation) = operations.open.get_mut(&id) {
         operation.is_issued = true;
     }
 
     let Some(details) = details else { return Ok(()) };
-    compare_details(&start, &details).map_err(|how| differs(how.into()))?;
     if let Some(record) = operations.history.get_mut(&id) {
         record.number = details.number;
+        record.issued_at = time;
     }
+    if is_action {
+        return Ok(());
+    }
+
+    compare_details(&start, &details).map_err(|how| differs(how.into()))?;
     if recorded.kind.is_message() && start.details.hash != details.hash {
         changed.0.push((id, details.hash));
     }
     Ok(())
+}
+
+fn compare_terms(own: &Terms, recorded: &Terms) -> Result<(), String> {
+    if own.role != recorded.role {
+        Err(format!("declares it {} instead of {}", own.role, recorded.role))
+    } else if own.undoes != recorded.undoes {
+        Err("undoes another operation with it".into())
+    } else {
+        Ok(())
+    }
 }
 
 /// Matches an entry with a stop that the code has asked for.
@@ -77,6 +123,8 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
     }
 
     match (start.rehash, &recorded.input) {
+        // A saga records these inputs only for operators.
+        _ if start.terms.is_some() && start.label.kind.is_message() => Ok(()),
         (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => {
             Ok(())
         }

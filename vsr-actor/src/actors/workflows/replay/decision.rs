@@ -23,7 +23,9 @@ impl Replay {
         let operations = workflow.lock();
 
         let mut decision = Decision::default();
-        add_starts(&mut decision, &operations, turn);
+        if !operations.must_withdraw() {
+            add_starts(&mut decision, &operations, turn);
+        }
         add_stops(&mut decision, &operations, turn);
         if !operations.format.records_details() {
             return decision;
@@ -41,7 +43,11 @@ impl Replay {
         };
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
 
-        if decision.starts.last().is_some_and(|(label, _)| label.kind == Kind::End) {
+        if decision
+            .starts
+            .last()
+            .is_some_and(|(label, _)| matches!(label.kind, Kind::End | Kind::Question))
+        {
             decision.leftovers = self.leftovers(&operations);
         }
         if !decision.ends() {
@@ -51,6 +57,12 @@ impl Replay {
         decision.state = operations.state.clone().map(|state| {
             at_most("message_bytes_max", state.value.len() as u64, turn.bytes_max).map(|()| state)
         });
+
+        if let Some(saga) = &operations.saga {
+            operations.add_saga(saga, &mut decision, turn);
+            return decision;
+        }
+        add_ties(&mut decision, &operations);
 
         let is_running = operations.returned.is_none();
         let is_cancelled = operations.is_cancelled && !matches!(operations.returned, Some(Ok(_)));
@@ -72,6 +84,22 @@ impl Replay {
 
         Leftovers { signals_read, signals_skipped, refused: unnoticed_refusals(operations) }
     }
+}
+
+/// Says which calls have a tied action, and whether a step without one is left in doubt.
+fn add_ties(decision: &mut Decision, operations: &Operations) {
+    let calls = decision.starts.iter().filter(|(label, _)| label.kind == Kind::Call);
+    let is_tied = |id: &u32| operations.history[id].has_tied_action;
+    decision.tied_calls = calls.map(|(label, _)| label.id).filter(is_tied).collect();
+
+    let fails = decision.ends() && operations.cause.is_some();
+    decision.has_loose_step = fails
+        && operations.history.values().any(|record| {
+            let is_untied_step =
+                record.signature.kind == Kind::Step && !record.is_undo && !record.has_tied_action;
+            is_untied_step
+                && (record.is_unknown() || record.dropped_at.is_some() && record.has_succeeded())
+        });
 }
 
 /// Describes the refused operations that a successful function has never awaited.
@@ -119,6 +147,9 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
         let fits = at_most("message_bytes_max", size, turn.bytes_max);
         let value_bytes = if fits.is_ok() { size } else { COMMAND_BYTES };
         bytes += COMMAND_BYTES + 2 * label.name.len() as u64 + value_bytes;
+        if label.kind.is_message() {
+            bytes += details.input.as_ref().map_or(0, |copy| copy.len() as u64);
+        }
 
         // The first start is taken at any size, or the workflow could never get past it.
         let is_too_large = bytes > turn.bytes_max && !decision.starts.is_empty();

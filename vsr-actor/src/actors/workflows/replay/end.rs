@@ -11,7 +11,7 @@ pub(super) fn end(workflow: &Arc<LoadedWorkflow>, command: Command) -> Pending<(
 }
 
 /// Waits until no step, call or child is in flight.
-pub(super) fn idle(workflow: &LoadedWorkflow) -> impl Future<Output = ()> {
+pub(in crate::actors::workflows) fn idle(workflow: &LoadedWorkflow) -> impl Future<Output = ()> {
     poll_fn(|context| {
         let mut operations = workflow.lock();
         operations.idle_waker = (!operations.is_idle()).then(|| context.waker().clone());

@@ -10,6 +10,17 @@ use std::sync::Arc;
 
 /// Ends the workflow, after its undo actions if the function has failed.
 pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
+    let of_saga = workflow.lock().saga.as_mut().map(|saga| saga.result.take());
+    if let Some(expected) = of_saga {
+        assert!(
+            expected.as_ref() == Some(&returned),
+            "the code has dropped `cx.saga` or changed its result: return that as it is"
+        );
+        let outcome = returned.map_or_else(|error| Ok(Err(error)), |output| output.map(Ok));
+        _ = end(workflow, outcome.map_or_else(Command::Refused, Command::End)).await;
+        return;
+    }
+
     let error = match returned {
         Ok(Err(failure)) if !workflow.format().waits_at_limits() => failure.into(),
         Ok(output) => {

@@ -5,7 +5,7 @@ use crate::actors::{
     model::ActorId,
     workflows::{
         WorkflowError,
-        journal::{Kind, Outcome},
+        journal::{ERR_PREFIX, Kind, Outcome},
     },
 };
 use smol_str::SmolStr;
@@ -13,9 +13,6 @@ use std::{collections::BTreeMap, fmt};
 
 /// By the numbers of the operations.
 pub(super) type History = BTreeMap<u32, Record>;
-
-/// How `Err(_)` begins in MessagePack.
-const ERR_PREFIX: &[u8] = b"\x81\xa3Err";
 
 /// Two operations with the same signature do the same, as far as the library can tell.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +53,8 @@ pub(super) struct Record {
     pub(super) has_committed: bool,
     /// `None` while it is in flight, and if it was refused before it began.
     pub(super) outcome: Option<Outcome>,
+    /// When the journal got it, in milliseconds since the Unix epoch.
+    pub(super) issued_at: u64,
     pub(super) created_at: Moment,
     pub(super) first_polled_at: Option<Moment>,
     /// Set if the code has dropped it without taking its outcome.

@@ -15,11 +15,15 @@ pub(super) mod operations;
 mod outcomes;
 mod playing;
 mod polling;
+mod saga;
+mod saga_state;
 mod starting;
 mod stopping;
 
+pub(super) use end::idle;
 pub(super) use history::Signature;
 pub(super) use operations::{LoadedWorkflow, StepCode};
+pub(super) use saga::Recorded;
 pub(super) use starting::Ticket;
 
 use super::{
@@ -28,6 +32,7 @@ use super::{
     pending::decoded,
     state::StateType,
     stored::Stored,
+    terms::Terms,
 };
 use crate::{
     actors::model::{
@@ -55,7 +60,7 @@ use std::{
 type Moment = u64;
 
 /// What the function has returned. The inner error means that its output cannot be stored.
-type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
+pub(super) type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
 
 /// The function of one type of workflow.
 #[derive(Clone)]
@@ -119,11 +124,13 @@ struct Started {
 pub(super) struct Replay {
     origin: Arc<Origin>,
     seed: Option<u64>,
+    start_op: u64,
     started_at: u64,
     started: Option<Started>,
     woken: Arc<Woken>,
     /// The details that the journal has recorded for the next operation.
     details: Details,
+    terms: Option<Terms>,
     changed: ChangedMessages,
     signals: Vec<Arrival>,
     /// The moment at which a trial stops following the journal.
@@ -152,10 +159,12 @@ impl Replay {
         Self {
             origin,
             seed: None,
+            start_op: 0,
             started_at: 0,
             started: None,
             woken: Arc::default(),
             details: Details::default(),
+            terms: None,
             changed: ChangedMessages::default(),
             signals: Vec::new(),
             trial_until,

@@ -7,6 +7,7 @@ use super::{
     history::{History, Signature},
     inferred::Notes,
     outcomes::{Arrival, Outcomes},
+    saga_state::SagaState,
 };
 use crate::actors::{
     effects::{Attempt, EffectError},
@@ -18,6 +19,7 @@ use crate::actors::{
         messages::Command,
         state::StateType,
         state_change::StoredState,
+        terms::Terms,
     },
 };
 use std::{
@@ -40,6 +42,8 @@ pub(in crate::actors::workflows) struct LoadedWorkflow {
     pub(in crate::actors::workflows) version: u32,
     /// `None` for a journal of format 1.
     pub(in crate::actors::workflows) seed: Option<u64>,
+    /// 0 before format 3.
+    pub(in crate::actors::workflows) start_op: u64,
     /// The replay that has taken over the undo actions of this trial, and with them the contexts that they hold.
     pub(in crate::actors::workflows) heir: OnceLock<Arc<LoadedWorkflow>>,
     pub(super) operations: Mutex<Operations>,
@@ -123,6 +127,7 @@ pub(in crate::actors::workflows) struct Operations {
     pub(super) cause: Option<WorkflowError>,
 
     pub(super) inferred: Notes,
+    pub(super) saga: Option<SagaState>,
 }
 
 pub(super) struct Operation {
@@ -143,6 +148,14 @@ pub(super) struct Start {
     pub(super) command: Command,
     pub(super) details: Details,
     pub(super) rehash: Option<Rehash>,
+    pub(super) terms: Option<Terms>,
+}
+
+impl Start {
+    /// Whether it is new work, which a cancellation or an abort keeps from beginning.
+    pub(super) fn can_be_withdrawn(&self) -> bool {
+        !self.label.uses_reserve() && !self.terms.as_ref().is_some_and(Terms::is_repeat)
+    }
 }
 
 impl Operations {
@@ -153,7 +166,10 @@ impl Operations {
     }
 
     pub(in crate::actors::workflows) fn is_undoing(&self) -> bool {
-        self.inferred.current_action().is_some()
+        match &self.saga {
+            Some(saga) => saga.has_returned,
+            None => self.inferred.current_action().is_some(),
+        }
     }
 
     /// Returns the open operations of some kinds, the oldest first.

@@ -1,7 +1,8 @@
 //! Applies the entries of a journal to a replay, one at a time.
 
 use super::{
-    Replay, Started, compare,
+    Replay, Started,
+    compare::{self, Issued},
     finish::finish,
     inferred::Notes,
     operations::{LoadedWorkflow, Operations},
@@ -78,14 +79,26 @@ impl Replay {
 
         match entry {
             Entry::Seed(_)
+            | Entry::StartOp(_)
+            | Entry::Refusal(..)
+            | Entry::Asked(_)
+            | Entry::Answered(..)
             | Entry::Start { .. }
             | Entry::LateSignal(..)
             | Entry::UnreadSignal(_)
             | Entry::Resolved(_) => {}
             Entry::Details(details) => self.details = details,
+            Entry::Terms(terms) => self.terms = Some(terms),
+            Entry::Saga => compare::saga_mark(&mut operations)?,
             Entry::Issued(label) => {
                 let details = self.seed.map(|_| mem::take(&mut self.details));
-                compare::issue(&mut operations, &label, details, &mut self.changed)?;
+                let issued = Issued {
+                    label,
+                    details,
+                    terms: self.terms.take(),
+                    time: self.started_at + time,
+                };
+                compare::issue(&mut operations, issued, &mut self.changed)?;
             }
             Entry::Stopped(id) => compare::stop(&mut operations, id)?,
             Entry::ChildCommitted(id) => {
@@ -102,6 +115,7 @@ impl Replay {
             | Entry::Signal(_)
             | Entry::Update(..)
             | Entry::Cancel
+            | Entry::Withdrawn
             | Entry::Full => {
                 operations.now = self.started_at + time;
                 operations.arrival += 1;
@@ -117,6 +131,10 @@ impl Replay {
             self.seed = Some(seed);
             return Ok(());
         }
+        if let Entry::StartOp(op) = entry {
+            self.start_op = op;
+            return Ok(());
+        }
         let Entry::Start { input, version, time } = entry else { return Err(NO_START.into()) };
 
         let mut operations = Operations::new(Format::of(self.seed), time);
@@ -125,6 +143,7 @@ impl Replay {
             origin: self.origin.clone(),
             version,
             seed: self.seed,
+            start_op: self.start_op,
             heir: OnceLock::new(),
             operations: Mutex::new(operations),
         });
@@ -143,7 +162,13 @@ impl Replay {
         match entry {
             Entry::Done(id, outcome, _) => self.done(workflow, id, outcome)?,
             Entry::Update(_, change) => workflow.take_update(change)?,
+            Entry::Cancel if workflow.lock().is_saga() => workflow.lock().cancel_saga(),
             Entry::Cancel => self.cancel(workflow)?,
+            Entry::Withdrawn => {
+                let withdrawn = workflow.lock().withdraw(|_| true, &WorkflowError::Cancelled);
+                // Their closures must be dropped without the lock.
+                drop(withdrawn);
+            }
             Entry::Full => self.refuse_all(workflow, WorkflowError::JournalFull)?,
             Entry::Signal(signal) => {
                 let mut operations = workflow.lock();

@@ -53,6 +53,10 @@ impl Replay {
             } else {
                 // Nothing is left to show, so a later entry must be able to wake the code.
                 operations.poller = None;
+                if let Some(mistake) = operations.saga.as_ref().and_then(|saga| saga.mistake) {
+                    return Err(mistake.into());
+                }
+
                 let waits_durably = is_trial_over
                     || operations.outcomes.are_awaited()
                     || operations.idle_waker.is_some();

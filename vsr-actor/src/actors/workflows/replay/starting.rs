@@ -12,6 +12,7 @@ use crate::{
             WorkflowError,
             journal::{Details, Kind, Label},
             messages::Command,
+            terms::Terms,
         },
     },
     util::random::mix,
@@ -31,6 +32,7 @@ pub(in crate::actors::workflows) struct Ticket {
     pub(in crate::actors::workflows) code: Option<StepCode>,
     pub(in crate::actors::workflows) input: Option<(Encoded, Rehash)>,
     pub(in crate::actors::workflows) stand_in: StandIn,
+    terms: Option<Terms>,
     signature: Signature,
     refusal: Option<WorkflowError>,
     /// The same operation in an earlier run of this undo action, if that must not be repeated.
@@ -40,7 +42,11 @@ pub(in crate::actors::workflows) struct Ticket {
 impl Operations {
     /// Returns the error of all new operations outside of undo actions.
     pub(super) fn refusal(&self) -> Option<WorkflowError> {
-        if self.is_cancelled { Some(WorkflowError::Cancelled) } else { self.full.clone() }
+        if self.is_cancelled || self.has_aborted() {
+            Some(WorkflowError::Cancelled)
+        } else {
+            self.full.clone()
+        }
     }
 
     /// Numbers the next operation. [`start`](Self::start) must follow.
@@ -58,6 +64,7 @@ impl Operations {
             code: None,
             input: None,
             stand_in: || None,
+            terms: None,
             signature,
             refusal,
             done_before: None,
@@ -77,10 +84,39 @@ impl Operations {
         ticket
     }
 
+    /// Like [`prepare`](Self::prepare), for a saga. A repeat and an undo action bring their own number.
+    pub(in crate::actors::workflows) fn prepare_declared(
+        &mut self,
+        signature: Signature,
+        terms: Terms,
+        number: Option<u64>,
+    ) -> Ticket {
+        let id = self.next_id;
+        self.next_id += 1;
+        Ticket {
+            id,
+            number: number.unwrap_or_else(|| self.next_number(&signature)),
+            code: None,
+            input: None,
+            stand_in: || None,
+            refusal: self.refusal().filter(|_| !self.is_undoing() && !terms.is_repeat()),
+            terms: Some(terms),
+            signature,
+            done_before: None,
+        }
+    }
+
+    /// Whether the code has created an operation or an undo action.
+    pub(super) fn has_begun(&self) -> bool {
+        self.next_id > 0 || self.inferred.has_actions()
+    }
+
     /// After a restore, other operations may come in another order. That must not change a key, so only equal
     /// operations are counted.
     fn next_number(&mut self, signature: &Signature) -> u64 {
-        if !matches!(signature.kind, Kind::Step | Kind::Child) {
+        // In a saga, the key of an undo action follows from the number of its call.
+        let is_numbered_call = signature.kind == Kind::Call && self.is_saga();
+        if !matches!(signature.kind, Kind::Step | Kind::Child) && !is_numbered_call {
             return 0;
         }
 
@@ -131,7 +167,7 @@ impl Operations {
         let (input, rehash) = ticket.input.clone().unzip();
         let details =
             Details { number: ticket.number, hash, random_numbers: self.random_numbers, input };
-        let start = Start { label, command, details, rehash };
+        let start = Start { label, command, details, rehash, terms: ticket.terms.clone() };
         match ticket.refusal.clone() {
             Some(error) => self.refuse(start, error),
             None => self.enqueue(start, ticket.code.clone(), true),
@@ -150,6 +186,7 @@ impl Operations {
             is_repeatable: earlier
                 .map_or(ticket.signature.kind == Kind::Step, |record| record.is_repeatable),
             outcome: earlier.and_then(|record| record.outcome.clone()),
+            issued_at: 0,
             created_at: self.moment,
             first_polled_at: None,
             dropped_at: None,
@@ -168,7 +205,7 @@ impl Operations {
     }
 
     /// Creates an operation of the library, which has no outcome.
-    pub(super) fn note(&mut self, kind: Kind, command: Command) {
+    pub(in crate::actors::workflows) fn note(&mut self, kind: Kind, command: Command) {
         let ticket = self.prepare(Signature::unnamed(kind));
         self.start(&ticket, command, "");
         self.open.remove(&ticket.id);
@@ -188,7 +225,7 @@ impl Operations {
 
     fn refuse(&mut self, start: Start, error: WorkflowError) {
         self.refused.insert(start.label.id, error);
-        if start.label.kind.is_message() && self.format.withholds_refused() {
+        if start.label.kind.is_message() && self.format.withholds_refused() && !self.is_saga() {
             self.withheld.insert(start.label.id, start);
         }
     }
@@ -202,7 +239,7 @@ impl Operations {
         let mut withdrawn = Vec::new();
         for start in mem::take(&mut self.starts) {
             let id = start.label.id;
-            if start.label.uses_reserve() || !is_chosen(start.label.kind) {
+            if !start.can_be_withdrawn() || !is_chosen(start.label.kind) {
                 self.starts.push_back(start);
                 continue;
             }

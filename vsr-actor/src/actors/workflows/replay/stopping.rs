@@ -27,7 +27,9 @@ impl Operations {
 
         let Some(operation) = self.open.get_mut(&id) else { return };
         operation.is_wanted = false;
-        if operation.label.kind.is_timer() || operation.label.kind == Kind::Step {
+        let kind = operation.label.kind;
+        let cancels_child = kind == Kind::Child && self.is_saga();
+        if kind.is_timer() || kind == Kind::Step || cancels_child {
             self.stop(id);
         }
     }

@@ -10,7 +10,7 @@ use crate::actors::{
         replay::Replay,
     },
 };
-use std::sync::Weak;
+use std::sync::{Weak, atomic::Ordering::Relaxed};
 
 /// A larger result gets a message of its own, because a decision can fill one.
 const AHEAD_BYTES_MAX: usize = 2048;
@@ -53,11 +53,12 @@ pub(super) fn take_next_turn(
         bytes_max,
         is_format_2: true,
         lacks_room: false,
+        check: None,
     };
 
     let decision = run_code(&job.effect.actor, || {
         replay.guess(id, value.clone(), time)?;
-        Ok(replay.decision(&turn))
+        replay.decision(&turn).for_format(shared.has_format_7.load(Relaxed))
     });
     // The estimate lags, and `cx.now()` must not come before the end of the step.
     if replay.has_read_time() {

@@ -3,6 +3,7 @@
 mod cache;
 mod catching_up;
 mod lookahead;
+mod saga;
 
 use super::{
     WorkflowError,
@@ -41,8 +42,8 @@ const JOURNAL_FACTOR: usize = 4;
 /// The characters that a journal keeps of the error of an attempt that was repeated.
 const ERROR_CHARS: usize = 150;
 
-const NO_SECOND_RUN: &str = "it may run only once, and may have had its attempt. Ask its receiver, and then cancel \
-    the workflow to give the step up, or delete the workflow";
+const NO_SECOND_RUN: &str = "it may run only once, and may have had its attempt. Ask its receiver. If it has not \
+    acted, cancel the workflow to give the step up";
 
 pub(super) const NO_CODE: &str = "it has no code: register that with `Effects::workflow`";
 
@@ -120,7 +121,9 @@ impl WorkflowFunction {
         #[cfg(feature = "inject")]
         super::simulated::note_turn(actor, turn.run, &replay);
 
-        let decision = fed.and_then(|()| run_code(actor, || Ok(replay.decision(&turn))));
+        let has_format_7 = shared.has_format_7.load(Relaxed);
+        let decision =
+            fed.and_then(|()| run_code(actor, || replay.decision(&turn).for_format(has_format_7)));
         if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.forget(turn.run);
         }
@@ -139,6 +142,9 @@ impl WorkflowFunction {
         let name = effect.name();
         let operation = step.operation;
         let runs_once = self.at_most_once && step.is_format_2;
+        if let Some(control) = saga::instead_of_attempt(shared, job, &step) {
+            return Ok(Some(control));
+        }
         if runs_once && step.is_repeat {
             return Ok(Some(Control::Blocked(operation, Obstacle::NoEffect(NO_SECOND_RUN.into()))));
         }
@@ -168,9 +174,13 @@ impl WorkflowFunction {
         let last_error = effect.progress.last_error.as_ref();
         let error = last_error.map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
-        let outcome = match code(Attempt { key: step.key.clone(), ..attempt }).await {
+        let attempt = Attempt { key: step.key.clone(), undoes: step.undoes.clone(), ..attempt };
+        let outcome = match code(attempt).await {
             Ok(outcome) => outcome,
             Err(error) => match Retry::rejection_in(&*error) {
+                Some(rejection) if step.expiry.is_some() => {
+                    return saga::rejected(job, &step, rejection, attempts).map(Some);
+                }
                 Some(rejection) if step.is_format_2 => Err(rejection),
                 _ => return Err(Unfinished::Failed(error)),
             },

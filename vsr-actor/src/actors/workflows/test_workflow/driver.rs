@@ -31,7 +31,7 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     fn next_delivery(&mut self) -> Option<Delivery> {
-        if self.deliver_from_actor() {
+        if self.deliver_from_actor() || self.answer_for_fault() {
             return Some(Delivery { from: None, message: no_value() });
         }
         match self.next_effect() {
@@ -57,12 +57,20 @@ impl<W: Workflow> TestWorkflow<W> {
 
         let step: Step = decoded(requested.effect);
         let fault = self.fault_at(step.operation.id);
-        let attempt = Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone());
+        let first = Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone());
+        let attempt = Attempt { undoes: step.undoes.clone(), ..first };
+        let line = self.timeline().entries.into_iter().rfind(|line| line.effect == Some(id));
+        let input = line.and_then(|line| line.input);
         let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
             (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),
-            (Some(mock), Some(Fault::LostAnswer)) => mock(attempt).and(Err(INTERRUPTED.into())),
+            (Some(mock), Some(Fault::LostAnswer)) => {
+                mock(input, attempt).and(Err(INTERRUPTED.into()))
+            }
             // A step with a mock has had its attempt before the code could drop it.
-            (Some(mock), _) => mock(attempt),
+            (Some(mock), _) if step.expiry.is_some() => {
+                self.faults.attempt(&requested.name, &step, || mock(input, attempt))
+            }
+            (Some(mock), _) => mock(input, attempt),
             (None, _) => Err("its actor has cancelled it".into()),
         };
 
@@ -81,6 +89,7 @@ impl<W: Workflow> TestWorkflow<W> {
 
         let decision = replay.map(|replay| replay.decision(turn));
         let labels = decision.iter().flat_map(|decision| &decision.starts).map(|(label, _)| label);
+        self.faults.note_issued(labels.clone());
         self.issued.extend(
             labels.filter(|label| !label.uses_reserve()).map(|label| (label.id, label.clone())),
         );
@@ -94,7 +103,8 @@ impl<W: Workflow> TestWorkflow<W> {
         let can_end = |(to, message): &(ActorId, Encoded)| {
             has_mock(to.type_name())
                 || self.others.contains_key(to)
-                || cancelled_child(message).is_some()
+                // After a planned cancellation, the order in which the test sets its mocks must not decide.
+|| cancelled_child(message).is_some() && !self.faults.has_cancelled
         };
         let index = self.actor.sent.iter().position(can_end)?;
         let (to, message) = self.actor.sent.remove(index);
@@ -106,8 +116,11 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Returns `None` for a message that expects no answer, or whose actor sends one itself.
     fn answer(&mut self, to: &ActorId, message: &Encoded) -> Option<Encoded> {
         if let Some(parent) = cancelled_child(message) {
-            let done = Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default());
-            return Some(done.into_message());
+            // For a saga, the child has then done nothing, so a later mock must not see it.
+            self.actor.sent.retain(|(_, sent)| {
+!matches!(sent.decode(), Ok(LibraryMessage::StartFor(_, start)) if start.waiter == parent && start.role.is_some())
+});
+            return Some(Control::SagaFailed(parent, WorkflowError::Cancelled).into_message());
         }
         if let Some(failure) = self.failure_for(message) {
             return Some(failure.into_message());

@@ -50,13 +50,14 @@ pub(super) struct Interruption {
 
 impl<W: Workflow> TestWorkflow<W> {
     /// Runs `test` on a new workflow, and then again for each way in which one of its operations can be interrupted.
-    /// Returns the number of runs.
+    /// Returns the number of runs. For a saga, use [`check_saga`](Self::check_saga).
     ///
     /// The workflow is cancelled during each operation in turn. Each step, call and child also fails once without reaching
     /// its mock, and each step is given up once although it has reached its mock. `test` sets the mocks, drives the
     /// workflow, and asserts what must hold in every case.
     ///
     /// ```
+    /// # #![allow(deprecated)]
     /// use std::{cell::Cell, rc::Rc};
     /// use vsr_actor::actors::{prelude::*, workflows::*};
     ///
@@ -101,6 +102,7 @@ impl<W: Workflow> TestWorkflow<W> {
                 decoded(input.clone()),
                 code.clone(),
                 interruption,
+                Default::default(),
             );
             test(&mut workflow);
             if let Some(reason) = workflow.timeline().info.stuck {
@@ -131,7 +133,7 @@ impl<W: Workflow> TestWorkflow<W> {
         let is_due = |planned: &mut Interruption| {
             planned.fault == Fault::Cancellation && self.issued.contains_key(&planned.operation)
         };
-        if self.interruption.take_if(is_due).is_some() {
+        if self.interruption.take_if(is_due).is_some() || self.faults.take_cancellation() {
             expect(self.actor.request(WorkflowMessage::Cancel));
         }
     }
@@ -148,7 +150,11 @@ impl<W: Workflow> TestWorkflow<W> {
             LibraryMessage::StartFor(_, parent) => (parent.waiter, INTERRUPTED.into()),
             _ => return None,
         };
-        (self.fault_at(waiter.id)? == Fault::Failure)
-            .then(|| Control::Done(waiter, Err(error), Attempts::default()))
+        let fails =
+            self.fault_at(waiter.id) == Some(Fault::Failure) || self.faults.refuses(waiter.id);
+        fails.then(|| match question {
+            Some(_) => Control::Done(waiter, Err(error), Attempts::default()),
+            None => Control::SagaFailed(waiter, error),
+        })
     }
 }

@@ -3,17 +3,20 @@
 mod actors;
 mod driver;
 mod interruptions;
+mod saga_faults;
+mod sagas;
 
 use super::{
     FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
     WorkflowState, WorkflowUpdate,
     journal::{Attempts, Label, MILLISECOND, Outcome},
-    messages::{Control, Parent},
+    messages::{Control, Parent, encoded},
     replay::Code,
     state::typed_verdict,
 };
+use crate::ErrorChain;
 use crate::actors::{
-    effects::Attempt,
+    effects::{Attempt, EffectError, Retry},
     model::{
         Actor, ActorId, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
         workflow::WorkflowStatus,
@@ -22,6 +25,7 @@ use crate::actors::{
 };
 use actors::AnyActor;
 use interruptions::Interruption;
+use saga_faults::SagaFaults;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,8 +35,8 @@ use std::{
 
 const INTERRUPTED: &str = "the test has interrupted it";
 
-/// The outer error gives the step up.
-type StepMock = Box<dyn FnMut(Attempt) -> Result<Outcome, String>>;
+/// Receives the input. The outer error gives the step up.
+type StepMock = Box<dyn FnMut(Option<Encoded>, Attempt) -> Result<Outcome, String>>;
 type CallMock = Box<dyn FnMut(&str, Encoded) -> Encoded>;
 
 /// Returns the message for the parent.
@@ -81,6 +85,7 @@ pub struct TestWorkflow<W> {
     /// The operations outside of undo actions, which the end removes from a long journal.
     issued: BTreeMap<u32, Label>,
     warnings: BTreeSet<String>,
+    faults: SagaFaults,
 }
 
 impl<W: Workflow> TestWorkflow<W> {
@@ -105,7 +110,7 @@ impl<W: Workflow> TestWorkflow<W> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        Self::start_with(actor, input, Code::new(code), None)
+        Self::start_with(actor, input, Code::new(code), None, SagaFaults::default())
     }
 
     fn start_with(
@@ -113,6 +118,7 @@ impl<W: Workflow> TestWorkflow<W> {
         input: W,
         code: Code,
         interruption: Option<Interruption>,
+        faults: SagaFaults,
     ) -> Self {
         let mut test = Self {
             actor,
@@ -124,6 +130,7 @@ impl<W: Workflow> TestWorkflow<W> {
             interruption,
             issued: BTreeMap::new(),
             warnings: BTreeSet::new(),
+            faults,
         };
         expect(test.request(WorkflowMessage::Start(input)));
         test
@@ -148,17 +155,40 @@ impl<W: Workflow> TestWorkflow<W> {
     ) -> &mut Self {
         self.steps.insert(
             name,
-            Box::new(move |attempt| {
+            Box::new(move |_, attempt| {
                 mock(attempt).map(|output| Ok(expect(encoded_checked(&output))))
             }),
         );
         self.run()
     }
 
+    /// Like [`on_step`](Self::on_step), with the step's input. The mock returns what the step's closure would. Any error
+    /// gives the step up, unless it is a [rejection](super::Retry::reject).
+    ///
+    /// # Panics
+    /// If the step's input is no `I`.
+    pub fn on_step_with<I: DeserializeOwned, T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &'static str,
+        mut mock: impl FnMut(I, Attempt) -> Result<T, EffectError> + 'static,
+    ) -> &mut Self {
+        let erased = move |input: Option<Encoded>, attempt| {
+            let input = decoded(input.unwrap_or_else(|| encoded(&())));
+            match mock(input, attempt) {
+                Ok(output) => Ok(Ok(expect(encoded_checked(&output)))),
+                Err(error) => Retry::rejection_in(&*error)
+                    .map(Err)
+                    .ok_or_else(|| ErrorChain(&*error).to_string()),
+            }
+        };
+        self.steps.insert(name, Box::new(erased));
+        self.run()
+    }
+
     /// Answers the steps with this name as [`Retry::reject`](super::Retry::reject) does.
     pub fn reject_step(&mut self, name: &'static str, reason: impl FailureReason) -> &mut Self {
         let error = WorkflowError::from(reason);
-        self.steps.insert(name, Box::new(move |_| Ok(Err(error.clone()))));
+        self.steps.insert(name, Box::new(move |_, _| Ok(Err(error.clone()))));
         self.run()
     }
 
@@ -174,7 +204,7 @@ impl<W: Workflow> TestWorkflow<W> {
         self.run()
     }
 
-    /// Answers for the children of type `C`. The mock receives the child's key.
+    /// Answers for the children of type `C`. The mock receives the child's key. For a saga, its error means not done.
     pub fn on_child<C: Workflow>(
         &mut self,
         mut mock: impl FnMut(&str, C) -> Result<C::Output, WorkflowError> + 'static,
@@ -185,8 +215,12 @@ impl<W: Workflow> TestWorkflow<W> {
             else {
                 return None;
             };
-            let outcome: Outcome = mock(key, input).map(|output| expect(encoded_checked(&output)));
-            Some(Control::Done(parent, outcome, Attempts::default()))
+            Some(match mock(key, input) {
+                Ok(output) => {
+                    Control::Done(parent, Ok(expect(encoded_checked(&output))), Attempts::default())
+                }
+                Err(error) => Control::SagaFailed(parent, error),
+            })
         };
         self.children.insert(C::NAME, Box::new(child));
         self.run()

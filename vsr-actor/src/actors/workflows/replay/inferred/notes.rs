@@ -64,6 +64,10 @@ impl Notes {
         Clues { value_type, is_from_earlier_run, stand_in, times_read, taken_at: None }
     }
 
+    pub(in crate::actors::workflows::replay) fn has_actions(&self) -> bool {
+        !self.undo_actions.is_empty()
+    }
+
     pub(in crate::actors::workflows::replay) fn take_actions(&mut self) -> Vec<UndoAction> {
         mem::take(&mut self.undo_actions)
     }

@@ -32,6 +32,11 @@ impl Operations {
         let Some(record) = action.code.tied_to.and_then(|id| self.history.get(&id)) else {
             return true;
         };
+        // Only format 3 records that a tied call has changed nothing.
+        if record.signature.kind == Kind::Call && record.is_repeatable {
+            return false;
+        }
+
         // In format 1, a step that has run can end with other errors too.
         record.has_succeeded()
             || record.is_unknown()
@@ -105,7 +110,7 @@ impl Undoing<'_> {
         if let Some(doubt) = self.doubt(findings.missed_commit).filter(|_| !actions.is_empty()) {
             self.ask_operator(format!(
                 "nothing is undone yet, because {doubt}. \
-                 Retry the workflow to undo it anyway, or delete it to keep its work"
+                 Retry the workflow to undo it anyway, or resolve it to keep its work"
             ))
             .await;
         }
@@ -172,7 +177,7 @@ impl Undoing<'_> {
         if let Some(MissedAction { operation, .. }) = left.first() {
             self.ask_operator(format!(
                 "{operation} has succeeded after the code dropped it, so its undo action was never registered ({} in all). \
-                 Retry the workflow to run that, or delete it if the code has undone the work in another way",
+                 Retry the workflow to run that, or resolve it if the code has undone the work in another way",
                 left.len()
             ))
             .await;

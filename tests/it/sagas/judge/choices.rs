@@ -1,0 +1,66 @@
+//! Decides what happens in one history. The first option of each choice is plain success, and any other is a *fault*.
+
+use std::fmt::Debug;
+use vsr_test_support::Random;
+
+/// The number of a choice, and of the option that is taken there.
+pub(super) type Plan = Vec<(usize, usize)>;
+
+#[derive(Default)]
+pub(super) struct Choices {
+    plan: Plan,
+    /// Replaces the plan, and has the most faults that it draws.
+    random: Option<(Random, usize)>,
+    /// The names of the options of each choice so far.
+    offered: Vec<Vec<String>>,
+    pub(super) faults: Vec<String>,
+}
+
+impl Choices {
+    pub(super) fn planned(plan: Plan) -> Self {
+        Self { plan, ..Self::default() }
+    }
+
+    pub(super) fn drawn(mut random: Random) -> Self {
+        let faults_max = 2 + random.below(10) as usize;
+        Self { random: Some((random, faults_max)), ..Self::default() }
+    }
+
+    pub(super) fn pick<T: Copy + Debug>(&mut self, subject: &str, options: &[T]) -> T {
+        let number = self.offered.len();
+        self.offered.push(options.iter().map(|option| format!("{option:?}")).collect());
+
+        let mut index = self
+            .plan
+            .iter()
+            .find(|(at, _)| *at == number)
+            .map_or(0, |(_, index)| *index % options.len());
+        if let Some((random, faults_max)) = &mut self.random
+            && self.faults.len() < *faults_max
+            && random.below(4) == 0
+        {
+            index = random.below(options.len() as u64) as usize;
+        }
+
+        if index > 0 {
+            self.faults.push(format!("{subject}: {:?}", options[index]));
+        }
+        options[index]
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.offered.len()
+    }
+
+    /// Returns the plans that have one more fault behind the last of this one. `only` limits them by name, unless it is empty.
+    pub(super) fn successors(&self, only: &[&str]) -> Vec<Plan> {
+        let first = self.plan.last().map_or(0, |(at, _)| at + 1);
+        let mut plans = Vec::new();
+        for (at, options) in self.offered.iter().enumerate().skip(first) {
+            let wanted = (1..options.len())
+                .filter(|index| only.is_empty() || only.contains(&options[*index].as_str()));
+            plans.extend(wanted.map(|index| [&self.plan[..], &[(at, index)]].concat()));
+        }
+        plans
+    }
+}

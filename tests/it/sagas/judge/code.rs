@@ -1,0 +1,241 @@
+//! Runs a program as a saga. Its output names the work that it believes to stand.
+
+use super::{
+    program::{Part, Program},
+    world::{DAY, Request, send, world},
+};
+use crate::{bank::Declined, group::SECOND};
+use futures_util::future::{BoxFuture, try_join};
+use std::{collections::BTreeMap, time::Duration};
+use vsr_actor::actors::{
+    EffectConfig,
+    prelude::*,
+    workflows::{saga::*, *},
+};
+
+pub(super) type Types = (Ledger, Run<Job>);
+
+/// Ends the key of an independent child, whose work does not count as its parent's.
+pub(super) const APART: char = '|';
+
+const DEADLINE: Duration = Duration::from_secs(20);
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Ledger(pub(super) BTreeMap<String, i64>);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Reply {
+    Accepted,
+    Refused,
+}
+
+impl Actor for Ledger {
+    const NAME: &str = "ledger";
+    type Message = (String, i64);
+    type Reply = Result<(), String>;
+
+    fn handle_commit(
+        &mut self,
+        _: &mut ActorContext<Self>,
+        (name, change): (String, i64),
+    ) -> Self::Reply {
+        // Even a refusal changes the actor.
+        let count = self.0.entry(name.clone()).or_default();
+        world(|world| {
+            if name.ends_with("book") {
+                world.may_go_on = true;
+            } else if world
+                .choices
+                .pick(&format!("{name} {change}"), &[Reply::Accepted, Reply::Refused])
+                == Reply::Refused
+            {
+                world.may_ask |= change < 0;
+                return Err("refused".into());
+            }
+
+            if change < 0 {
+                world.check_order(&[name]);
+            }
+            *count += change;
+            Ok(())
+        })
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Job {
+    Run(Program),
+    Refund(Vec<String>),
+}
+
+impl Workflow for Job {
+    const NAME: &str = "job";
+    type Signal = bool;
+    type Output = Vec<String>;
+}
+
+pub(super) fn effects() -> Effects {
+    let config = EffectConfig::new().backoff(SECOND, 8 * SECOND);
+    Effects::new().saga(job).step_config::<Job>("send", config)
+}
+
+async fn job(job: Job, mut cx: Saga<Job>) -> Result<Vec<String>, Aborted> {
+    match job {
+        Job::Run(program) => {
+            let place = format!("{}:", cx.key());
+            run(&mut cx, &program, &place, &[]).await
+        }
+        Job::Refund(names) => {
+            cx.irreversible(request(Request::Refund(names))).await.map(|()| Vec::new())
+        }
+    }
+}
+
+fn request(request: Request) -> Step<Result<(), Declined>> {
+    step("send", request, send).key_lifetime(DAY * 23 / 24)
+}
+
+fn work(name: &str) -> Step<Result<(), Declined>> {
+    request(Request::Do(name.into()))
+}
+
+fn refund(name: &str) -> impl FnOnce(()) -> Step<Result<(), Declined>> + use<> {
+    let names = vec![name.into()];
+    |()| request(Request::Refund(names))
+}
+
+fn authorise(name: &str) -> Voidable<Result<(), Declined>> {
+    work(name).deadline(DEADLINE).void(|key| request(Request::Void(key)))
+}
+
+fn book(name: &str, change: i64) -> Call<Result<(), String>> {
+    call::<Ledger>("main", (name.into(), change))
+}
+
+fn credit(name: &str) -> impl FnOnce(()) -> Call<Result<(), String>> + use<> {
+    let credit = book(name, -1);
+    |()| credit
+}
+
+/// `basis` is the earlier work of this saga.
+fn run<'a>(
+    cx: &'a mut Saga<Job>,
+    program: &'a [Part],
+    place: &'a str,
+    basis: &'a [String],
+) -> BoxFuture<'a, Result<Vec<String>, Aborted>> {
+    Box::pin(async move {
+        let mut done = Vec::new();
+        for (index, part) in program.iter().enumerate() {
+            let basis = [basis, &done].concat();
+            done.extend(run_part(cx, part, &format!("{place}{index}."), &basis).await?);
+        }
+        Ok(done)
+    })
+}
+
+async fn run_part(
+    cx: &mut Saga<Job>,
+    part: &Part,
+    place: &str,
+    basis: &[String],
+) -> Result<Vec<String>, Aborted> {
+    match part {
+        Part::Catch(first, fallback) => match operate(cx, first, place, basis, true).await? {
+            Some(done) => Ok(done),
+            None => run(cx, fallback, place, basis).await,
+        },
+        Part::Approval => {
+            let wait = cx.signal(10 * SECOND);
+            let id = (cx.key().into(), cx.random());
+            world(|world| _ = world.approvals.entry(id).or_default());
+            if wait.await? == Some(true) { Ok(Vec::new()) } else { cx.abort("not approved") }
+        }
+        Part::Split => {
+            let names = ["charge", "authorise", "debit"].map(|kind| format!("{place}{kind}"));
+            let [first, second, third] = &names;
+            let steps = vec![
+                work(first).undone_by(refund(first)),
+                authorise(second).undone_by(refund(second)),
+            ];
+            cx.undoable_all((steps, book(third, 1).undone_by(credit(third)))).await?;
+            Ok(names.into())
+        }
+        Part::Race(body) => {
+            let mail = cx.independent(request(Request::Mail(place.into())));
+            let apart = cx.independent(child(format!("{place}{APART}"), Job::Run(body.clone())));
+            tokio::select! {
+                both = try_join(mail, apart) => both.map(|_| Vec::new()),
+                _ = cx.sleep(DEADLINE) => cx.abort("too slow"),
+            }
+        }
+        Part::Swallow(body) => Ok(run(cx, body, place, basis).await.unwrap_or_default()),
+        Part::Mistake => {
+            _ = cx.irreversible(book("dropped book", 1));
+            Ok(Vec::new())
+        }
+        _ => operate(cx, part, place, basis, false).await.map(Option::unwrap),
+    }
+}
+
+/// Returns `None` for a failure that is caught.
+async fn operate(
+    cx: &mut Saga<Job>,
+    part: &Part,
+    place: &str,
+    basis: &[String],
+    catches: bool,
+) -> Result<Option<Vec<String>>, Aborted> {
+    if let Part::Child(role, body) = part {
+        return run_child(cx, *role, Job::Run(body.clone()), place, catches).await;
+    }
+
+    let name = format!("{place}{part:?}").to_lowercase();
+    world(|world| world.basis.insert(name.clone(), basis.into()));
+    let planned = match part {
+        Part::Charge => cx.undoable(work(&name), refund(&name)),
+        Part::Authorise => cx.undoable(authorise(&name), refund(&name)),
+        Part::Debit => cx.undoable(book(&name, 1), credit(&name)),
+        Part::Wire => cx.irreversible(work(&name).deadline(DEADLINE)),
+        Part::Book => cx.irreversible(book(&name, 1)),
+        _ => cx.independent(request(Request::Mail(name.clone())).deadline(DEADLINE)),
+    };
+
+    let done = if *part == Part::Mail { Vec::new() } else { vec![name] };
+    Ok(finish(planned, catches).await?.map(|()| done))
+}
+
+async fn run_child(
+    cx: &mut Saga<Job>,
+    role: Role,
+    job: Job,
+    place: &str,
+    catches: bool,
+) -> Result<Option<Vec<String>>, Aborted> {
+    let key = format!("{place}/");
+    let undo_key = format!("{place}undo");
+    match role {
+        Role::Undoable => {
+            finish(
+                cx.undoable(child(key, job), |names| child(undo_key, Job::Refund(names))),
+                catches,
+            )
+            .await
+        }
+        Role::Irreversible => {
+            let done =
+                finish(cx.irreversible(child(key, job).deadline(2 * DEADLINE)), catches).await?;
+            world(|world| world.may_go_on |= done.is_some());
+            Ok(done)
+        }
+        _ => {
+            let done =
+                finish(cx.independent(child(format!("{place}{APART}"), job)), catches).await?;
+            Ok(done.map(|_| Vec::new()))
+        }
+    }
+}
+
+async fn finish<T>(planned: Planned<'_, T>, catches: bool) -> Result<Option<T>, Aborted> {
+    if catches { planned.catch().await.map(Result::ok) } else { planned.await.map(Some) }
+}

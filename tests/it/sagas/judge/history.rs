@@ -1,0 +1,218 @@
+//! Takes one program through its faults, and judges it by the books.
+
+use super::{
+    choices::Choices,
+    code::{APART, Job, Types, effects},
+    operator,
+    program::{Part, is_well_formed},
+    world::{WORLD, World, world},
+};
+use crate::group::{Group, SECOND};
+use std::collections::BTreeMap;
+use tokio::time::{Instant, sleep};
+use vsr_actor::{
+    Verdict,
+    actors::{ActorLimits, inject::evict_workflows, workflows::*},
+};
+
+const ROOT: &str = "root";
+
+/// A history that takes more rounds of a second never ends.
+const ROUNDS_MAX: u32 = 800;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Event {
+    Nothing,
+    Cancellation,
+    /// Of the child with the last key.
+    CancelledChild,
+    Failover,
+    Eviction,
+    SmallLimits,
+    Hold,
+    Discard,
+    /// From a backup of this moment, after so many seconds.
+    Restore(u32),
+}
+use Event::*;
+
+const EVENTS: [Event; 10] = [
+    Nothing,
+    Cancellation,
+    CancelledChild,
+    Failover,
+    Eviction,
+    SmallLimits,
+    Hold,
+    Discard,
+    Restore(0),
+    Restore(4),
+];
+
+pub(super) struct History {
+    pub(super) world: World,
+    /// The kinds of its questions, and its end.
+    pub(super) situations: Vec<String>,
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) -> History {
+    WORLD.take();
+    world(|world| world.choices = choices);
+    evict_workflows(false);
+
+    let mut group = Group::<Types>::new(replicas, effects()).await;
+    // Events then also meet turns and calls in flight.
+    let _latency = group.cluster.rule(|_, _, _| Verdict::Delay(SECOND / 100));
+    group.system.workflow(ROOT).start(Job::Run(program.into())).await.unwrap();
+
+    let mut situations = Vec::new();
+    let sagas = drive(&mut group, &mut situations).await;
+    let has_asked = !situations.is_empty();
+
+    world(World::deliver_late_requests);
+    let is_right = operator::standing(&group.system).await == believed(&sagas);
+    let is_left = |saga: &WorkflowInfo| saga.ended_at.is_none() && !has_dropped(saga);
+    let violations = [
+        (sagas.iter().any(is_left), "never ends"),
+        (!is_right, "wrong books"),
+        (group.system.stats().await.unwrap().dead_letters > 0, "dead letter"),
+        (
+            has_asked && is_well_formed(program) && !world(|world| world.may_ask),
+            "needless question",
+        ),
+    ];
+    world(|world| {
+        world
+            .violations
+            .extend(violations.into_iter().filter_map(|(holds, name)| holds.then_some(name)))
+    });
+
+    if !world(|world| world.violations.is_empty()) {
+        describe(&group, &sagas).await;
+    }
+    situations
+        .extend(sagas.iter().filter(|saga| saga.key == ROOT).map(|saga| saga.status.to_string()));
+    group.stop().await;
+    History { world: WORLD.take(), situations }
+}
+
+fn has_dropped(saga: &WorkflowInfo) -> bool {
+    saga.stuck.as_ref().is_some_and(|reason| reason.contains("has dropped an undoable"))
+}
+
+/// Returns all sagas with their results.
+async fn drive(group: &mut Group<Types>, questions: &mut Vec<String>) -> Vec<WorkflowInfo> {
+    let mut last_choice = None;
+    for round in 0..ROUNDS_MAX {
+        // While nothing else happens, one moment is as good as the next.
+        if last_choice != Some(world(|world| (world.choices.count(), world.approvals.len()))) {
+            let event = world(|world| world.choices.pick(&format!("round {round}"), &EVENTS));
+            last_choice = Some(world(|world| (world.choices.count(), world.approvals.len())));
+            cause(group, event).await;
+        }
+        operator::approve(&group.system).await;
+        sleep(if round == 0 { SECOND / 2 } else { SECOND }).await;
+
+        let counts = group.system.stats().await.unwrap().workflows[Job::NAME];
+        if counts.running + counts.stuck == 0 {
+            break;
+        } else if counts.stuck > 0 {
+            operator::attend(&group.system, questions).await;
+        }
+    }
+
+    let mut sagas = Vec::new();
+    for listed in group.system.workflows(Job::NAME, None).await.unwrap() {
+        sagas.extend(group.system.workflow::<Job>(listed.key).status().await.unwrap());
+    }
+    sagas
+}
+
+async fn cause(group: &mut Group<Types>, event: Event) {
+    let system = group.system.clone();
+    world(|world| {
+        // A step from before a failover may have begun, and a delay may use up a deadline or a key's lifetime.
+        world.may_go_on |= !matches!(event, Nothing | Cancellation | CancelledChild | Eviction);
+        world.may_ask |= matches!(event, Hold | Discard | Restore(_));
+    });
+
+    match event {
+        Nothing => {}
+        Cancellation => {
+            if system.workflow::<Job>(ROOT).cancel().await.unwrap() {
+                world(|world| world.cancelled_at = Some(Instant::now()));
+            }
+        }
+        CancelledChild => {
+            let sagas = system.workflows(Job::NAME, None).await.unwrap();
+            let key = sagas.into_iter().map(|saga| saga.key).max().unwrap();
+            world(|world| world.may_ask |= key.ends_with("undo"));
+            system.cancel_workflow(Job::NAME, &key).await.unwrap();
+        }
+        Failover => group.fail_over().await,
+        Eviction => evict_workflows(true),
+        SmallLimits => {
+            let mut limits = ActorLimits::default();
+            limits.state_bytes_max = 2000;
+            limits.outputs_max = 8;
+            system.set_limits(limits).await.unwrap();
+        }
+        Hold => {
+            system.hold_effects(Some("send")).await.unwrap();
+            sleep(60 * SECOND).await;
+            system.resume_effects().await.unwrap();
+        }
+        Discard => {
+            if let Some(effect) = system.effects(None).await.unwrap().first() {
+                system.discard_effects(Some(effect.id)).await.unwrap();
+            }
+        }
+        Restore(seconds) if group.restored.is_none() => restore(group, seconds).await,
+        Restore(_) => {}
+    }
+}
+
+/// Follows rule 8, slowly.
+async fn restore(group: &mut Group<Types>, lost_seconds: u32) {
+    let attempts = world(|world| world.attempts.len());
+    let backup = group.backup().await;
+    for _ in 0..lost_seconds {
+        operator::approve(&group.system).await;
+        sleep(SECOND).await;
+    }
+
+    group.restore(backup).await;
+    // The replays say again what the restored sagas rely on.
+    world(|world| world.basis.clear());
+    world(|world| world.lost = world.attempts[attempts..].into());
+    group.system.resume_effects().await.unwrap();
+    sleep(15 * SECOND).await;
+
+    if world(|world| !world.lost.is_empty()) {
+        group.system.question_saga(Job::NAME, ROOT).await.unwrap();
+    }
+    group.system.release_sagas().await.unwrap();
+}
+
+/// Returns the work for which the results vouch.
+fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
+    let units = sagas.iter().filter(|saga| saga.key == ROOT || saga.key.ends_with(APART));
+    let outputs = units.filter_map(|saga| saga.output.as_ref());
+    outputs
+        .flat_map(|output| output.decode::<Vec<String>>().unwrap())
+        .map(|name| (name, 1))
+        .collect()
+}
+
+async fn describe(group: &Group<Types>, sagas: &[WorkflowInfo]) {
+    println!("standing: {:?}", operator::standing(&group.system).await);
+    for saga in sagas {
+        println!("{} is {}: {:?} {:?}", saga.key, saga.status, saga.error, saga.stuck);
+        let timeline = group.system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
+        for entry in timeline.entries.iter().take(30) {
+            let time = (entry.started_at - saga.started_at) / 1_000_000;
+            println!("  {time} ms: {entry} {}", entry.error.as_deref().unwrap_or_default());
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! A clerk who approves, and an operator who tells the truth.
+
+use super::{
+    code::{APART, Job, Ledger},
+    world::{DAY, Request, world},
+};
+use std::collections::BTreeMap;
+use vsr_actor::actors::{
+    ActorLimits, Failure,
+    prelude::*,
+    workflows::{saga::*, *},
+};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Clerk {
+    Approves,
+    Denies,
+    Forgets,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Operator {
+    Investigates,
+    Retries,
+    RetriesNextDay,
+    Settles,
+    Resumes,
+    Completes,
+}
+use Operator::*;
+
+pub(super) async fn approve(system: &ActorSystem) {
+    let waiting: Vec<_> = world(|world| {
+        let new = world.approvals.iter_mut().filter_map(|((key, _), is_decided)| {
+            (!std::mem::replace(is_decided, true)).then(|| key.clone())
+        });
+        new.collect()
+    });
+
+    for key in waiting {
+        let clerk = world(|world| {
+            world.choices.pick(&key, &[Clerk::Approves, Clerk::Denies, Clerk::Forgets])
+        });
+        if clerk != Clerk::Forgets {
+            // The saga may have aborted, or be lost in a restore.
+            _ = system.workflow::<Job>(key).signal(clerk == Clerk::Approves).await;
+        }
+    }
+}
+
+/// Returns how often each piece of work stands, at the provider and in the ledger together.
+pub(super) async fn standing(system: &ActorSystem) -> BTreeMap<String, i64> {
+    let (Ledger(mut books), _) = system.actor::<Ledger>("main").state().await.unwrap();
+    for (name, count) in world(|world| world.books.clone()) {
+        *books.entry(name).or_default() += count;
+    }
+    books.retain(|_, count| *count != 0);
+    books
+}
+
+/// Adds the kind of each question to `questions`.
+pub(super) async fn attend(system: &ActorSystem, questions: &mut Vec<String>) {
+    for saga in system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows {
+        let timeline = system.workflow_timeline(Job::NAME, &saga.key).await.unwrap().unwrap();
+        if let Some(question) = timeline.question {
+            questions.push(format!("{:?}", question.kind));
+            // A cancellation waits for the answer.
+            world(|world| world.may_go_on = true);
+            answer(system, &saga.key, question).await;
+        } else {
+            system.set_limits(ActorLimits::default()).await.unwrap();
+            system.retry_workflow(Job::NAME, &saga.key).await.unwrap();
+        }
+    }
+}
+
+async fn answer(system: &ActorSystem, key: &str, question: Question) {
+    let habits: &[_] = match question.kind {
+        // Settling an undo action would have to put work back.
+        QuestionKind::Unknown if key.ends_with("undo") => &[Investigates, Retries],
+        QuestionKind::Unknown => &[Investigates, Retries, RetriesNextDay, Settles],
+        QuestionKind::NotDone => &[Retries, Settles],
+        QuestionKind::Restored => &[compare_with_lost_run(system, key, &question).await],
+        _ => &[Settles],
+    };
+
+    let habit = if let [only] = habits {
+        *only
+    } else {
+        world(|world| world.choices.pick("operator", habits))
+    };
+    if habit == RetriesNextDay {
+        tokio::time::sleep(DAY).await;
+    }
+    let step_key = question.operation.and_then(|operation| operation.key);
+    if question.kind == QuestionKind::NotDone {
+        world(|world| world.spent_keys.extend(step_key.clone()));
+    }
+
+    let choice = match habit {
+        Investigates => {
+            if world(|world| world.investigate(&step_key.unwrap())) {
+                Choice::Done
+            } else {
+                Choice::NotDone
+            }
+        }
+        Retries | RetriesNextDay => Choice::Retry,
+        Resumes => Choice::Resume,
+        Completes => Choice::Completed,
+        Settles if take_back(system, key).await => Choice::Failed,
+        Settles => return,
+    };
+
+    let mut answer = OperatorAnswer::new(question.number, choice);
+    if habit == Completes {
+        answer = answer.with_value([""; 0]).unwrap();
+    }
+    match system.answer_saga(Job::NAME, key, answer).await {
+        Err(ActorError::Failed(Failure::NotApplicable { .. })) if choice == Choice::Retry => {}
+        answered => answered.unwrap(),
+    }
+}
+
+/// Follows the table in docs/sagas.md.
+async fn compare_with_lost_run(system: &ActorSystem, key: &str, question: &Question) -> Operator {
+    let mut missing = Vec::new();
+    for sent in world(|world| world.lost.clone()) {
+        let counts = sent.saga.starts_with(key) && !matches!(sent.request, Request::Mail(_));
+        if !counts || !world(|world| world.investigate(&sent.key)) {
+            continue;
+        }
+
+        let timeline = system.workflow_timeline(Job::NAME, &sent.saga).await.unwrap();
+        let mut done = timeline
+            .into_iter()
+            .flat_map(|timeline| timeline.entries)
+            .filter(|entry| entry.ended_at.is_some() && !entry.has_failed && !entry.is_dropped);
+        if !done.any(|entry| entry.key.as_ref() == Some(&sent.key)) {
+            missing.push(sent.key);
+        }
+    }
+
+    let matches = |next: &TimelineEntry| match &next.key {
+        Some(key) => missing.contains(key),
+        None => next.has_effect && !next.is_undo,
+    };
+    if missing.is_empty() {
+        Resumes
+    } else if question.planned.iter().all(matches) {
+        Retries
+    } else if key.ends_with("undo") {
+        Completes
+    } else {
+        Settles
+    }
+}
+
+/// Takes back all work of a saga by hand, unless it has some in flight.
+async fn take_back(system: &ActorSystem, key: &str) -> bool {
+    let timeline = system.workflow_timeline(Job::NAME, key).await.unwrap().unwrap();
+    let mut pending =
+        timeline.entries.iter().filter(|entry| entry.has_effect && entry.ended_at.is_none());
+    if pending.any(|entry| entry.effect.is_some() || entry.key.is_none()) {
+        return false;
+    }
+
+    let sagas = system.workflows(Job::NAME, None).await.unwrap();
+    let apart: Vec<_> = sagas
+        .iter()
+        .filter(|saga| saga.key.len() > key.len() && saga.key.ends_with(APART))
+        .collect();
+    let is_own = |name: &String| {
+        name.starts_with(key) && !apart.iter().any(|saga| name.starts_with(&saga.key))
+    };
+
+    let standing = standing(system).await;
+    world(|world| {
+        world.late.retain(|sent| !is_own(&sent.saga));
+        for (name, count) in standing.into_iter().filter(|(name, _)| is_own(name)) {
+            *world.books.entry(name).or_default() -= count;
+        }
+    });
+    true
+}

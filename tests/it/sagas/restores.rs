@@ -1,0 +1,184 @@
+//! The hold after a restore.
+
+use crate::bank::*;
+use futures_util::{StreamExt, stream};
+
+async fn reviewed(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    charge(&mut cx).await?;
+    if cx.signal(MINUTE).await? != Some(true) {
+        return cx.abort("not approved");
+    }
+    cx.irreversible(bank("wire", 100)).await
+}
+
+async fn restore(group: &mut Group) {
+    let backup = group.backup().await;
+    group.restore(backup).await;
+    group.system.resume_effects().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn timers_wait_and_signals_queue_while_new_sagas_run() {
+    let mut group = Group::running(saga(reviewed), 5).await;
+    restore(&mut group).await;
+    sleep(2 * MINUTE).await;
+    group.job("1").signal(true).await.unwrap();
+    assert_refused(group.job("1").update(1).await, "held after a restore");
+    group.job("new").signal_with_start(Job, true).await.unwrap();
+
+    assert_eq!(group.later().await.status, Running);
+    assert_eq!([sum("wire"), sum("refund")], [100, 0]);
+    assert_eq!(group.system.release_sagas().await, Ok(true));
+    assert_eq!(group.result().await, Ok(100));
+    assert!(!group.system.stats().await.unwrap().sagas_held);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_without_a_turn_and_a_step_without_an_attempt_are_held_too() {
+    for effect in ["workflow-turn", "charge"] {
+        let mut group = Group::new(1, saga(reviewed)).await;
+        group.system.hold_effects(Some(effect)).await.unwrap();
+        group.job(effect).signal_with_start(Job, true).await.unwrap();
+        sleep(SECOND).await;
+
+        let charged = sum("charge");
+        restore(&mut group).await;
+        sleep(MINUTE).await;
+        assert_eq!(sum("charge"), charged);
+        assert_eq!(group.system.release_sagas().await, Ok(true));
+        assert_eq!(group.job(effect).result().await, Ok(Ok(100)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_named_saga_asks_with_its_child_and_is_settled_after_it() {
+    let code = saga(async |mut cx| match cx.key() {
+        "1" => cx.irreversible(child("child", Job)).await,
+        _ => reviewed(cx).await,
+    });
+    let mut group = Group::running(code, 5).await;
+    restore(&mut group).await;
+    for _ in 0..2 {
+        assert_eq!(group.system.question_saga("job", "1").await.unwrap().len(), 2);
+    }
+    assert_refused(group.answer("child", Choice::Retry, None).await, "workflows release");
+
+    group.system.release_sagas().await.unwrap();
+    assert_refused(group.answer("1", Choice::Failed, None).await, "in flight");
+    group.answer("child", Choice::Completed, Some(7)).await.unwrap();
+    group.answer("1", Choice::Resume, None).await.unwrap();
+    assert_eq!(group.result().await, Ok(7));
+    assert_eq!([sum("wire"), sum("refund")], [0, 0]);
+}
+
+/// `VSR_SAGAS` sets their number.
+#[tokio::test(start_paused = true)]
+async fn holding_and_releasing_writes_to_no_sleeping_saga() {
+    let count = std::env::var("VSR_SAGAS").map_or(500, |count| count.parse().unwrap());
+    let mut group = Group::new(1, saga(async |cx| cx.sleep(1000 * HOUR).await.and(Ok(0)))).await;
+    let start = async |key: u64| _ = group.job(&key.to_string()).start(Job).await.unwrap();
+    stream::iter(0..count).for_each_concurrent(256, start).await;
+    sleep(MINUTE).await;
+
+    let before = group.system.stats().await.unwrap();
+    let stored = group.system.inspect("job", "1").await.unwrap();
+    assert_eq!(before.timers, count);
+    restore(&mut group).await;
+    sleep(MINUTE).await;
+    assert_eq!(group.system.release_sagas().await, Ok(true));
+    sleep(MINUTE).await;
+
+    assert_eq!(group.system.stats().await.unwrap().messages_total, before.messages_total);
+    assert_eq!(group.system.inspect("job", "1").await.unwrap(), stored);
+}
+
+/// Restores a backup of this moment after the saga has completed, and lets that continue.
+async fn lose_the_end(group: &mut Group, approved: &str) {
+    let backup = group.backup().await;
+    sleep(5 * SECOND).await;
+    _ = group.job(approved).signal(true).await;
+    assert_eq!(group.result().await, Ok(100));
+
+    group.restore(backup).await;
+    group.system.question_saga("job", "1").await.unwrap();
+    group.system.release_sagas().await.unwrap();
+    group.system.resume_effects().await.unwrap();
+    group.answer("1", Choice::Retry, None).await.unwrap();
+}
+
+async fn checked_payout(cx: Saga<Job>) -> Result<i64, Aborted> {
+    cx.independent(bank("look up", 0)).await?;
+    payout(cx).await
+}
+
+/// Returns the next operation of the saga `1` with its input, and answers.
+async fn lead(group: &Group, choice: Choice) -> (String, Option<i64>) {
+    let next = group.question("1").await.planned.remove(0);
+    group.answer("1", choice, None).await.unwrap();
+    (next.to_string(), next.input.map(|input| input.decode().unwrap()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_named_saga_shows_each_operation_before_it_repeats_that_with_its_key() {
+    set("look up", Takes(3));
+    let mut group = Group::running(saga(checked_payout), 1).await;
+    lose_the_end(&mut group, "1").await;
+    assert_eq!(lead(&group, Choice::Retry).await, ("call account ada".into(), Some(-100)));
+
+    let wire = group.question("1").await.planned.remove(0);
+    assert!(keys().contains(&format!("wire {}", wire.key.unwrap())));
+    lead(&group, Choice::Retry).await;
+    assert_eq!(lead(&group, Choice::Resume).await.0, "end as completed");
+    assert_eq!(group.result().await, Ok(100));
+    assert_eq!([sum("wire"), group.balance().await], [100, -100]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_allows_only_the_operation_that_was_shown() {
+    set("look up", Takes(3));
+    let mut group = Group::running(saga(checked_payout), 1).await;
+    lose_the_end(&mut group, "1").await;
+    lead(&group, Choice::Retry).await;
+    group.question("1").await;
+
+    group.job("1").cancel().await.unwrap();
+    assert_eq!(lead(&group, Choice::Retry).await.0, "step wire");
+    assert!(group.question("1").await.planned[0].is_undo);
+    assert_eq!(group.balance().await, -100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_from_after_the_backup_asks_before_it_falls_back_at_a_timeout() {
+    let code = saga(async |mut cx| {
+        if cx.key() == "1" {
+            cx.sleep(3 * SECOND).await?;
+            return cx.independent(child("child", Job)).await;
+        }
+        let way = if cx.signal(MINUTE).await?.is_some() { "wire" } else { "cheque" };
+        cx.irreversible(bank(way, 100)).await
+    });
+    let mut group = Group::running(code, 1).await;
+    lose_the_end(&mut group, "child").await;
+
+    assert!(group.question("child").await.text.ends_with("`step cheque`"));
+    assert_eq!([sum("wire"), sum("cheque")], [100, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_questions_show_a_wire_in_flight_and_then_its_decline() {
+    set("wire", Declines);
+    let code = saga(async |mut cx| cx.irreversible(bank("wire", 100)).await);
+    let mut group = Group::new(1, code).await;
+    group.system.hold_effects(Some("wire")).await.unwrap();
+    group.job("1").start(Job).await.unwrap();
+    sleep(SECOND).await;
+
+    restore(&mut group).await;
+    group.system.question_saga("job", "1").await.unwrap();
+    group.system.release_sagas().await.unwrap();
+    assert_eq!(lead(&group, Choice::Retry).await, ("step wire".into(), Some(100)));
+
+    assert_eq!(group.question("1").await.standing, []);
+    group.answer("1", Choice::Failed, None).await.unwrap();
+    assert_eq!(group.result().await, Err(Declined.into()));
+}

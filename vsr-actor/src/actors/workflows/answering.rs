@@ -1,0 +1,79 @@
+//! An operator's commands for sagas.
+
+use super::{WorkflowMessage, question::OperatorAnswer};
+use crate::actors::{
+    client::ActorSystem,
+    model::{ActorError, ActorId, Failure, command::Command},
+};
+use std::{collections::BTreeSet, time::Duration};
+use tokio::time::{Instant, sleep};
+
+/// The pause before an answer is sent again, while the saga's code checks its value.
+const CHECK_PAUSE: Duration = Duration::from_millis(50);
+
+/// The methods for operators of [sagas](super::saga). They also fail with the errors of a request or of a linearizable read.
+impl ActorSystem {
+    /// Answers the [question](super::Timeline::question) of a saga.
+    ///
+    /// # Errors
+    /// [`Failure::NotApplicable`] if that question is not open or does not offer this choice, or if the value has
+    /// another type. Nothing has changed then.
+    pub async fn answer_saga(
+        &self,
+        name: &str,
+        key: &str,
+        answer: OperatorAnswer,
+    ) -> Result<(), ActorError> {
+        let began = Instant::now();
+        while !self.command_workflow(name, key, WorkflowMessage::Answer(answer.clone())).await? {
+            if began.elapsed() >= self.connection.deadline() {
+                let reason = "the saga's code has not checked the value in time: resume any held effects, and answer again";
+                return Err(Failure::not_applicable(reason).into());
+            }
+            sleep(CHECK_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// After a restore or a force, makes a saga and its unfinished descendants ask, because a provider has heard from them
+    /// since the backup. Returns those that now ask. It is safe to repeat.
+    ///
+    /// # Errors
+    /// [`Failure::NoWorkflow`], as for one that started after the backup.
+    pub async fn question_saga(&self, name: &str, key: &str) -> Result<Vec<ActorId>, ActorError> {
+        let topmost = ActorId { key: key.into(), type_name: name.into() };
+        let mut found = BTreeSet::from([topmost.clone()]);
+        let mut remaining = vec![topmost];
+        let mut asking = Vec::new();
+
+        while let Some(workflow) = remaining.pop() {
+            let name = workflow.type_name();
+            let key = workflow.key();
+            let Some(timeline) = self.workflow_timeline(name, key).await? else {
+                // A child may have expired while its result waits for its parent.
+                if found.len() > 1 {
+                    continue;
+                }
+                return Err(Failure::NoWorkflow.into());
+            };
+            if self.command_workflow(name, key, WorkflowMessage::Question).await? {
+                asking.push(workflow);
+            }
+
+            let pending = timeline.entries.into_iter().filter(|entry| entry.ended_at.is_none());
+            remaining.extend(
+                pending.filter_map(|entry| entry.child).filter(|child| found.insert(child.clone())),
+            );
+        }
+        Ok(asking)
+    }
+
+    /// Ends the hold of sagas after a restore or a force, and returns whether any were held. First redeliver the
+    /// signals since the backup, and [question](Self::question_saga) the sagas that have gone on since then.
+    pub async fn release_sagas(&self) -> Result<bool, ActorError> {
+        if !self.stats().await?.has_format_7 {
+            return Ok(false);
+        }
+        Ok(self.execute(Command::ReleaseSagas).await? > 0)
+    }
+}

@@ -1,0 +1,136 @@
+//! Holds a saga after a restore, and makes it ask if the lost group may have taken it further.
+//!
+//! The lost run may have had other signals, updates, prices or failures, of which nothing is recorded. Only an operator
+//! can compare the two runs, so such a saga asks before each operation that counts, until it has caught up.
+
+use super::JournalWriter;
+use crate::actors::{
+    model::clauses::Clause,
+    workflows::{
+        declarations::PlannedOperation,
+        journal::{Details, Entry, Label, entries},
+        messages::{Command, Control, Decision},
+        question::{Doubt, QuestionKind},
+        stored::PendingOperation,
+        terms::{Role, Terms},
+    },
+};
+
+impl JournalWriter<'_, '_> {
+    /// Whether the workflow is from before the last restore or force.
+    pub(super) fn is_restored(&self) -> bool {
+        self.call.sagas.is_some_and(|sagas| self.safeguards.declared.start_op < sagas.restored_op)
+    }
+
+    pub(super) fn is_under_hold(&self) -> bool {
+        self.is_restored()
+            && self.call.sagas.is_some_and(|sagas| sagas.is_held)
+            && self.progress.is_unfinished()
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.is_saga() && self.is_under_hold()
+    }
+
+    /// A held saga takes signals and commands, but no timer, outcome or turn.
+    pub(super) fn must_wait(&self, control: &Control) -> bool {
+        let declares_saga = || matches!(control, Control::Decided { decision: Ok(decision), .. } if decision.saga.is_some());
+        self.is_under_hold() && (self.is_saga() || declares_saga())
+    }
+
+    pub(super) fn resume_held_step(&mut self, id: u32) {
+        let Some(PendingOperation::Step { effect, .. }) = self.open(id) else { return };
+        *effect = None;
+        self.safeguards.repeats.insert(id);
+        if !self.asks_about_restore() {
+            self.request_step(id);
+        }
+    }
+
+    fn asks_about_restore(&self) -> bool {
+        self.safeguards.declared.question().is_some_and(|question| question.id.is_none())
+    }
+
+    /// Returns whether the workflow now asks because of the restore.
+    pub(super) fn question_restored(&mut self) -> bool {
+        if !self.is_restored() || self.progress.end.is_some() {
+            return false;
+        }
+        // A plain workflow passes this on to its children.
+        self.safeguards.declared.may_have_run = true;
+
+        // Before its first turn, any workflow may be a saga.
+        let has_begun =
+            entries(self.journal).flatten().any(|(_, entry)| matches!(entry, Entry::Issued(_)));
+        if !self.is_saga() && has_begun {
+            return false;
+        }
+
+        if !self.asks_about_restore() {
+            let text = "it was restored from a backup, and may have paid or refunded since then";
+            self.safeguards.declared.planned.clear();
+            self.ask_about_restore(text.into());
+        }
+        true
+    }
+
+    /// Ends the decision before the first operation that no operator has allowed, and asks about the rest.
+    pub(super) fn hold_back_unconfirmed(
+        &mut self,
+        decision: &mut Decision,
+        terms: &[(u32, Terms)],
+    ) {
+        let declared = &mut self.safeguards.declared;
+        if !declared.may_have_run || !Clause::DoubtAfterRestore.holds() {
+            return;
+        }
+
+        let is_allowed = |next: &PlannedOperation| {
+            declared.planned.iter().any(|allowed| allowed.identity() == next.identity())
+        };
+        let planned: Vec<_> =
+            planned_in(decision, terms).into_iter().skip_while(is_allowed).collect();
+        let Some(PlannedOperation { label: first, .. }) = planned.first() else { return };
+
+        // A decision that ends the saga has its cause only in that end.
+        if let Some((_, Command::End(outcome))) = decision.starts.last() {
+            decision.cause = outcome.clone().err();
+        }
+        decision.starts.retain(|(label, _)| label.id < first.id);
+
+        let text = format!(
+            "it may have got further before the restore, and its next operation is `{first}`"
+        );
+        declared.planned = planned;
+        self.ask_about_restore(text);
+    }
+
+    fn ask_about_restore(&mut self, text: String) {
+        let kind = QuestionKind::Restored;
+        self.ask(None, Doubt { kind, subject: None, text, error: None, retry_until: u64::MAX });
+    }
+}
+
+fn planned_in(decision: &Decision, terms: &[(u32, Terms)]) -> Vec<PlannedOperation> {
+    let mut planned = Vec::new();
+    for (label, command) in &decision.starts {
+        let role = terms.iter().find(|(id, _)| *id == label.id).map(|(_, terms)| terms.role);
+        let name = match command {
+            Command::End(Ok(_)) => "as completed".into(),
+            Command::End(Err(_)) => "as failed".into(),
+            _ if role.is_some_and(|role| role != Role::Independent) => label.name.clone(),
+            _ => continue,
+        };
+
+        let details = decision.details.iter().find(|(id, _)| *id == label.id);
+        let Details { number, input, .. } =
+            details.map(|(_, details)| details.clone()).unwrap_or_default();
+        planned.push(PlannedOperation {
+            label: Label { name, ..label.clone() },
+            role,
+            number,
+            input,
+        });
+    }
+    planned
+}

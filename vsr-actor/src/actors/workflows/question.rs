@@ -1,0 +1,166 @@
+//! What a saga asks an operator, and the answers. The enums are stored, so a new variant comes last.
+
+use super::{WorkflowError, timeline_entry::TimelineEntry};
+use crate::actors::model::{
+    Encoded, Failure,
+    value::{decode_whole, encode, encoded_checked},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::fmt;
+
+/// The question for which a saga waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Question {
+    /// An answer names this number, so that a repeat of it cannot answer the next question.
+    pub number: u64,
+    /// Why the saga asks.
+    pub kind: QuestionKind,
+    /// The same in words, with the error.
+    pub text: String,
+    /// The operation that it is about, with its input and its key.
+    pub operation: Option<TimelineEntry>,
+    /// The other operations that [stand](TimelineEntry::stands).
+    pub standing: Vec<TimelineEntry>,
+    /// What a restored saga does after a retry, apart from independent operations.
+    pub planned: Vec<TimelineEntry>,
+    /// The possible answers.
+    pub choices: Vec<Choice>,
+    /// From this time on, in nanoseconds since the Unix epoch, the receiver may have forgotten the key, and
+    /// [`Choice::Retry`] is refused.
+    pub retry_until: Option<u64>,
+}
+
+/// Why a saga asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum QuestionKind {
+    /// An operation may or may not have been done.
+    Unknown,
+    /// An undo action, or an operation after the commit, was not done.
+    NotDone,
+    /// The code has aborted after the commit.
+    AbortedAfterCommit,
+    /// The saga may have gone on after the backup from which it was restored.
+    Restored,
+}
+
+/// The kind of an [`OperatorAnswer`]. It displays as the word that `workflows answer` takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Choice {
+    /// Runs the operation again: with the same key if its outcome is unknown, and with a new one if it was not done. After a
+    /// restore, runs the [planned](Question::planned) operations, and asks again before the next.
+    Retry,
+    /// The operation was done, with this value.
+    Done,
+    /// The operation was not done, and no late request can still do it.
+    NotDone,
+    /// The operator has done all the rest by hand. The saga completes with this output, and runs nothing more.
+    Completed,
+    /// The operator has taken everything back by hand. The saga fails, and runs no undo action.
+    Failed,
+    /// A restored saga has caught up: its timeline has all that its receivers have done. It goes on without asking.
+    Resume,
+}
+
+impl fmt::Display for Choice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Retry => "retry",
+            Self::Done => "done",
+            Self::NotDone => "not-done",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Resume => "resume",
+        })
+    }
+}
+
+/// An operator's answer to one [`Question`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OperatorAnswer {
+    pub(super) question: u64,
+    pub(super) choice: Choice,
+    pub(super) value: Option<Encoded>,
+    pub(super) note: String,
+}
+
+impl OperatorAnswer {
+    /// Creates an answer to the question with this number.
+    #[must_use]
+    pub fn new(question: u64, choice: Choice) -> Self {
+        Self { question, choice, value: None, note: String::new() }
+    }
+
+    /// Sets the value for [`Choice::Done`], without an `Ok` around it, or the output for [`Choice::Completed`]. The
+    /// default is `()`.
+    ///
+    /// # Errors
+    /// If the value cannot be encoded.
+    pub fn with_value(self, value: impl Serialize) -> Result<Self, Failure> {
+        let mut bytes = Vec::new();
+        encode(&value, &mut bytes)?;
+        Ok(Self { value: Some(Encoded(bytes.into())), ..self })
+    }
+
+    /// Adds a note of up to 4 KiB for the timeline.
+    #[must_use]
+    pub fn with_note(self, note: impl Into<String>) -> Self {
+        Self { note: note.into(), ..self }
+    }
+}
+
+/// A question as the journal has it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Doubt {
+    pub(super) kind: QuestionKind,
+    /// The operation that it is about.
+    pub(super) subject: Option<u32>,
+    pub(super) text: String,
+    /// The error with which the saga fails if it is settled, unless it has aborted with another.
+    pub(super) error: Option<WorkflowError>,
+    /// In milliseconds since the Unix epoch. It is 0 if there can be no retry.
+    pub(super) retry_until: u64,
+}
+
+impl Doubt {
+    pub(super) fn choices(&self, now: u64) -> Vec<Choice> {
+        let offers = [
+            (Choice::Retry, now < self.retry_until),
+            (Choice::Resume, self.kind == QuestionKind::Restored),
+            (Choice::Done, self.subject.is_some()),
+            (Choice::NotDone, self.kind == QuestionKind::Unknown),
+            (Choice::Completed, true),
+            (Choice::Failed, true),
+        ];
+        offers.into_iter().filter_map(|(choice, is_offered)| is_offered.then_some(choice)).collect()
+    }
+}
+
+/// What the code learns of an answer.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Ruling {
+    Retry,
+    Done(Encoded),
+    NotDone,
+}
+
+/// Checks the type of a value that an operator has stated, and encodes it as that type does.
+pub(super) type CheckValue = fn(&Encoded) -> Result<Encoded, String>;
+
+pub(super) fn check_value<T: Serialize + DeserializeOwned>(
+    value: &Encoded,
+) -> Result<Encoded, String> {
+    let name = std::any::type_name::<T>();
+    value
+        .decode::<T>()
+        .map_err(|error| format!("the answer needs a value of the type {name} ({})", error.why))?;
+
+    match decode_whole::<T>(value).map_err(|failure| failure.to_string())? {
+        (_, Some(field)) => Err(format!("the type {name} has no field `{field}`")),
+        (value, None) => encoded_checked(&value).map_err(|failure| failure.to_string()),
+    }
+}

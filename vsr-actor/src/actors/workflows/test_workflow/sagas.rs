@@ -1,0 +1,144 @@
+//! Tests a saga with each fault in turn, and answers its questions.
+
+use super::{TestWorkflow, decoded, expect, saga_faults::SagaFaults};
+use crate::{
+    actors::{
+        model::{Failure, value::encoded_checked},
+        test_actor::TestActor,
+        workflows::{
+            FailureReason, Workflow, WorkflowMessage,
+            replay::Code,
+            saga::{Aborted, OperatorAnswer, Question, Saga},
+        },
+    },
+    util::panics::caught,
+};
+use std::collections::VecDeque;
+
+/// The second fault reaches the fallbacks and the undo actions that the first has caused.
+const FAULTS_MAX: usize = 2;
+
+/// Pairs of faults grow with the square of a saga's length.
+const RUNS_MAX: usize = 2000;
+
+impl<W: Workflow> TestWorkflow<W> {
+    /// Like [`start`](Self::start), for a saga. As behind a real receiver, a step's mock answers each key only once.
+    pub fn start_saga<F>(
+        key: impl AsRef<str>,
+        input: W,
+        code: impl Fn(W, Saga<W>) -> F + Clone + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, Aborted>> + Send + 'static,
+    {
+        Self::start(key, input, move |input, cx| cx.saga(input, code.clone()))
+    }
+
+    /// Runs `test` on a new saga, and again with each fault in turn. It then tries pairs of faults, up to 2000 runs in
+    /// all. Returns the number of runs.
+    ///
+    /// The saga is cancelled during each operation. Each step, call and child is refused without reaching its mock, also in
+    /// undo actions. Each step loses its request, and its answer. A truthful operator answers the questions that this causes.
+    ///
+    /// `test` sets the mocks, drives the saga to its end, and asserts that the books of its mocks and
+    /// [actors](Self::with_actor) agree with the result. A signal fails once the saga has aborted, so ignore that error.
+    ///
+    /// # Panics
+    /// If `test` panics, or if the saga has not ended. The message names the faults.
+    #[track_caller]
+    pub fn check_saga<F>(
+        key: impl AsRef<str>,
+        input: W,
+        code: impl Fn(W, Saga<W>) -> F + Clone + Send + Sync + 'static,
+        mut test: impl FnMut(&mut Self),
+    ) -> usize
+    where
+        F: Future<Output = Result<W::Output, Aborted>> + Send + 'static,
+    {
+        let input = expect(encoded_checked(&input));
+        let code = Code::new(move |input: W, cx| cx.saga(input, code.clone()));
+        let mut remaining = VecDeque::from([SagaFaults::default()]);
+        let mut runs = 0;
+
+        while let Some(faults) = remaining.pop_front() {
+            runs += 1;
+            let mut saga = Self::start_with(
+                TestActor::new(&key),
+                decoded(input.clone()),
+                code.clone(),
+                None,
+                faults,
+            );
+            let tested = caught(|| test(&mut saga));
+            let problems: Vec<_> = tested
+                .err()
+                .map(|panic| panic.to_string())
+                .into_iter()
+                .chain(saga.why_unfinished())
+                .collect();
+            assert!(
+                problems.is_empty(),
+                "with {}: {}",
+                saga.faults.describe(),
+                problems.join("\n")
+            );
+
+            let room = match saga.faults.count() {
+                0 => usize::MAX,
+                FAULTS_MAX => 0,
+                _ => RUNS_MAX.saturating_sub(runs + remaining.len()),
+            };
+            remaining.extend(saga.faults.successors().take(room));
+        }
+        runs
+    }
+
+    /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. Call
+    /// it before you set their mock.
+    pub fn refuse_with(&mut self, step: &'static str, reason: impl FailureReason) -> &mut Self {
+        self.faults.refusals.insert(step, reason.into());
+        self
+    }
+
+    fn why_unfinished(&self) -> Option<String> {
+        let info = self.timeline().info;
+        let waiting = info
+            .waits_for
+            .map(|wait| format!("the saga still waits for `{wait}`: add a mock, a signal or time"));
+        info.stuck.map(|reason| format!("the saga is stuck: {reason}")).or(waiting)
+    }
+
+    /// Returns the question for which the saga waits.
+    #[must_use]
+    pub fn question(&self) -> Option<Question> {
+        self.timeline().question
+    }
+
+    /// Answers that question, as an operator does.
+    ///
+    /// # Errors
+    /// Those of [`ActorSystem::answer_saga`](crate::actors::ActorSystem::answer_saga).
+    pub fn answer_question(&mut self, answer: OperatorAnswer) -> Result<(), Failure> {
+        loop {
+            let is_applied = self.actor.request(WorkflowMessage::Answer(answer.clone()))?;
+            self.run();
+            if is_applied {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns whether there was a question that a planned fault has caused.
+    pub(super) fn answer_for_fault(&mut self) -> bool {
+        let Some(answer) = self.truthful_answer() else { return false };
+        expect(self.actor.request(WorkflowMessage::Answer(answer)))
+    }
+
+    fn truthful_answer(&self) -> Option<OperatorAnswer> {
+        let stored = (self.faults.count() > 0).then(|| self.actor.state().stored)?;
+        let open = stored.safeguards.declared.question()?;
+        let question = self.question()?;
+        let choice = self.faults.choice_for(&open.doubt, question.operation?.key.as_deref())?;
+        question.choices.contains(&choice).then(|| OperatorAnswer::new(open.number, choice))
+    }
+}
