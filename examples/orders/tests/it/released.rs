@@ -135,6 +135,7 @@ impl Group {
         }
 
         // Only the code that started the stuck order can continue it.
+        self.shop.await_migration();
         self.restart(next_release, "CARELESS=1");
         self.shop.ok("workflows retry order --all");
         self.await_status("order", "stuck", "completed");

@@ -154,6 +154,25 @@ impl Shop {
         })
     }
 
+    /// Waits until the servers' version is active and its migration has ended. The next version refuses to start before that.
+    pub(crate) fn await_migration(&self) {
+        let system = self.connect();
+        until(|| {
+            let versions = self.status(0)?["versions"].take();
+            if versions["active"] != versions["members"][0]["offers"] {
+                return Err(versions.to_string());
+            }
+
+            let stats = self.runtime.block_on(async {
+                // The migration begins with the first command under the new version.
+                system.resume_effects().await?;
+                system.stats().await
+            });
+            let migrations = stats.map_err(|error| error.to_string())?.migrations;
+            if migrations.is_empty() { Ok(()) } else { Err(format!("{migrations:?}")) }
+        });
+    }
+
     pub(crate) fn primary(&self) -> u16 {
         let leads =
             |status: Value| status["ready"] == true && status["protocol"]["is_primary"] == true;

@@ -32,11 +32,12 @@ fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
             *server = shop.start(binary, id, &format!("ORDERS_HOLD_VERSION={holds_version}"));
             (0..3).for_each(|id| _ = shop.await_ready(id));
         }
-    }
 
-    // The last version waits for the migration to the one before it. A migration yields to calls, and these customers
-    // leave an unoptimised build no spare time.
-    load.pause_for(|| await_version(&shop, 3));
+        // A migration yields to calls, and these customers leave an unoptimised build no spare time.
+        if !holds_version && binary != former {
+            load.pause_for(|| shop.await_migration());
+        }
+    }
 
     until(|| {
         let is_screening =
@@ -45,11 +46,4 @@ fn a_released_group_is_upgraded_rolled_back_and_upgraded_again() {
     });
     load.audit();
     servers.iter_mut().for_each(|server| server.assert_running());
-}
-
-fn await_version(shop: &Shop, version: u32) {
-    until(|| {
-        let versions = shop.status(0)?["versions"].take();
-        if versions["active"] == version { Ok(()) } else { Err(versions.to_string()) }
-    });
 }
