@@ -291,7 +291,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} failed workflows of type {{ $labels.workflow }} in group {{ $labels.group }} may have left work half done"
+          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} have left a signal unread, or may have left work half done"
           description: The command `workflows attention` lists them until they expire. Compare each with its receivers, and then run `workflows resolve`.
 
       - alert: VsrSagasHeld

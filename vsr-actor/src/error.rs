@@ -200,6 +200,11 @@ pub enum RequestError {
         /// Whether the request may have been executed.
         outcome: Outcome,
     },
+    /// A workflow has queued an update, but its reply could not be read in time. It may have been accepted.
+    #[error(
+        "the workflow has queued the update, but its reply has not come in time: repeat it only with the same idempotency key"
+    )]
+    UpdateUnanswered,
 }
 
 impl From<crate::PayloadError> for RequestError {
@@ -230,6 +235,7 @@ impl RequestError {
             | Self::Reply(_)
             | Self::Foreign { .. }
             | Self::Awaited { .. }
+            | Self::UpdateUnanswered
             | Self::Forgotten { .. } => Outcome::Unknown,
             Self::Stopped { outcome } => *outcome,
         }

@@ -17,6 +17,7 @@ pub(super) const LAYERS: &[&str] = &[
     "inject",
     "doc_example",
     "workflows",
+    "json",
     "test_actor",
     "effects",
     "metrics",

@@ -153,3 +153,20 @@ async fn a_child_whose_result_has_expired_is_unknown() {
     group.job("2").start(Job).await.unwrap();
     assert_eq!(group.question("2").await.kind, QuestionKind::Unknown);
 }
+
+#[tokio::test(start_paused = true)]
+async fn another_start_of_a_failed_child_does_not_erase_its_unread_signal() {
+    let code = saga(async |cx| {
+        if cx.key() == "payment" {
+            cx.sleep(MINUTE).await?;
+            return cx.abort("expired");
+        }
+        _ = cx.independent(child("payment", Job)).catch().await?;
+        cx.independent(child("payment", Job)).await
+    });
+    let group = Group::running(code, 5).await;
+    group.job("payment").signal(true).await.unwrap();
+
+    assert_eq!(group.result().await, Err("expired".into()));
+    assert_eq!(group.job("payment").status().await.unwrap().unwrap().unread_signals, 1);
+}

@@ -20,7 +20,8 @@ impl Gateway {
     /// Adds `POST /TYPE/NAME`, which makes a message of the body `B`, and returns the actor's reply. The first message
     /// creates the actor. For `B = ()` there is no body.
     ///
-    /// `message` must give the same result each time, or a repeat with an `Idempotency-Key` is refused.
+    /// `message` must give the same result each time, or a repeat with an `Idempotency-Key` is refused. It
+    /// must do nothing else, because it may also run on changed copies of a body, to find the fields that are ignored.
     pub fn call<A: Actor<Reply: JsonSchema>, B: DeserializeOwned + JsonSchema>(
         self,
         name: &str,
@@ -173,7 +174,7 @@ fn route<A: Actor, B: DeserializeOwned + JsonSchema, R: DeserializeOwned + Send 
                 actor = actor.with_idempotency_key(key);
             }
 
-            let request = actor.request_as(message(call.sender(), call.json()?));
+            let request = actor.request_as(call.message(|body| message(call.sender(), body))?);
             once_sent(request, answer).await
         }
     };

@@ -24,7 +24,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 use tokio::time::{Instant, timeout_at};
-use vsr_actor::actors::{Position, Publish, Watch, Watched};
+use vsr_actor::actors::{ActorError, Position, Publish, Watch, Watched};
 
 /// How often the caller of a stream is authorized again.
 const RECHECK: Duration = Duration::from_secs(60);
@@ -157,20 +157,27 @@ impl<A: Publish, E: Serialize> Follower<A, E> {
 
             // The timeout lets a revoked token end an idle stream too.
             if let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await {
-                return self.event_for(item.transpose()?).await;
+                return self.event_for(item).await;
             }
         }
     }
 
-    async fn event_for(&mut self, item: Option<Watched<A::Event>>) -> Result<Event, Problem> {
+    async fn event_for(
+        &mut self,
+        item: Option<Result<Watched<A::Event>, ActorError>>,
+    ) -> Result<Event, Problem> {
         match item {
-            Some(Watched::Event { key, event, position }) => Ok(self.encode(key, event, position)),
-            Some(Watched::Progress(position)) => Ok(at(position)),
-            Some(Watched::Reset) | None => {
+            Some(Ok(Watched::Event { key, event, position })) => {
+                Ok(self.encode(key, event, position))
+            }
+            Some(Ok(Watched::Progress(position))) => Ok(at(position)),
+            // A client that resumed before an unreadable event would never get past it.
+            Some(Ok(Watched::Reset) | Err(ActorError::Unreadable(_))) | None => {
                 let position = self.call.system.position().await?;
                 self.watch = watch::<A>(&self.call, position);
                 Ok(reset(position))
             }
+            Some(Err(error)) => Err(error.into()),
         }
     }
 

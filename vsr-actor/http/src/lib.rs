@@ -26,7 +26,7 @@
 #![deny(missing_docs)]
 
 mod access;
-mod body;
+mod body_schema;
 mod budget;
 mod calls;
 mod events;
@@ -74,6 +74,9 @@ pub const IGNORED_FIELDS: HeaderName = HeaderName::from_static("ignored-fields")
 
 /// The header of a response in which a `null` stands for NaN or an infinity.
 pub const NULL_NUMBERS: HeaderName = HeaderName::from_static("null-numbers");
+
+/// The header of the answer to a query. A stream that starts after this position has all later events.
+pub const POSITION: HeaderName = HeaderName::from_static("position");
 
 /// Marks a request whose connection its server cannot spare for a stream or a long poll.
 #[doc(hidden)]

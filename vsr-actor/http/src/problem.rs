@@ -10,7 +10,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Serialize, Serializer, ser::Error};
+use serde_json::value::RawValue;
 use std::{
     fmt,
     sync::{Mutex, PoisonError},
@@ -42,15 +43,21 @@ pub struct Problem {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub(crate) struct ShownReason {
-    value: serde_json::Value,
+    /// A `Value` could not hold a number of 128 bits.
+    #[serde(serialize_with = "as_json")]
+    text: String,
     #[serde(skip)]
     has_null_numbers: bool,
+}
+
+fn as_json<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serde_json::from_str::<&RawValue>(text).map_err(S::Error::custom)?.serialize(serializer)
 }
 
 impl ShownReason {
     pub(crate) fn of(reason: &impl Serialize) -> serde_json::Result<Box<Self>> {
         Ok(Box::new(Self {
-            value: serde_json::to_value(reason)?,
+            text: serde_json::to_string(reason)?,
             has_null_numbers: !is_finite(reason),
         }))
     }
@@ -83,6 +90,11 @@ impl Problem {
     pub(crate) fn outcome_unknown(reason: impl fmt::Display) -> Self {
         let message = format!("retry with the same Idempotency-Key: {reason}");
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "outcome-unknown", message).logged()
+    }
+
+    pub(crate) fn expired() -> Self {
+        let message = "the workflow has ended, and its result has expired: do not start it again under another key";
+        Self::new(StatusCode::GONE, "workflow-expired", message)
     }
 
     pub(crate) fn panicked() -> Self {
@@ -157,6 +169,7 @@ impl From<ActorError> for Problem {
             | ActorError::Failed(
                 Overloaded { .. }
                 | WorkflowBusy { .. }
+                | TooManyUpdates
                 | UnknownUpdate { .. }
                 | NotActive { .. }
                 | IndexNotReady { .. }

@@ -1,14 +1,16 @@
 //! The routes for states, queries and indexes.
 
 use crate::{
-    Gateway,
+    Gateway, POSITION,
     parameters::{KEY, Kind, Parameter, Values},
     request::Call,
     response::{Answer, ok},
     route::Route,
 };
+use axum::response::IntoResponse;
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
+use std::convert::identity;
 use vsr_actor::actors::{
     Actor, ActorError, PAGE_MAX,
     reads::{ActorQuery, Cursor, Index, KeyPart, TextRange},
@@ -96,8 +98,9 @@ impl Gateway {
 
         let read = async |call: Call| {
             let actor = call.system.actor::<A>(call.key());
-            let answer = actor.query::<Q>(call.json()?).await?;
-            ok(&answer)
+            let (answer, position) =
+                actor.query_with_position(call.message(identity::<Q>)?).await?;
+            Ok(([(POSITION, position.to_string())], ok(&answer)?).into_response())
         };
 
         let route = Route::new([A::NAME, A::QUERY], "Queries an actor.", &[KEY], read).read();
@@ -147,7 +150,7 @@ where
     }
 
     let cursor = call.parsed::<Cursor>(AFTER)?;
-    let page = listing.after(cursor).query_by_name(A::QUERY, call.json::<Q>()?).await?;
+    let page = listing.after(cursor).query_by_name(A::QUERY, call.message(identity::<Q>)?).await?;
 
     let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
     ok(&Page::<A::Answer> {

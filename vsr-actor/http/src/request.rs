@@ -1,18 +1,18 @@
 //! A request as the function of a route sees it.
 
 use crate::{
-    Access, Caller, Problem, body,
+    Access, Caller, Problem,
     parameters::{IDEMPOTENCY_KEY, Kind, Parameter, Values},
     shared::Shared,
 };
 use axum::{body::Bytes, http::StatusCode};
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     fmt::Display,
     str::FromStr,
     sync::{Arc, OnceLock},
 };
-use vsr_actor::actors::ActorSystem;
+use vsr_actor::actors::{ActorSystem, json};
 
 /// A request that was authorized.
 #[derive(Clone)]
@@ -38,11 +38,19 @@ impl Call {
         self.access.key.as_deref().expect("the route has the parameter")
     }
 
-    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        let (value, ignored) =
-            body::parse(&self.body, self.body_schema.as_deref(), self.shared.is_strict)?;
+    /// Parses the body, and makes a message of it. `make` may also run on changed bodies, to find the ignored fields.
+    pub(crate) fn message<B: DeserializeOwned, M: Serialize + DeserializeOwned>(
+        &self,
+        make: impl Fn(B) -> M,
+    ) -> Result<M, Problem> {
+        let invalid =
+            |reason: &str| Problem::bad_request(format!("the JSON body is invalid: {reason}"));
+        let text = str::from_utf8(&self.body).map_err(|_| invalid("it is not UTF-8"))?;
+
+        let read = json::read(text, self.body_schema.as_deref(), self.shared.is_strict, make);
+        let (message, ignored) = read.map_err(|reason| invalid(&reason))?;
         _ = self.ignored.set(ignored);
-        Ok(value)
+        Ok(message)
     }
 
     pub(crate) fn sender(&self) -> Caller {
@@ -90,6 +98,7 @@ impl Call {
             Ok(key) if (1..=255).contains(&key.len()) => {
                 Ok(Some(format!("{}:{}:{key}", self.caller.len(), self.caller)))
             }
+            _ if !self.counts_repeats && !self.shared.is_strict => Ok(None),
             _ => Err(Problem::bad_request(
                 "Idempotency-Key must have 1 to 255 ASCII characters, such as a UUID",
             )),

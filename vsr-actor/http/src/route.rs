@@ -2,20 +2,19 @@
 
 use crate::{
     Access, Brief, IGNORED_FIELDS, Problem,
-    body::is_blank,
     budget::{Budget, SMALL_BYTES},
     parameters::{ACCESS_TOKEN, IDEMPOTENCY_KEY, KEY, Parameter, Values},
     request::Call,
     response::{Answer, close_if_unread, ignored_fields_header, with_share},
     shared::{SchemaOf, Shared},
     shutdown,
-    upload::{check_media_type, read_body},
+    upload::{check_media_type, is_blank, read_body},
 };
 use axum::{
     body::{Body, Bytes, HttpBody},
     extract::Request,
     http::{
-        HeaderMap, HeaderValue,
+        HeaderMap, HeaderValue, StatusCode,
         header::{AUTHORIZATION, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS},
         request::Parts,
     },
@@ -27,6 +26,7 @@ use std::{
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
 };
+use vsr_actor::actors::workflows::{Run, Workflow};
 
 const REQUESTS: &str = "vsr_gateway_requests_total";
 
@@ -123,14 +123,39 @@ impl Route {
             return self;
         }
 
-        let body_schema =
-            Some(Arc::new(SchemaGenerator::default().into_root_schema_for::<B>().to_value()));
+        let body_schema = Some(Arc::new(crate::body_schema::of::<B>()));
         Self { body: Some(SchemaGenerator::subschema_for::<B>), body_schema, ..self.post() }
     }
 
     pub(crate) fn returns<T: JsonSchema>(mut self, status: u16, description: &'static str) -> Self {
         self.responses.push(DocumentedResponse::of::<T>(status, description));
         self
+    }
+
+    /// Marks a route that needs an existing workflow. Its status 404 always means that the key is free.
+    pub(crate) fn of_workflow<W: Workflow>(self) -> Self {
+        let inner = self.answer;
+        let answer = move |call: Call| {
+            let run = call.system.actor::<Run<W>>(call.key());
+            let answering = inner(call);
+            let checked = async move {
+                match answering.await {
+                    Err(problem) if problem.status == StatusCode::NOT_FOUND => {
+                        let (run, _) = run.state().await?;
+                        Err(if run.has_only_key() { Problem::expired() } else { problem })
+                    }
+                    answer => answer,
+                }
+            };
+            checked.boxed()
+        };
+
+        Self { answer: Box::new(answer), ..self }
+            .returns::<Problem>(404, "No workflow has this key.")
+            .returns::<Problem>(
+                410,
+                "The workflow has ended and expired, and its key is still taken.",
+            )
     }
 
     pub(crate) fn has_key(&self) -> bool {

@@ -10,13 +10,13 @@ use crate::{
     response::{Answer, ok},
     route::Route,
     shared::Reason,
-    workflows::{Accepted, MISSING, accepted, keyed},
+    workflows::{Accepted, accepted, info, keyed},
 };
 use axum::{http::StatusCode, response::IntoResponse};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Serialize, de::DeserializeOwned};
 use vsr_actor::actors::{
-    ActorError, Failure,
+    ActorError,
     workflows::{FailureReason, Workflow, WorkflowState, WorkflowUpdate},
 };
 
@@ -25,6 +25,12 @@ use vsr_actor::actors::{
 struct State<S> {
     /// It is null until the workflow's code first uses it.
     state: Option<S>,
+    /// One of running, stuck, undo-failed, completed, failed and cancelled.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    status: String,
+    /// A stream that starts after this position has the workflow's end, if that is still to come.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    position: String,
 }
 
 /// Why an update has changed nothing.
@@ -44,21 +50,16 @@ impl Gateway {
     /// Adds `GET /TYPE/state`, which returns the [state](WorkflowState) of a workflow.
     pub fn workflow_state<W: WorkflowState<State: JsonSchema>>(self) -> Self {
         let read = async |call: Call| {
-            let workflow = call.system.workflow::<W>(call.key());
-            if let state @ Some(_) = workflow.state().await? {
-                return ok(&State { state });
-            }
-
-            // Only the status tells a workflow without a state from one that does not exist.
-            workflow.status().await?.ok_or(ActorError::Failed(Failure::NoWorkflow))?;
-            ok(&State::<W::State> { state: None })
+            let (info, position) = info::<W>(&call).await?;
+            let state = info.state_of::<W>().map_err(ActorError::from)?;
+            ok(&State { state, status: info.status.to_string(), position: position.to_string() })
         };
 
         self.with(
             Route::new([W::NAME, "state"], "Reads the state of a workflow.", &[KEY], read)
                 .read()
                 .returns::<State<W::State>>(200, "Its state.")
-                .returns::<Problem>(404, MISSING),
+                .of_workflow::<W>(),
         )
     }
 
@@ -92,7 +93,7 @@ impl Gateway {
             Err(reason) => refused(&reason),
         };
         let send = move |call: Call| {
-            let update = call.json().map(|body| update(call.sender(), body));
+            let update = call.message(|body| update(call.sender(), body));
             async move {
                 let workflow = keyed::<W>(&call, "update:")?;
                 once_sent(workflow.update(update?), answer).await
@@ -103,7 +104,7 @@ impl Gateway {
             sending([W::NAME, W::UPDATE], "Changes the state of a running workflow.", send)
                 .takes::<B>()
                 .returns::<W::Accepted>(200, "It is accepted.")
-                .returns::<Problem>(404, MISSING)
+                .of_workflow::<W>()
                 .returns::<Refusal<W::Refused>>(409, "It is refused, and nothing has changed.")
                 .returns::<Problem>(422, KEY_REUSED),
         )
@@ -117,7 +118,7 @@ impl Gateway {
         both: impl Fn(Caller, B) -> (W, W::Signal) + Send + Sync + 'static,
     ) -> Self {
         let send = move |call: Call| {
-            let both = call.json().map(|body| both(call.sender(), body));
+            let both = call.message(|body| both(call.sender(), body));
             async move {
                 let (input, signal) = both?;
                 let workflow = keyed::<W>(&call, "")?;

@@ -86,3 +86,9 @@ async fn next_part(body: &mut Body, deadline: Instant) -> Result<Option<Bytes>, 
         .map_err(|error| Problem::bad_request(format!("the body is incomplete: {error}")))?;
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
+
+/// Whether a body says nothing. Many clients send an empty object to a route that takes no body.
+pub(crate) fn is_blank(body: &[u8]) -> bool {
+    let letters = || body.iter().filter(|byte| !byte.is_ascii_whitespace());
+    letters().next().is_none() || letters().eq(b"{}")
+}

@@ -19,7 +19,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 use vsr_actor::actors::{
-    ActorError, ActorLimits, Failure,
+    ActorError, ActorLimits, Failure, Position,
     workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
 };
 
@@ -33,12 +33,10 @@ const WAIT: Parameter = Parameter {
 /// nginx waits 60 seconds for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(55);
 
-pub(crate) const MISSING: &str = "No workflow has this key.";
-
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Accepted {
     /// False if the workflow was started before, or for a cancellation if it has ended, has committed or was cancelled
-    /// before.
+    /// before. A repeat with the same Idempotency-Key gets the first answer.
     changed: bool,
 }
 
@@ -52,6 +50,10 @@ struct WorkflowStatus {
     /// Present and true once it can no longer be cancelled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     committed: bool,
+    /// A stream that starts after this position has the workflow's end, if that is still to come.
+    // Optional in the schema, because a server of 0.1.4 may answer during a deploy.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    position: String,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -78,7 +80,7 @@ impl Gateway {
             )
             .counts_repeats(false)
             .returns::<Accepted>(200, "It may still complete, so read its result.")
-            .returns::<Problem>(404, MISSING),
+            .of_workflow::<W>(),
             Route::new(
                 [W::NAME, "status"],
                 "Reads how far a workflow has got.",
@@ -86,7 +88,7 @@ impl Gateway {
                 status::<W>,
             )
             .returns::<WorkflowStatus>(200, "Its status.")
-            .returns::<Problem>(404, MISSING),
+            .of_workflow::<W>(),
             Route::new(
                 [W::NAME, "result"],
                 "Waits for the end of a workflow.",
@@ -96,7 +98,7 @@ impl Gateway {
             .long_poll()
             .returns::<W::Output>(200, "Its output.")
             .returns::<WorkflowStatus>(202, "It has not ended yet, so ask again.")
-            .returns::<Problem>(404, MISSING)
+            .of_workflow::<W>()
             .returns::<Problem>(409, "It has ended with an error."),
         ];
 
@@ -117,10 +119,9 @@ impl Gateway {
         let start = move |call: Call| {
             let input = input.clone();
             async move {
-                let Repeatable { workflow, before } = for_repeatable::<W>(&call, "start:").await?;
-                let is_new = before.is_none();
-                let request = workflow.start(input(call.sender(), call.json()?));
-                once_sent(request, |changed| accepted(changed && is_new)).await
+                let workflow = keyed::<W>(&call, "start:")?;
+                let input = call.message(|body| input(call.sender(), body))?;
+                once_sent(workflow.start(input), accepted).await
             }
         };
 
@@ -140,7 +141,7 @@ impl Gateway {
         signal: impl Fn(Caller, B) -> W::Signal + Send + Sync + 'static,
     ) -> Self {
         let send = move |call: Call| {
-            let signal = call.json().map(|body| signal(call.sender(), body));
+            let signal = call.message(|body| signal(call.sender(), body));
             async move {
                 let workflow = keyed::<W>(&call, "")?;
                 once_sent(workflow.signal(signal?), |()| accepted(true)).await
@@ -151,7 +152,7 @@ impl Gateway {
             sending([W::NAME, name], "Sends a signal to a workflow.", send)
                 .takes::<B>()
                 .returns::<Accepted>(200, "The signal is queued.")
-                .returns::<Problem>(404, MISSING)
+                .of_workflow::<W>()
                 .returns::<Problem>(409, "The workflow has ended, or has too many signals.")
                 .returns::<Problem>(422, KEY_REUSED),
         )
@@ -181,41 +182,17 @@ fn is_forgotten_early<W: Workflow>() -> bool {
     W::RETENTION.max(W::KEY_RETENTION) < ActorLimits::default().idempotency_retention
 }
 
-struct Repeatable<W: Workflow> {
-    workflow: WorkflowRef<W>,
-    /// The status before the request, if the workflow exists and an `Idempotency-Key` is used.
-    before: Option<WorkflowInfo>,
-}
-
-/// Returns the workflow for a start or a cancellation. Those need an `Idempotency-Key` only once the workflow is gone.
-///
-/// With a key, it also reads the workflow: a repeat gets the stored reply, which claims that it has changed something.
-async fn for_repeatable<W: Workflow>(call: &Call, scope: &str) -> Result<Repeatable<W>, Problem> {
-    let honours_key = call.shared.is_strict || is_forgotten_early::<W>();
-    if !honours_key || call.idempotency_key()?.is_none() {
-        return Ok(Repeatable { workflow: call.system.workflow(call.key()), before: None });
-    }
-
-    let workflow = keyed::<W>(call, scope)?;
-    let before = workflow.status().await?;
-    Ok(Repeatable { workflow, before })
-}
-
 pub(crate) fn accepted(changed: bool) -> Answer {
     ok(&Accepted { changed })
 }
 
 async fn cancel<W: Workflow>(call: Call) -> Answer {
-    let Repeatable { workflow, before } = for_repeatable::<W>(&call, "cancel:").await?;
-    let is_late = before
-        .is_some_and(|info| info.cancel_requested || info.committed || info.ended_at.is_some());
-
-    once_sent(workflow.cancel(), |changed| accepted(changed && !is_late)).await
+    once_sent(keyed::<W>(&call, "cancel:")?.cancel(), accepted).await
 }
 
 async fn status<W: Workflow>(call: Call) -> Answer {
-    let info = info::<W>(&call).await?;
-    ok(&status_of(&info))
+    let (info, position) = info::<W>(&call).await?;
+    ok(&status_of(&info, position))
 }
 
 async fn result<W: Workflow>(call: Call) -> Answer {
@@ -234,7 +211,8 @@ async fn result<W: Workflow>(call: Call) -> Answer {
         _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())) => {}
     }
 
-    match info::<W>(&call).await? {
+    let (info, position) = info::<W>(&call).await?;
+    match info {
         WorkflowInfo { output: Some(output), .. } => {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
         }
@@ -246,23 +224,25 @@ async fn result<W: Workflow>(call: Call) -> Answer {
             if !wanted.is_zero() {
                 call.check_may_wait()?;
             }
-            json(StatusCode::ACCEPTED, &status_of(&running))
+            json(StatusCode::ACCEPTED, &status_of(&running, position))
         }
     }
 }
 
-async fn info<W: Workflow>(call: &Call) -> Result<WorkflowInfo, ActorError> {
-    Ok(call.system.workflow::<W>(call.key()).status().await?.ok_or(Failure::NoWorkflow)?)
+pub(crate) async fn info<W: Workflow>(call: &Call) -> Result<(WorkflowInfo, Position), ActorError> {
+    let (info, position) = call.system.workflow::<W>(call.key()).status_with_position().await?;
+    Ok((info.ok_or(Failure::NoWorkflow)?, position))
 }
 
 /// Leaves out why a workflow is stuck, which may be the text of a panic.
-fn status_of(info: &WorkflowInfo) -> WorkflowStatus {
+fn status_of(info: &WorkflowInfo, position: Position) -> WorkflowStatus {
     let time = |nanos| rfc3339(UNIX_EPOCH + Duration::from_nanos(nanos));
     WorkflowStatus {
         status: info.status.to_string(),
         started_at: time(info.started_at),
         ended_at: info.ended_at.map(time),
         committed: info.committed,
+        position: position.to_string(),
     }
 }
 

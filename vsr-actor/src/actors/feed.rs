@@ -52,6 +52,20 @@ pub struct FeedCursor {
     position: Position,
     /// During a copy, its last actor. The database has all actors up to that one as of `position`.
     copied: Option<Cursor>,
+    /// Whether it is from before the type's first event. Until then, actors may change without a trace in the feed.
+    is_early: bool,
+}
+
+/// Ends the text of an early cursor.
+const EARLY: &str = "-early";
+
+/// What a group has recorded about the events of one type.
+#[derive(Clone, Copy)]
+struct Beginning {
+    /// Whether the group will record the first event, which has not come yet.
+    is_ahead: bool,
+    /// Whether the type may have had actors before that event.
+    has_earlier_actors: bool,
 }
 
 /// One transaction of a feed. It may have no items, and then only keeps the cursor from becoming too old.
@@ -119,8 +133,8 @@ pub struct EventFeed<A> {
     scanned: Position,
     /// The next actors of a copy. They wait until the earlier ones have reached the same position.
     page: Option<Page<(String, A)>>,
-    /// Whether the type had actors before its events began, once that is known.
-    has_earlier_actors: Option<bool>,
+    /// `None` before the first read.
+    beginning: Option<Beginning>,
     wants_earlier_actors: bool,
 }
 
@@ -139,7 +153,7 @@ impl ActorSystem {
             returned_at: Instant::now(),
             scanned,
             page: None,
-            has_earlier_actors: None,
+            beginning: None,
             wants_earlier_actors: true,
         }
     }
@@ -162,7 +176,9 @@ impl<A: Publish> EventFeed<A> {
     pub async fn next(&mut self) -> Result<FeedBatch<A>, ActorError> {
         loop {
             match self.step().await {
-                Ok(Some((items, to))) => {
+                Ok(Some((items, mut to))) => {
+                    to.is_early = self.wants_earlier_actors
+                        && self.beginning.is_some_and(|beginning| beginning.is_ahead);
                     self.returned_at = Instant::now();
                     self.scanned = to.position;
                     let from = std::mem::replace(&mut self.cursor, to.clone());
@@ -180,12 +196,9 @@ impl<A: Publish> EventFeed<A> {
 
     /// Reads once. Returns the items of the next batch and its end, if there is a batch yet.
     async fn step(&mut self) -> Result<Option<(Items<A>, FeedCursor)>, ActorError> {
-        if self.has_earlier_actors.is_none() {
-            self.has_earlier_actors = Some(!A::IS_WORKFLOW && follow(&self.system, A::NAME).await?);
+        if self.beginning.is_none() {
+            self.follow().await?;
         }
-        let needs_copy = self.cursor == FeedCursor::default()
-            && self.wants_earlier_actors
-            && self.has_earlier_actors == Some(true);
 
         let copied = self.cursor.copied.clone();
         if copied.is_some() && self.page.is_none() {
@@ -194,7 +207,12 @@ impl<A: Publish> EventFeed<A> {
 
         let read = Read::Events { after: Some(self.scanned), filter: Filter::Type(A::NAME.into()) };
         let connection = &*self.system.connection;
-        let batch = if needs_copy { None } else { read_events(connection, read).await? };
+        let batch = read_events(connection, read).await?;
+        let has_events = batch.as_ref().is_some_and(|batch| !batch.events.is_empty());
+        if has_events && self.beginning.is_some_and(|beginning| beginning.is_ahead) {
+            self.follow().await?;
+        }
+        let batch = batch.filter(|_| !self.needs_copy());
         let Some(Batch { events, through, head, .. }) = batch.map(Batch::with_deletions) else {
             return self.start_copy().await.map(Some);
         };
@@ -214,7 +232,7 @@ impl<A: Publish> EventFeed<A> {
         let is_progress_due =
             position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL;
         if !items.is_empty() || is_progress_due {
-            return Ok(Some((items, FeedCursor { position, copied })));
+            return Ok(Some((items, FeedCursor { copied, ..position.into() })));
         }
 
         self.scanned = position;
@@ -225,12 +243,25 @@ impl<A: Publish> EventFeed<A> {
         Ok(None)
     }
 
+    async fn follow(&mut self) -> Result<(), ActorError> {
+        if !A::IS_WORKFLOW {
+            self.beginning = Some(follow(&self.system, A::NAME).await?);
+        }
+        Ok(())
+    }
+
+    /// Whether the actors may have changes that neither the database nor the events have.
+    fn needs_copy(&self) -> bool {
+        let Some(beginning) = self.beginning else { return false };
+        let has_gap =
+            self.cursor == FeedCursor::default() || self.cursor.is_early && !beginning.is_ahead;
+        has_gap && self.wants_earlier_actors && beginning.has_earlier_actors
+    }
+
     /// Returns a reset with the first page of actors.
     async fn start_copy(&mut self) -> Result<(Items<A>, FeedCursor), ActorError> {
         // A restore may have gone back to before the type was followed.
-        if !A::IS_WORKFLOW {
-            follow(&self.system, A::NAME).await?;
-        }
+        self.follow().await?;
 
         self.page = None;
         let first = page_after(&self.system, None).await?;
@@ -275,8 +306,8 @@ fn event_items<A: Publish>(
     Ok(items)
 }
 
-/// Makes a type record its deletions. Returns whether it may have had actors before its events began.
-async fn follow(system: &ActorSystem, type_name: &str) -> Result<bool, ActorError> {
+/// Makes a type record its deletions.
+async fn follow(system: &ActorSystem, type_name: &str) -> Result<Beginning, ActorError> {
     let mut stats = system.stats().await?;
     let is_new_group = stats.position == Position::START;
     if is_new_group {
@@ -298,7 +329,10 @@ async fn follow(system: &ActorSystem, type_name: &str) -> Result<bool, ActorErro
         tracing::warn!(target: "vsr::actors", type_name, "this feed gets no deletions before the group has format 6 and the type has published");
     }
     let has_actors = stats.actors.get(type_name).is_some_and(|count| *count > 0);
-    Ok(at_first_event.flatten().unwrap_or(has_actors))
+    Ok(Beginning {
+        is_ahead: stats.has_format_6 && at_first_event.flatten().is_none(),
+        has_earlier_actors: at_first_event.flatten().unwrap_or(has_actors),
+    })
 }
 
 fn with_page<A: Publish>(mut items: Items<A>, page: Page<(String, A)>) -> (Items<A>, FeedCursor) {
@@ -306,22 +340,23 @@ fn with_page<A: Publish>(mut items: Items<A>, page: Page<(String, A)>) -> (Items
     if page.next.is_none() {
         items.push(FeedItem::Copied);
     }
-    (items, FeedCursor { position: page.position, copied: page.next })
+    (items, FeedCursor { copied: page.next, ..page.position.into() })
 }
 
 /// Starts a feed without the events up to this position.
 impl From<Position> for FeedCursor {
     fn from(position: Position) -> Self {
-        Self { position, copied: None }
+        Self { position, ..Self::default() }
     }
 }
 
 impl fmt::Display for FeedCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let early = if self.is_early { EARLY } else { "" };
         match (self.position, &self.copied) {
             (Position::START, None) => Ok(()),
-            (position, None) => write!(f, "{position}"),
-            (position, Some(copied)) => write!(f, "{position}.{copied}"),
+            (position, None) => write!(f, "{position}{early}"),
+            (position, Some(copied)) => write!(f, "{position}.{copied}{early}"),
         }
     }
 }
@@ -330,11 +365,13 @@ impl FromStr for FeedCursor {
     type Err = InvalidCursor;
 
     fn from_str(text: &str) -> Result<Self, InvalidCursor> {
+        let place = text.strip_suffix(EARLY).unwrap_or(text);
         let (position, copied) =
-            text.split_once('.').map_or((text, None), |(at, rest)| (at, Some(rest)));
+            place.split_once('.').map_or((place, None), |(at, rest)| (at, Some(rest)));
         let cursor = Self {
             position: position.parse().unwrap_or_default(),
             copied: copied.map(str::parse).transpose()?,
+            is_early: text.ends_with(EARLY),
         };
         // Databases compare the text, so another spelling would never match.
         if cursor.to_string() == text { Ok(cursor) } else { Err(InvalidCursor) }

@@ -85,6 +85,9 @@ mod handler;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod inject;
+#[cfg(feature = "json")]
+#[doc(hidden)]
+pub mod json;
 mod machine;
 mod metrics;
 mod model;

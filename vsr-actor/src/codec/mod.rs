@@ -11,6 +11,7 @@ mod bulk;
 mod carried_fields;
 mod description;
 mod deserializer;
+mod difference;
 mod error;
 mod formats;
 mod ignored;
@@ -23,6 +24,7 @@ mod read_observer;
 mod read_trace;
 mod round_trip;
 mod serializer;
+mod sorted;
 mod startup_check;
 mod stored_type;
 mod strings;
@@ -35,6 +37,7 @@ mod zeros;
 
 pub(crate) use carried_fields::with_unknown_fields;
 pub(crate) use description::Description;
+pub(crate) use difference::Difference;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
 pub(crate) use formats::write_bincode;
@@ -49,6 +52,7 @@ pub(crate) use named::{
     encode_unmarked_checked, encode_unmarked_leniently, is_named, named_schema, restore_named,
     sample,
 };
+pub(crate) use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};

@@ -4,6 +4,7 @@ use super::{
     bulk::{Bulk, Written},
     layout::Kind,
     nesting,
+    sorted::{is_hashed, sort_key},
     type_number::number_of,
 };
 use serde::ser::{
@@ -19,6 +20,9 @@ pub(super) trait WriteObserver {
 
     /// The types that are written at once. The observer sees only their cases.
     const BULK: Bulk = Bulk::Nothing;
+
+    /// Whether hash maps and hash sets are written in the order of their keys' bytes.
+    const SORTS: bool = false;
 
     /// Reports which case of its type a value is, such as [`SOME`].
     fn case(&self, _type_number: fn() -> u64, _case: u64) {}
@@ -306,9 +310,56 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
     }
 
     #[inline]
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<S::Ok, S::Error> {
+        if const { W::SORTS } && is_hashed::<I>() {
+            let mut items = Vec::from_iter(items);
+            items.sort_by_cached_key(sort_key);
+            return self.write_seq(items.into_iter());
+        }
+        self.write_seq(items.into_iter())
+    }
+
+    #[inline]
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: I,
+    ) -> Result<S::Ok, S::Error> {
+        if const { W::SORTS } && is_hashed::<I>() {
+            let mut entries = Vec::from_iter(entries);
+            entries.sort_by_cached_key(|(key, _)| sort_key(key));
+            return self.write_map(entries.into_iter());
+        }
+        self.write_map(entries.into_iter())
+    }
+
+    #[inline]
     fn is_human_readable(&self) -> bool {
         self.inner.is_human_readable()
     }
+}
+
+impl<S: Serializer, W: WriteObserver> Observed<'_, S, W> {
+    #[inline]
+    fn write_seq(self, mut items: impl Iterator<Item: Serialize>) -> Result<S::Ok, S::Error> {
+        let mut list = self.serialize_seq(exact_length(items.size_hint()))?;
+        items.try_for_each(|item| SerializeSeq::serialize_element(&mut list, &item))?;
+        SerializeSeq::end(list)
+    }
+
+    #[inline]
+    fn write_map(
+        self,
+        mut entries: impl Iterator<Item = (impl Serialize, impl Serialize)>,
+    ) -> Result<S::Ok, S::Error> {
+        let mut map = self.serialize_map(exact_length(entries.size_hint()))?;
+        entries.try_for_each(|(key, value)| map.serialize_entry(&key, &value))?;
+        SerializeMap::end(map)
+    }
+}
+
+#[inline]
+fn exact_length((least, most): (usize, Option<usize>)) -> Option<usize> {
+    most.filter(|most| *most == least)
 }
 
 impl<'w, S, W: WriteObserver> Observed<'w, S, W> {

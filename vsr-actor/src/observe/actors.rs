@@ -76,7 +76,7 @@ meters! {
     workflows_stuck: Gauge by "workflow": &'static str;
     /// Workflows that wait for an operator, because an undo action has failed.
     workflows_undo_failed: Gauge by "workflow": &'static str;
-    /// Failed workflows that may have left work half done, until an operator resolves them or they expire.
+    /// Workflows that have left a signal unread or may have left work half done, until an operator resolves them or they expire.
     workflows_possible_losses: Gauge by "workflow": &'static str;
     /// 1 while sagas are held after a restore or a force, otherwise 0.
     sagas_held: Gauge;

@@ -33,7 +33,7 @@ fn a_stuck_workflow_is_listed_and_its_timeline_has_attempts_and_errors() {
     ));
     page.click(link);
     page.until("!!document.querySelector('[data-list=Timeline]')");
-    let cells = "[...document.querySelectorAll('[data-list=Timeline] tr')].slice(1).map(row => [0, 1, 4, 6].map(index => row.cells[index].textContent))";
+    let cells = "[...document.querySelectorAll('[data-list=Timeline] tr')].slice(1).map(row => [0, 1, 4, 7].map(index => row.cells[index].textContent))";
     let expected = json!([
         ["call product desk", "done", "–", "–"],
         ["step charge", "done", "2", "the provider answered 500 Internal Server Error"],
@@ -215,4 +215,39 @@ fn an_operator_settles_an_unanswered_wire() {
         matches!(&errors[..], [only] if only.to_string().contains("409 (Conflict)")),
         "{errors:?}"
     );
+}
+
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn an_open_page_follows_its_order_and_sends_a_repeated_signal_once() {
+    let (shop, _server) = Shop::small();
+    let system = shop.connect();
+    shop.runtime.block_on(system.hold_effects(Some("ship"))).unwrap();
+    let order = system.workflow::<Order>("a");
+    shop.runtime.block_on(order.start(of("desk", 1))).unwrap();
+
+    let mut browser = Browser::start();
+    let mut page =
+        browser.open(&format!("http://127.0.0.1:{}/#workflows/order/a", shop.ports(0)[2]));
+    page.set_viewport(1280, 800, false);
+    await_on_screen(&mut page, "[data-list=Timeline] td", "wait for a signal");
+
+    page.value(
+        "const deliver = fetch;
+         window.fetch = async (url, options) => {
+             const answer = await deliver(url, options);
+             if (!options.body.includes('idempotency_key')) return answer;
+             window.fetch = deliver;
+             throw 'the answer is lost';
+         }; 0",
+    );
+    submit(&mut page, "#signal", "true");
+    await_on_screen(&mut page, "#said", "does not respond");
+    page.key("Enter");
+    await_on_screen(&mut page, "#said", "queued the signal");
+    page.picture("running.png", "true");
+
+    shop.runtime.block_on(system.resume_effects()).unwrap();
+    await_on_screen(&mut page, "#actor .word", "completed");
+    assert_eq!(shop.runtime.block_on(order.status()).unwrap().unwrap().unread_signals, 0);
 }

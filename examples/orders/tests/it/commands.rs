@@ -185,3 +185,11 @@ fn an_operator_erases_what_was_deleted_and_follows_the_erasure() {
     );
     assert!(erased.contains(&followed), "{followed} is about another erasure than {erased}");
 }
+
+#[test]
+fn a_command_refuses_a_field_that_its_message_would_drop() {
+    let (shop, _server) = Shop::small();
+    let (has_succeeded, output) =
+        shop.run(r#"actors send product pen {"Add":{"count":1,"cents":250,"discount":50}}"#);
+    assert!(!has_succeeded && output.contains("Add.discount: "), "{output}");
+}

@@ -125,14 +125,22 @@ fn an_update_prints_its_reply_and_bad_values_change_nothing() {
     }
     for (line, message) in [
         (r#"update order waiting move "moon""#, r#"refused the update: "too far""#),
-        ("update order waiting move 5", "was not handled"),
+        ("update order waiting move 5", "expected a string"),
         ("update order waiting move home", "not JSON"),
         ("update order waiting paint 5", "this type has move"),
         ("signal order waiting 5", "expected a boolean"),
+        ("signal order waiting \u{feff}5", "expected a boolean"),
         ("signal order missing true", "no workflow has this key"),
         ("signal product pen true", "there is no workflow type"),
     ] {
         assert_fails(shop, &format!("workflows {line}"), message);
     }
     assert_eq!(outage.field("waiting", "/state"), "office");
+}
+
+#[test]
+fn an_update_is_parsed_by_its_own_type() {
+    let outage = Outage::start();
+    let reply = outage.shop.ok(r#"workflows update order waiting route {"7":"192.0.2.1"}"#);
+    assert!(reply.contains("{7: 192.0.2.1}"), "{reply}");
 }

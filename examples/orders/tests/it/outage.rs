@@ -35,7 +35,7 @@ impl Workflow for Order {
     type Output = ();
 
     fn reads() -> Reads<Run<Self>> {
-        Reads::new().update::<String>()
+        Reads::new().update::<String>().update::<Gates>()
     }
 }
 
@@ -51,6 +51,19 @@ impl WorkflowUpdate<String> for Order {
 
     fn update(address: &mut String, new: String) -> Result<String, String> {
         if new == "moon" { Err("too far".into()) } else { Ok(std::mem::replace(address, new)) }
+    }
+}
+
+/// Its keys and its values are stored in another form than their JSON.
+type Gates = std::collections::BTreeMap<u8, std::net::Ipv4Addr>;
+
+impl WorkflowUpdate<Gates> for Order {
+    const UPDATE: &str = "route";
+    type Accepted = String;
+    type Refused = ();
+
+    fn update(_: &mut String, gates: Gates) -> Result<String, ()> {
+        Ok(format!("{gates:?}"))
     }
 }
 

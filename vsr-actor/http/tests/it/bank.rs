@@ -4,6 +4,7 @@ use super::*;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use tokio::time::sleep;
+use vsr_actor::actors::ActorTypes;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const ONCE: &[(&str, &str)] = &[("idempotency-key", "once")];
@@ -73,7 +74,7 @@ impl Workflow for Payout {
     type Output = Result<i64, String>;
 }
 
-type Types = (
+pub(super) type Types = (
     Wallet,
     Note,
     Rate,
@@ -86,8 +87,8 @@ type Types = (
     methods::Locker,
 );
 
-pub(super) struct Bank {
-    cluster: Cluster<Actors<Types>>,
+pub(super) struct Bank<T: ActorTypes = Types> {
+    cluster: Cluster<Actors<T>>,
     pub(super) system: ActorSystem,
     pub(super) router: Router,
 }
@@ -124,11 +125,18 @@ pub(super) fn assert_refused((status, problem): (u16, Value), reason: &str) {
 }
 
 impl Bank {
-    /// The gateway is at the primary, and each token is its caller's name.
     pub(super) async fn start(gateway: Gateway) -> Self {
+        let bank = Self::with_types(gateway).await;
+        bank.system.actor::<Note>("first").request(String::new()).await.unwrap();
+        bank
+    }
+}
+
+impl<T: ActorTypes> Bank<T> {
+    /// The gateway is at the primary, and each token is its caller's name.
+    pub(super) async fn with_types(gateway: Gateway) -> Self {
         let cluster = Cluster::in_process(3, Actors::default).await.unwrap();
         let system = ActorSystem::new(cluster.client_at(cluster.primary().await.unwrap()).unwrap());
-        system.actor::<Note>("first").request(String::new()).await.unwrap();
 
         let router =
             gateway.router(system.clone(), |access| ready(access.bearer_token().map(Into::into)));

@@ -7,7 +7,7 @@ use std::{
     num::{NonZeroI64, NonZeroU64},
 };
 
-const ECHO: &str = "POST /note/echo?key=a";
+pub(super) const ECHO: &str = "POST /note/echo?key=a";
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 struct Refund {
@@ -91,12 +91,12 @@ fn claims(fields: &str) -> [(String, String); 8] {
 }
 
 /// Returns a lenient and a strict gateway, which reply with what the application has got.
-async fn echoes<B: Serialize + DeserializeOwned + JsonSchema>() -> [Bank; 2] {
+pub(super) async fn echoes<B: Serialize + DeserializeOwned + JsonSchema>() -> [Bank; 2] {
     let routes = gateway().call::<Note, B>("echo", |body| serde_json::to_string(&body).unwrap());
     [Bank::start(routes.clone()).await, Bank::start(routes.strict()).await]
 }
 
-async fn assert_arrives(bank: &Bank, body: &str, expected: &str, ignored: Option<&str>) {
+pub(super) async fn assert_arrives(bank: &Bank, body: &str, expected: &str, ignored: Option<&str>) {
     let response = bank.send(ECHO, &[("idempotency-key", body)], body.to_owned()).await;
     let header = response.headers().get("ignored-fields").cloned();
     let (status, echo) = parsed(response).await;
@@ -163,11 +163,9 @@ async fn an_alias_in_an_optional_flattened_struct_arrives() {
         refund: Option<Refund>,
     }
 
-    // serde hides every error there, so nothing tells this alias from an unknown field.
-    let [lenient, strict] = echoes::<Return>().await;
-    let body = r#"{"amount-cents": 500}"#;
-    assert_arrives(&lenient, body, r#""amount_cents":500"#, Some("amount-cents")).await;
-    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "amount-cents");
+    for bank in echoes::<Return>().await {
+        assert_arrives(&bank, r#"{"amount-cents": 500}"#, r#""amount_cents":500"#, None).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -381,7 +379,7 @@ async fn a_zero_that_selects_another_variant_is_named_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_strict_refuses_an_alias_of_an_external_tag() {
+async fn the_fields_behind_an_alias_of_an_external_tag_are_checked() {
     #[derive(Serialize, Deserialize, JsonSchema)]
     enum Extent {
         Whole,
@@ -393,8 +391,8 @@ async fn only_strict_refuses_an_alias_of_an_external_tag() {
 
     let [lenient, strict] = echoes::<Extent>().await;
     let body = r#"{"part": {"amount": 500}}"#;
-    assert_arrives(&lenient, body, "Part", None).await;
-    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "one of the variants");
+    assert_arrives(&lenient, body, "Part", Some("part.amount")).await;
+    assert_refused(strict.ask_with(ECHO, ONCE, body).await, "part.amount");
 }
 
 #[tokio::test(start_paused = true)]

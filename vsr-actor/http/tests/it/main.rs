@@ -1,10 +1,13 @@
 //! The router on an in-process cluster, in virtual time. `examples/orders` tests it on real connections.
 
+mod arrivals;
 mod bank;
 mod bodies;
 mod budgets;
 mod callers;
+mod drawn_bodies;
 mod floats;
+mod followers;
 mod listings;
 mod methods;
 mod repeats;

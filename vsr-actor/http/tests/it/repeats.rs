@@ -115,11 +115,49 @@ async fn the_text_of_a_panic_in_a_step_stays_private() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_start_says_that_it_has_changed_nothing() {
-    let bank = Bank::start(gateway().workflow::<Payout>()).await;
+async fn a_repeated_start_or_cancellation_gets_the_first_answer_at_every_gateway() {
+    for routes in [gateway(), gateway().strict()] {
+        let bank = Bank::start(routes.workflow::<Review>()).await;
+        for (line, body) in
+            [("POST /review/start?key=17", "50"), ("POST /review/cancel?key=17", "")]
+        {
+            for (headers, changed) in [(ONCE, true), (ONCE, true), (&[], false)] {
+                assert_eq!(
+                    bank.ask_with(line, headers, body).await,
+                    (200, json!({ "changed": changed }))
+                );
+            }
+        }
 
-    for changed in [true, false] {
-        let answer = bank.ask_with("POST /payout/start?key=17", ONCE, "50").await;
-        assert_eq!(answer, (200, json!({ "changed": changed })));
+        bank.system.delete_workflow("review", "17").await.unwrap();
+        bank.ask_with("POST /review/start?key=17", ONCE, "50").await;
+        assert_problem(bank.ask("GET /review/status?key=17", "").await, 404, "no-workflow");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_key_does_not_look_free() {
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    struct Wire;
+
+    impl Workflow for Wire {
+        const NAME: &str = "wire";
+        const RETENTION: Duration = SECOND;
+        const KEY_RETENTION: Duration = Duration::from_secs(60);
+        type Signal = ();
+        type Output = ();
+    }
+
+    let bank = Bank::<Run<Wire>>::with_types(gateway().workflow::<Wire>()).await;
+    bank.run(Effects::new().workflow(async |_: Wire, _| Ok(())));
+    bank.ask("POST /wire/start?key=17", "").await;
+
+    for (status, code) in [(410, "workflow-expired"), (404, "no-workflow")] {
+        sleep(40 * SECOND).await;
+        for route in
+            ["GET /wire/status", "GET /wire/result", "POST /wire/signal", "POST /wire/cancel"]
+        {
+            assert_problem(bank.ask(&format!("{route}?key=17"), "").await, status, code);
+        }
     }
 }

@@ -102,7 +102,7 @@ async fn order(order: Order, cx: WorkflowContext<Order>) -> Result<(), WorkflowE
     Err(Refusal::SoldOut { left }.into())
 }
 
-fn all_routes() -> Gateway {
+pub(super) fn all_routes() -> Gateway {
     gateway()
         .workflow::<Order>()
         .workflow_events::<Order>()
@@ -113,7 +113,7 @@ fn all_routes() -> Gateway {
 }
 
 /// Starts the order "o".
-async fn shop(gateway: Gateway) -> Bank {
+pub(super) async fn shop(gateway: Gateway) -> Bank {
     let bank = Bank::start(gateway).await;
     bank.run(Effects::new().workflow(order));
     bank.system.workflow("o").start(Order { can_refund: true }).await.unwrap();
@@ -125,10 +125,8 @@ fn to(address: &str) -> String {
 }
 
 async fn assert_address(bank: &Bank, address: &str) {
-    assert_eq!(
-        bank.ask("GET /order/state?key=o", "").await,
-        (200, json!({ "state": { "address": address } }))
-    );
+    let (status, answer) = bank.ask("GET /order/state?key=o", "").await;
+    assert_eq!((status, &answer["state"]), (200, &json!({ "address": address })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +147,8 @@ async fn a_state_that_is_unused_is_null_and_that_of_a_missing_workflow_is_404() 
     assert_problem(bank.ask("GET /review/state?key=r", "").await, 404, "no-workflow");
 
     bank.system.workflow("r").start(Review(1)).await.unwrap();
-    assert_eq!(bank.ask("GET /review/state?key=r", "").await, (200, json!({ "state": null })));
+    let (status, body) = bank.ask("GET /review/state?key=r", "").await;
+    assert_eq!((status, body.get("state")), (200, Some(&Value::Null)));
 }
 
 #[tokio::test(start_paused = true)]

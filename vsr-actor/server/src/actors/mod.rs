@@ -59,7 +59,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
             Arc::new(|app, replica, body| {
                 let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
-                let group = route::Group { system, names, send: send::send::<T> };
+                let group = route::Group { system, names, types: send::Types::of::<T>() };
                 Box::pin(route::answer(app.program.clone(), group, body))
             }),
         ));

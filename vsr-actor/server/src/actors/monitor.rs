@@ -75,7 +75,9 @@ fn panel(title: &'static str, figures: &[(&str, u64)], warning: Option<String>) 
 fn actors_panel(stats: &Stats) -> PanelInfo {
     let figures: Vec<_> =
         stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
-    panel("Actors", &figures, disk(stats).or(stored_values(stats)))
+    // The panels need no token, and a reason has an actor's key and may quote its data.
+    let advice = |_: &str| "`actors list` names the first.".into();
+    panel("Actors", &figures, disk(stats).or(stored_values(stats, advice)))
 }
 
 fn messages_panel(stats: &Stats) -> PanelInfo {
@@ -139,7 +141,7 @@ fn never_rewritten(stats: &Stats) -> Option<String> {
 }
 
 /// Describes the progress of a migration, and the values that this replica cannot read.
-pub(super) fn stored_values(stats: &Stats) -> Option<String> {
+pub(super) fn stored_values(stats: &Stats, describe_first: fn(&str) -> String) -> Option<String> {
     let migrations = stats.migrations.iter().map(|migration| {
         let name = json::word(&migration.actor_type);
         format!(
@@ -148,11 +150,7 @@ pub(super) fn stored_values(stats: &Stats) -> Option<String> {
         )
     });
     let unreadable = stats.unreadable_reasons.first().map(|reason| {
-        format!(
-            "Unreadable values: {}. The first: {}.",
-            stats.unreadable_values,
-            json::harmless(reason)
-        )
+        format!("Unreadable values: {}. {}", stats.unreadable_values, describe_first(reason))
     });
     migrations.chain(unreadable).reduce(|first, second| format!("{first} {second}"))
 }
@@ -173,5 +171,20 @@ pub(super) fn held_effects(stats: &Stats) -> Option<String> {
         (false, names) => Some(format!("the effects of type {names}")),
         (true, _) if names.is_empty() => Some("all effects".into()),
         (true, names) => Some(format!("all effects, and separately those of type {names}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panel_counts_unreadable_values_but_does_not_quote_them() {
+        let mut stats = Stats::default();
+        stats.unreadable_values = 3;
+        stats.unreadable_reasons = vec!["account ada: invalid IBAN".into()];
+
+        let warning = actors_panel(&stats).warning.expect("it warns");
+        assert!(warning.contains("values: 3") && !warning.contains("ada"), "{warning}");
     }
 }

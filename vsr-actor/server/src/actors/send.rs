@@ -4,7 +4,7 @@ use crate::replica::BoxFuture;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use vsr_actor::{
     ErrorChain, Outcome,
-    actors::{Actor, ActorRef, ActorSystem, ActorTypes, VisitActor, VisitReply},
+    actors::{Actor, ActorRef, ActorSystem, ActorTypes, Encoded, VisitActor, VisitReply, json},
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -19,11 +19,45 @@ pub(super) struct Call {
 /// Returns the reply as JSON.
 pub(super) type Sending = BoxFuture<'static, Result<String, String>>;
 
-/// [`send`] for the actor types of this binary.
-pub(super) type SendJson = fn(&ActorSystem, &Call) -> Option<Sending>;
+/// `None` if there is no such type or update.
+type ParsedUpdate = Option<Result<Encoded, String>>;
+
+/// The functions that need the actor types of this binary.
+#[derive(Clone, Copy)]
+pub(super) struct Types {
+    pub(super) send: fn(&ActorSystem, &Call) -> Option<Sending>,
+    pub(super) parse_update: fn(type_name: &str, update: &str, text: &str) -> ParsedUpdate,
+}
+
+impl Types {
+    pub(super) fn of<T: ActorTypes>() -> Self {
+        Self { send: send::<T>, parse_update: parse_update::<T> }
+    }
+}
+
+fn parse_update<T: ActorTypes>(type_name: &str, update: &str, text: &str) -> ParsedUpdate {
+    let mut parser = UpdateParser { type_name, update, text, parsed: None };
+    T::visit(&mut parser);
+    parser.parsed
+}
+
+struct UpdateParser<'a> {
+    type_name: &'a str,
+    update: &'a str,
+    text: &'a str,
+    parsed: ParsedUpdate,
+}
+
+impl VisitActor for UpdateParser<'_> {
+    fn visit<A: Actor>(&mut self) {
+        if self.type_name == A::NAME {
+            self.parsed = json::update::<A>(self.update, self.text);
+        }
+    }
+}
 
 /// Returns `None` if `T` has no type of that name.
-pub(super) fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
+fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
     let mut sender = Sender { system, call, sending: None };
     T::visit(&mut sender);
     sender.sending
@@ -47,7 +81,7 @@ impl VisitActor for Sender<'_> {
             actor = actor.with_idempotency_key(idempotency_key);
         }
 
-        let message = serde_json::from_str::<A::Message>(message).map_err(invalid);
+        let message = json::value::<A::Message>(message).map_err(invalid);
         self.sending = Some(Box::pin(async move {
             let message = message?;
             let mut typed = Request::<A>(request::<A, A::Reply>);
@@ -78,7 +112,7 @@ fn request<A: Actor, R: Serialize + DeserializeOwned>(
     })
 }
 
-fn invalid(error: serde_json::Error) -> String {
+fn invalid(error: String) -> String {
     format!(
         "the message is invalid: {error}. Write a method as '{{\"Pay\": {{\"to\": \"bob\"}}}}' or '{{\"Close\": {{}}}}'. \
          Write a variant as '\"Close\"' or '{{\"Add\": 5}}', with the single quotes for the shell"

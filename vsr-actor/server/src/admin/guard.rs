@@ -3,7 +3,9 @@
 use crate::{
     Options, Program,
     auth::{AuthThrottle, Password},
-    http::{Caller, has_own_origin, is_called_by_address, looks_proxied},
+    http::{
+        Caller, has_own_origin, is_called_by_address, is_same_origin_to_browser, looks_proxied,
+    },
     program::TOKEN_VARIABLE,
 };
 use hyper::{Request, StatusCode, header::AUTHORIZATION};
@@ -54,7 +56,9 @@ impl Guard {
         request: &Request<B>,
         caller: &Caller,
     ) -> Result<(), (StatusCode, String)> {
-        if !has_own_origin(request.headers()) {
+        let has_token = self.key.as_ref().is_some_and(|key| key.is_token);
+        let is_vouched_for = has_token && is_same_origin_to_browser(request.headers());
+        if !has_own_origin(request.headers()) && !is_vouched_for {
             return Err((
                 StatusCode::FORBIDDEN,
                 "requests from the pages of other sites are not allowed".into(),
@@ -112,11 +116,44 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
+    async fn the_page_works_through_a_proxy_only_with_a_token() {
+        let caller = Caller {
+            address: [127, 0, 0, 1].into(),
+            is_at_own_address: true,
+            timer: IdleTimer::new(Duration::ZERO),
+            admission: Default::default(),
+        };
+        for (site, has_token, is_allowed) in
+            [("same-origin", true, true), ("same-origin", false, false), ("same-site", true, false)]
+        {
+            let request = Request::post("/actors")
+                .header("host", "127.0.0.1:8400")
+                .header("origin", "https://admin.example")
+                .header("sec-fetch-site", site)
+                .header(AUTHORIZATION, "Bearer right");
+            let key = Credential {
+                secret: "right".to_owned().into(),
+                is_token: true,
+                advice: String::new(),
+            };
+            let guard = Guard { key: has_token.then_some(key), ..Guard::default() };
+
+            let checked = guard.check(&request.body(()).expect("valid"), &caller).await;
+            assert_eq!(checked.is_ok(), is_allowed, "{site} {has_token}");
+        }
+    }
+
+    #[tokio::test]
     async fn other_machines_need_both_tls_and_a_token() {
         let request = Request::post("/members").header("host", "192.0.2.1:8400");
         let request = request.header(AUTHORIZATION, "Bearer right").body(()).expect("valid");
         let timer = IdleTimer::new(Duration::ZERO);
-        let caller = Caller { address: [192, 0, 2, 2].into(), is_at_own_address: false, timer };
+        let caller = Caller {
+            address: [192, 0, 2, 2].into(),
+            is_at_own_address: false,
+            timer,
+            admission: Default::default(),
+        };
         for (has_tls, is_token, is_allowed) in
             [(false, false, false), (false, true, false), (true, false, false), (true, true, true)]
         {

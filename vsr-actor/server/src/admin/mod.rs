@@ -138,6 +138,11 @@ impl Admin {
         request: &Request<Incoming>,
         caller: Caller,
     ) -> Result<Response<ResponseBody>, Refusal> {
+        if request.uri().path() == "/backup" && request.method() != Method::HEAD {
+            self.guard.check(request, &caller).await?;
+        }
+        caller.admission.grant();
+
         let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
         let ok = |kind, text: String| full_response(StatusCode::OK, kind, text);
         Ok(match (request.uri().path(), &self.state) {
@@ -161,14 +166,11 @@ impl Admin {
             ("/status", Some(state)) => ok(JSON, format!("{:#}\n", state.report().await)),
             // A HEAD request must not cost a copy of the state.
             ("/backup", _) if request.method() == Method::HEAD => ok(BINARY, String::new()),
-            ("/backup", Some(state)) => {
-                self.guard.check(request, &caller).await?;
-                response(
-                    StatusCode::OK,
-                    BINARY,
-                    state.copy(caller.timer).await.map_err(unavailable)?,
-                )
-            }
+            ("/backup", Some(state)) => response(
+                StatusCode::OK,
+                BINARY,
+                state.copy(caller.timer).await.map_err(unavailable)?,
+            ),
             _ => live::page(),
         })
     }
@@ -186,6 +188,8 @@ impl Admin {
         // The body is read first: closing a socket with unread data would reset it, and lose a refusal.
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
         self.guard.check(&head, &caller).await?;
+        caller.admission.grant();
+
         let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok())
         else {
             return Err((

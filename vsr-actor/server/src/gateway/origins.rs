@@ -1,6 +1,6 @@
 //! Decides which sites may call the gateway from a browser.
 
-use crate::http::{has_own_origin, is_called_by_address, looks_proxied};
+use crate::http::{has_own_origin, is_called_by_address, is_same_origin_to_browser, looks_proxied};
 use axum::{
     Router,
     extract::Request,
@@ -12,7 +12,7 @@ use axum::{
 };
 use std::{future::ready, time::Duration};
 use tower_http::cors::{AllowHeaders, CorsLayer};
-use vsr_gateway::{IGNORED_FIELDS, NULL_NUMBERS, Problem};
+use vsr_gateway::{IGNORED_FIELDS, NULL_NUMBERS, POSITION, Problem};
 
 const PREFLIGHT_AGE: Duration = Duration::from_secs(600);
 
@@ -31,9 +31,7 @@ fn check_origin(
 ) -> Result<(), Problem> {
     let headers = request.headers();
 
-    // A proxy replaces the host, but the browser knows which site it has called.
-    let is_vouched_for =
-        is_open_to_all && headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+    let is_vouched_for = is_open_to_all && is_same_origin_to_browser(headers);
     let is_listed = headers.get(ORIGIN).is_some_and(|origin| origins.contains(origin));
     if !has_own_origin(headers) && !is_vouched_for && !is_listed {
         return Err(Problem::forbidden(
@@ -58,7 +56,7 @@ pub(super) fn with_cors(router: Router, origins: Vec<HeaderValue>) -> Router {
         .allow_origin(origins)
         .allow_methods([Method::GET, Method::POST])
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers([RETRY_AFTER, IGNORED_FIELDS, NULL_NUMBERS])
+        .expose_headers([RETRY_AFTER, IGNORED_FIELDS, NULL_NUMBERS, POSITION])
         .max_age(PREFLIGHT_AGE);
     router.layer(cors)
 }

@@ -24,6 +24,7 @@ const NAME_BYTES_MAX: usize = 128;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
+    #[serde(default)]
     token: Vec<Grant>,
 }
 
@@ -221,9 +222,10 @@ mod tests {
         let parsed = |text: &str| parse(text, &Gateway::new(""));
         let saved = format!("\u{feff}{}", entry("ada").repeat(2).replace('\n', "\r\n"));
         assert_eq!(parsed(&saved).map(|grants| grants[&"a".repeat(64)].len()), Ok(2));
-        assert_eq!(parsed("token = []").map(|grants| grants.len()), Ok(0));
+        for revoked in ["token = []", "# [[token]]", ""] {
+            assert_eq!(parsed(revoked).map(|grants| grants.len()), Ok(0));
+        }
         for (text, expected) in [
-            (String::new(), "missing field `token`"),
             (entry("ada") + "token = 'secret'", "line 4: unknown field `token`"),
             (entry("ada").replace("AA'", "secret'"), "64 digits"),
             (entry("ada") + "routes = ['*']", "add key-prefixes"),

@@ -1,12 +1,16 @@
 //! The HTTP server behind the admin port, and the parts that the gateway shares with it.
 
 mod accept;
+mod crowding;
 mod origin;
 
 pub(crate) use accept::{Pool, accept_until};
-pub(crate) use origin::{has_own_origin, is_called_by_address, looks_proxied};
+pub(crate) use origin::{
+    has_own_origin, is_called_by_address, is_same_origin_to_browser, looks_proxied,
+};
 
 use crate::tls::Tls;
+use crowding::{Admission, Place};
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::{
     Request, Response, StatusCode,
@@ -27,6 +31,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
+    sync::watch,
     time::{Instant, sleep_until},
 };
 use tracing::debug;
@@ -34,7 +39,7 @@ use tracing::debug;
 /// The header of a refusal after which a command should not try other replicas.
 pub(crate) const FINAL: &str = "vsr-final";
 
-/// The maximum number of concurrent connections. Further ones wait to be accepted.
+/// The maximum number of concurrent connections. Further ones take the places of those that are idle.
 const CONNECTIONS_MAX: usize = 64;
 /// The time allowed for a request and its response, or between two chunks of a streamed response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,6 +84,7 @@ pub(crate) struct Caller {
     /// Whether the client's IP address equals the server's, which means that it runs on this machine.
     pub(crate) is_at_own_address: bool,
     pub(crate) timer: IdleTimer,
+    pub(crate) admission: Admission,
 }
 
 /// The timeout of a connection. A streamed response renews it after each chunk.
@@ -116,12 +122,18 @@ pub(crate) async fn serve(
     site: Site,
     stop: impl Future<Output = ()>,
 ) {
+    let open = watch::Sender::new(0);
     let serve_one = |stream, ()| {
+        let place = Place::take(&open);
+        let admission = Admission::default();
         let timer = IdleTimer::new(CONNECTION_TIMEOUT);
-        let connection = connection(stream, tls.clone(), site.clone(), timer.clone());
+        let connection =
+            connection(stream, tls.clone(), site.clone(), timer.clone(), admission.clone());
         async move {
             tokio::select! {
+                biased;
                 () = connection => {}
+                () = place.lost(CONNECTIONS_MAX, &admission) => {}
                 () = timer.end() => {}
             }
         }
@@ -132,10 +144,16 @@ pub(crate) async fn serve(
     pool.tasks.shutdown().await;
 }
 
-async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, timer: IdleTimer) {
+async fn connection(
+    stream: TcpStream,
+    tls: Option<Tls>,
+    site: Site,
+    timer: IdleTimer,
+    admission: Admission,
+) {
     let Ok(address) = stream.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
     let is_at_own_address = stream.local_addr().is_ok_and(|own| own.ip().to_canonical() == address);
-    let caller = Caller { address, is_at_own_address, timer };
+    let caller = Caller { address, is_at_own_address, timer, admission };
     match tls {
         None => answer_all(stream, site, caller).await,
         Some(tls) => match tls.accept(stream, NEEDS_TLS).await {
@@ -206,11 +224,51 @@ mod tests {
         answer_all(
             server,
             site,
-            Caller { address: [127, 0, 0, 1].into(), is_at_own_address: true, timer },
+            Caller {
+                address: [127, 0, 0, 1].into(),
+                is_at_own_address: true,
+                timer,
+                admission: Admission::default(),
+            },
         )
         .await;
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.expect("text");
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
+    }
+
+    #[tokio::test]
+    async fn idle_clients_make_room_for_a_probe_but_an_admitted_one_stays() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let address = listener.local_addr()?;
+        // The first request is answered only together with the second.
+        let both = Arc::new(tokio::sync::Barrier::new(2));
+        let site = Site::new(move |_, caller| {
+            caller.admission.grant();
+            let both = both.clone();
+            async move {
+                both.wait().await;
+                full_response(StatusCode::OK, TEXT, "ok")
+            }
+        });
+        tokio::spawn(serve(listener, None, site, std::future::pending()));
+
+        let ask = async || {
+            let mut client = TcpStream::connect(address).await?;
+            client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.map(|()| client)
+        };
+        let first = ask().await?;
+        let mut idle = Vec::new();
+        for _ in 0..2 * CONNECTIONS_MAX {
+            idle.push(TcpStream::connect(address).await?);
+        }
+
+        // Behind the timeouts of the idle clients, the first one would have timed out too.
+        for mut client in [first, ask().await?] {
+            let mut answer = String::new();
+            client.read_to_string(&mut answer).await?;
+            assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
+        }
+        Ok(())
     }
 }

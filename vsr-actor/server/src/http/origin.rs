@@ -34,6 +34,12 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
         || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
 
+/// A proxy replaces the host, but the browser knows which site it has called. That counts only where callers are checked,
+/// because a proxy would otherwise open the port to all of its own.
+pub(crate) fn is_same_origin_to_browser(headers: &HeaderMap) -> bool {
+    headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin")
+}
+
 /// Returns whether a request comes from a page of this port, or from a client that is not a browser.
 pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
     // Images and links send no `Origin`. `none` means that the user typed the address.

@@ -23,7 +23,11 @@ use crate::{Client, RemoteClient, TraceContext};
 use actor_ref::ActorRef;
 use bytes::Bytes;
 use connection::{GroupClient, wrong_answer};
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 use watch::{Watch, feed::Feed};
 
 /// Calls, reads and watches the actors of one group. Clones share one session.
@@ -58,6 +62,8 @@ use watch::{Watch, feed::Feed};
 pub struct ActorSystem {
     pub(super) connection: Arc<dyn GroupClient>,
     pub(super) feed: Arc<Feed>,
+    /// Whether the group is known to have a format in which workflows queue their updates.
+    pub(super) queues_updates: Arc<AtomicBool>,
 }
 
 /// Runs a read, and extracts the answer of its kind.
@@ -86,20 +92,24 @@ impl ActorSystem {
     }
 
     fn over(connection: Arc<dyn GroupClient>) -> Self {
-        Self { feed: Arc::new(Feed::new(connection.clone())), connection }
+        Self {
+            feed: Arc::new(Feed::new(connection.clone())),
+            connection,
+            queues_updates: Arc::default(),
+        }
     }
 
     /// Returns a clone whose calls and reads have another [deadline](Client::with_deadline). Watches keep the
     /// deadline of the original client.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self { connection: self.connection.with_deadline(deadline), feed: self.feed.clone() }
+        Self { connection: self.connection.with_deadline(deadline), ..self.clone() }
     }
 
     /// Returns a clone whose calls belong to a [trace](Client::with_trace).
     #[must_use]
     pub fn with_trace(&self, trace: TraceContext) -> Self {
-        Self { connection: self.connection.with_trace(trace), feed: self.feed.clone() }
+        Self { connection: self.connection.with_trace(trace), ..self.clone() }
     }
 
     /// Returns a reference to the actor with this key, which need not exist yet.

@@ -10,7 +10,7 @@ use crate::{
     Commit, TraceContext,
     actors::{
         handler::{
-            failed::{Failed, guarded},
+            failed::Failed,
             sites,
             types::{Call, Delivery, Source},
         },
@@ -20,7 +20,7 @@ use crate::{
             caller::Caller,
             command::{Command, Idempotency},
             error::DISK_RESERVE,
-            limits::{at_most, check_idempotency_key, check_key, nanoseconds},
+            limits::{at_most, check_key},
             outputs::{Fired, Output, Outputs},
             value::{append, encode},
             workflow::TURN,
@@ -28,7 +28,7 @@ use crate::{
         results::{Before, Change, Cursor, Header, Step},
         state::{
             ResidentState,
-            idempotency::{Stored, scoped},
+            idempotency::Stored,
             indexes::difference,
             patch,
             record::ActorRecord,
@@ -42,7 +42,6 @@ use crate::{
     observe::commit_span,
     util::random::mix,
 };
-use smol_str::SmolStr;
 use std::{ops::Range, time::Duration};
 use vsr_disk::ReadError;
 
@@ -264,7 +263,7 @@ impl<'a> Engine<'a> {
     }
 
     #[inline]
-    fn check_size(&self, message: &[u8]) -> Result<(), Failure> {
+    pub(super) fn check_size(&self, message: &[u8]) -> Result<(), Failure> {
         at_most("message_bytes_max", message.len() as u64, self.fork.head.limits.message_bytes_max)
     }
 
@@ -291,6 +290,7 @@ impl<'a> Engine<'a> {
 
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+        self.fork.buffers.outputs.key.clone_from(&new_key);
         let message = Message { to, from: None, bytes: message, trace, timer: None, removal: None };
         match self.handle(message, old.as_deref(), record, Source::Caller(caller, reply)) {
             Ok(()) => {}
@@ -319,67 +319,6 @@ impl<'a> Engine<'a> {
         self.fork.has_met_culprit |= failed.is_of_culprit();
         failed.warn_of_fault(actor);
         failed.failure
-    }
-
-    /// Returns the scoped key and the fingerprint of a new call. For a repeat, writes the first reply
-    /// instead.
-    fn check_repeat(
-        &mut self,
-        to: &ActorId,
-        Idempotency { key, hash }: &Idempotency,
-        message: &[u8],
-        reply: &mut Vec<u8>,
-    ) -> Result<Option<(SmolStr, u64)>, Unanswered> {
-        check_idempotency_key(key)?;
-        let now = self.commit.timestamp;
-        let retention = nanoseconds(self.fork.head.limits.idempotency_retention);
-        let key = scoped(to, key);
-        let compare = (self.fork.binary.find)(&to.type_name)?.compare;
-
-        let first =
-            self.fork.overlay.key(self.committed, &key, self.budget).map_err(Unanswered::Unread)?;
-        let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
-        if first.is_none() {
-            self.check_size(message)?;
-        }
-
-        // At the handler's site, a repeat would fail while an equal message is overdue.
-        let site = sites::of_message(Code::Message, to, message);
-        let compared = guarded(site, || compare(message, first.map(|first| first.hash)));
-        let (fingerprint, is_repeat) = compared.map_err(|failed| self.refusal(failed, to))?;
-
-        match first {
-            // Format 1 has stored the caller's hash.
-            Some(first) if is_repeat || first.hash == *hash => {
-                reply.extend_from_slice(&first.reply);
-                Ok(None)
-            }
-            Some(_) => Err(Failure::KeyReused.into()),
-            None => {
-                self.check_room_for_key(now, retention)?;
-                Ok(Some((key, fingerprint)))
-            }
-        }
-    }
-
-    fn check_room_for_key(&self, now: u64, retention: u64) -> Result<(), Failure> {
-        let Committed { keys, below, is_on_disk, .. } = self.committed;
-        let (limit, bytes_max) = if *is_on_disk {
-            ("idempotency_disk_bytes_max", self.fork.head.disk_limits.idempotency_disk_bytes_max)
-        } else {
-            ("idempotency_bytes_max", self.fork.head.limits.idempotency_bytes_max)
-        };
-
-        let (_, bytes_below) =
-            below.as_ref().map_or((0, 0), |layers| layers.key_usage(now, retention));
-        let bytes = keys.bytes + self.fork.overlay.key_bytes + bytes_below;
-
-        // Storing a key forgets two that have expired.
-        if bytes < bytes_max || keys.has_expired(now, retention) {
-            Ok(())
-        } else {
-            Err(Failure::overloaded(limit))
-        }
     }
 
     /// Runs a handler on `record`, which replaces the bytes `old`. Records all that it did, or nothing.
@@ -483,6 +422,9 @@ impl<'a> Engine<'a> {
         {
             return Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()));
         }
+        if outputs.borrows_key {
+            self.check_room_for_late_reply().map_err(|failure| Stopped::Failed(failure.into()))?;
+        }
         check_call(head, actor, &outputs.list, !self.budget.holds_deliveries)
             .map_err(|failure| Stopped::Failed(failure.into()))
     }
@@ -548,6 +490,9 @@ impl<'a> Engine<'a> {
         }
         if outputs.is_first_saga {
             self.emit(&Step::FirstSaga);
+        }
+        for (slot, outcome) in &outputs.late_replies {
+            self.emit_late_reply(slot, outcome);
         }
     }
 

@@ -9,6 +9,7 @@ mod deletion;
 mod deliveries;
 mod engine;
 mod following;
+mod keys;
 mod loader;
 mod overlay;
 mod pass;

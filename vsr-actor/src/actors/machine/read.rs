@@ -15,7 +15,8 @@ use crate::{
             limits::{PAGE_BYTES, PAGE_MAX},
         },
         state::{
-            State, effects::PendingEffect, events::Filter, record::ActorRecord, versions::Versions,
+            State, effects::PendingEffect, events::Filter, idempotency::Stored,
+            layers::idempotency_key, record::ActorRecord, versions::Versions,
         },
         wire::{
             overview::{ActorOverview, StoredActor, StoredTimer},
@@ -95,6 +96,10 @@ impl Read {
             Self::Events { after, filter } => {
                 let batch = state.read_events(after.unwrap_or(head), filter);
                 batch.map(|batch| Ok(ReadAnswer::Events(batch)))
+            }
+            Self::Reply(key) => {
+                idempotency_key(&state.idempotency_keys, state.below.as_ref(), &key)
+                    .map(|stored| Ok(ReadAnswer::Reply(stored.and_then(Stored::outcome))))
             }
             Self::Stats => ready(ReadAnswer::Stats(Box::new(stats()))),
             Self::DeadLetters { after } => {

@@ -129,10 +129,10 @@ pub enum Failure {
         "a workflow with this key was started with another input: use a new key only if this is new work"
     )]
     WorkflowKeyReused,
-    /// A workflow's signals take a quarter of [`state_bytes_max`](crate::actors::ActorLimits::state_bytes_max), or its
+    /// A workflow's signals and updates take a quarter of [`state_bytes_max`](crate::actors::ActorLimits::state_bytes_max), or its
     /// journal is full.
     #[error(
-        "the workflow's journal has no room for more signals: send them to an actor, or raise state_bytes_max"
+        "the workflow's journal has no room for more signals or updates: send them to an actor, or raise state_bytes_max"
     )]
     TooManySignals,
     /// A caller has sent one of the messages that a workflow receives from the library.
@@ -255,6 +255,9 @@ pub enum Failure {
         "the child's key is taken, and a saga shares only independent children: give each child its own key, and let only its parent start it"
     )]
     ChildTaken,
+    /// The workflow's queue of updates is full.
+    #[error("too many updates wait for this workflow: retry later, or send fewer at once")]
+    TooManyUpdates,
 }
 
 /// The limit that a volume has reached when it is nearly full.

@@ -4,7 +4,8 @@ use super::{
     actor::ActorId, error::Failure, position::Position, value::Encoded, workflow::WorkflowStatus,
 };
 use crate::TraceContext;
-use smol_str::SmolStr;
+use serde::{Deserialize, Serialize};
+use smol_str::{SmolStr, ToSmolStr};
 
 /// A timer that has fired.
 #[derive(Clone, Copy)]
@@ -40,6 +41,21 @@ pub(in crate::actors) struct Outputs {
     pub(in crate::actors) is_first_saga: bool,
     /// The reply to the update of a workflow, which takes the place of the handler's.
     pub(in crate::actors) reply: Option<Encoded>,
+    /// The scoped idempotency key of the call, and the fingerprint of its message.
+    pub(in crate::actors) key: Option<(SmolStr, u64)>,
+    /// Whether the call has no such key, but needs an entry among them for a late reply.
+    pub(in crate::actors) borrows_key: bool,
+    /// The replies to earlier calls.
+    pub(in crate::actors) late_replies: Vec<(ReplySlot, Result<Encoded, Failure>)>,
+}
+
+/// The entry among the idempotency keys at which a caller finds a late reply.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) struct ReplySlot {
+    pub(in crate::actors) key: SmolStr,
+    pub(in crate::actors) fingerprint: u64,
+    /// The timestamp of the call, which no other entry has.
+    pub(in crate::actors) time: u64,
 }
 
 impl Outputs {
@@ -51,10 +67,21 @@ impl Outputs {
         self.is_held = false;
         self.is_first_saga = false;
         self.reply = None;
+        self.key = None;
+        self.borrows_key = false;
+        self.late_replies.clear();
         self.deletes = false;
         self.failure = None;
         self.dropped_field = None;
         self.status = None;
+    }
+
+    /// Promises a late reply to the call with this timestamp.
+    pub(in crate::actors) fn reply_later(&mut self, time: u64) -> ReplySlot {
+        self.borrows_key = self.key.is_none();
+        // No scoped key is a plain number.
+        let (key, fingerprint) = self.key.take().unwrap_or_else(|| (time.to_smolstr(), 0));
+        ReplySlot { key, fingerprint, time }
     }
 
     /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It

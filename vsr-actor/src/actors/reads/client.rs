@@ -100,11 +100,21 @@ impl ActorSystem {
         name: &str,
         query: impl Serialize,
     ) -> Result<Encoded, ActorError> {
+        Ok(self.query_one(type_name, key, name, query).await?.0)
+    }
+
+    async fn query_one(
+        &self,
+        type_name: &str,
+        key: &str,
+        name: &str,
+        query: impl Serialize,
+    ) -> Result<(Encoded, Position), ActorError> {
         check_key(key)?;
         let mut page =
             self.listing(type_name, Source::One(key.into())).query_by_name(name, query).await?;
         let (_, answer) = page.rows.pop().ok_or_else(wrong_answer)?;
-        Ok(answer)
+        Ok((answer, page.position))
     }
 
     fn in_index<I: Index>(&self, range: Range) -> Find<I::Actor> {
@@ -133,7 +143,20 @@ impl<A: Actor> ActorRef<A> {
     where
         A: ActorQuery<Q>,
     {
-        Ok(self.system.query_by_name(A::NAME, self.id.key(), A::QUERY, query).await?.decode()?)
+        Ok(self.query_with_position(query).await?.0)
+    }
+
+    /// Like [`query`](Self::query). A watch from the position has all later events.
+    pub async fn query_with_position<Q: Serialize>(
+        &self,
+        query: Q,
+    ) -> Result<(A::Answer, Position), ActorError>
+    where
+        A: ActorQuery<Q>,
+    {
+        let (answer, position) =
+            self.system.query_one(A::NAME, self.id.key(), A::QUERY, query).await?;
+        Ok((answer.decode()?, position))
     }
 }
 

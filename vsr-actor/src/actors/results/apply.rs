@@ -14,6 +14,7 @@ use crate::{
     encoding::results::{Applied, PREFETCH_RESULTS},
     util::random::mix,
 };
+use smol_str::SmolStr;
 use std::sync::Arc;
 
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
@@ -122,6 +123,7 @@ impl Cursor {
             }
             Step::Write { .. }
             | Step::Key(..)
+            | Step::LateReply(..)
             | Step::NextTimer(_)
             | Step::Reindex(..)
             | Step::Reply(_)
@@ -226,10 +228,17 @@ impl State {
                     self.events.push(self.head.history.head(), event, event_bytes_max);
                 }
                 Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
+                Step::LateReply(slot, reply) => {
+                    let stored = Stored::late(&slot, reply);
+                    self.store_key(slot.key, stored);
+                }
                 Step::Tick => self.expire_keys(self.head.limits.deliveries_per_tick),
                 Step::Reply(reply) => {
                     if let Some((scoped, fingerprint)) = key {
-                        self.store_key(scoped, fingerprint, reply, commit.timestamp);
+                        let size = reply.len() as u64;
+                        let stored =
+                            Stored::new(scoped, fingerprint, reply, size, commit.timestamp);
+                        self.store_key(scoped.into(), stored);
                     }
                     break CommandResult::replied(reply, 0);
                 }
@@ -267,12 +276,10 @@ impl State {
 
     /// Stores a reply under its idempotency key.
     #[inline]
-    fn store_key(&mut self, scoped: &str, fingerprint: u64, reply: &[u8], now: u64) {
+    fn store_key(&mut self, scoped: SmolStr, stored: Stored) {
         // More keys expire than are added, so that a full table accepts new ones without a tick.
         self.expire_keys(2);
-
-        let stored = Stored::new(scoped, fingerprint, reply, reply.len() as u64, now);
-        Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
+        Arc::make_mut(&mut self.idempotency_keys).insert(scoped, stored);
     }
 
     /// Each replica decides by itself, because its newest layer began at a checkpoint of its own.

@@ -9,7 +9,7 @@ pub(super) mod wire;
 pub(super) use apply::Cursor;
 
 use super::{
-    model::{ActorId, Position, command::Command, workflow::WorkflowStatus},
+    model::{ActorId, Position, command::Command, outputs::ReplySlot, workflow::WorkflowStatus},
     state::{indexes::Definitions, store::Timers, waiting::Cause},
 };
 use crate::{TraceContext, actors::model::value::as_bytes};
@@ -134,6 +134,8 @@ pub(super) enum Step<'a> {
     BeginFormat7,
     /// The actor is the first saga of its type.
     FirstSaga,
+    /// Stores the reply to an earlier call.
+    LateReply(Box<ReplySlot>, #[serde(serialize_with = "as_bytes")] &'a [u8]),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

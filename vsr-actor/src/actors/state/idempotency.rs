@@ -3,7 +3,11 @@
 use super::sorted::SortedMap;
 use crate::{
     CowMap,
-    actors::model::{ActorId, Encoded},
+    actors::model::{
+        ActorId, Encoded, Failure,
+        outputs::ReplySlot,
+        value::{decode, encode},
+    },
 };
 use serde::{Deserialize, Serialize};
 use smol_str::{SmolStr, format_smolstr};
@@ -11,6 +15,9 @@ use vsr_disk::{Bytes, time_of};
 
 /// The memory of an entry apart from its key and its reply.
 const ENTRY_OVERHEAD: u64 = 192;
+
+/// Precedes a late failure. MessagePack never uses this byte.
+const FAILED: u8 = 0xc1;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::actors) struct Stored {
@@ -40,6 +47,24 @@ impl Stored {
         }
     }
 
+    pub(in crate::actors) fn late(slot: &ReplySlot, reply: &[u8]) -> Self {
+        Self::new(&slot.key, slot.fingerprint, reply, reply.len() as u64, slot.time)
+    }
+
+    /// Whether its call has changed nothing, so that the key is free again.
+    pub(in crate::actors) fn has_failed(&self) -> bool {
+        self.reply.first() == Some(&FAILED)
+    }
+
+    /// Returns `None` for a failure that only a later release knows.
+    pub(in crate::actors) fn outcome(self) -> Option<Result<Encoded, Failure>> {
+        if self.has_failed() {
+            decode(&self.reply[1..]).ok().map(Err)
+        } else {
+            Some(Ok(self.reply))
+        }
+    }
+
     pub(super) fn to_record(&self) -> Bytes {
         [&self.time.to_be_bytes()[..], &self.hash.to_le_bytes(), &self.reply].concat().into()
     }
@@ -60,6 +85,14 @@ pub(in crate::actors) struct IdempotencyKeys {
     pub(in crate::actors) bytes: u64,
 }
 
+/// Returns what is stored in place of a late reply.
+pub(in crate::actors) fn late_failure(failure: &Failure) -> Encoded {
+    let mut bytes = Vec::new();
+    encode(failure, &mut bytes).expect("a failure can always be encoded");
+    bytes.insert(0, FAILED);
+    Encoded(bytes.into())
+}
+
 /// Combines an actor and its idempotency key. The lengths keep different combinations apart.
 pub(in crate::actors) fn scoped(
     ActorId { type_name, key }: &ActorId,
@@ -77,7 +110,7 @@ impl IdempotencyKeys {
         self.by_key.iter()
     }
 
-    /// Replaces a key that has expired, but is not forgotten yet.
+    /// Replaces an earlier entry of the key.
     pub(in crate::actors) fn insert(&mut self, key: SmolStr, stored: Stored) {
         let time = stored.time;
         self.bytes += stored.size;

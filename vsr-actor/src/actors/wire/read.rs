@@ -6,7 +6,7 @@ use super::{
     stats::Stats,
 };
 use crate::actors::{
-    model::{ActorId, Position},
+    model::{ActorId, Encoded, Failure, Position},
     state::{
         DeadLetter,
         effects::PendingEffect,
@@ -47,6 +47,8 @@ pub(in crate::actors) enum Read {
         after: Option<SmolStr>,
     },
     Search(Box<Search>),
+    /// What is stored under a scoped idempotency key. Since format 7.
+    Reply(SmolStr),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,4 +64,5 @@ pub(in crate::actors) enum ReadAnswer {
     Workflow(Option<Box<WorkflowInfo>>, Position),
     Workflows(Vec<WorkflowInfo>),
     Rows(Rows),
+    Reply(Option<Result<Encoded, Failure>>),
 }

@@ -45,7 +45,7 @@ pub struct Stats {
     pub has_format_7: bool,
     /// Whether a restore or a force has held sagas, until an operator [releases](crate::actors::ActorSystem::release_sagas) them.
     pub sagas_held: bool,
-    /// The failed workflows with a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss), for each type
+    /// The workflows with a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss), for each type
     /// that has some.
     pub possible_losses: BTreeMap<String, u64>,
     /// The names of the updates of each type of workflow, in the binary that has answered.

@@ -24,9 +24,8 @@ impl Stored {
 }
 
 impl ActorSystem {
-    /// Returns a page of the workflows of one type that are stuck, whose undo has failed or that have a possible loss,
-    /// those that have waited longest
-    /// first. It reads an index, so its cost does not depend on the number of other workflows.
+    /// Returns a page of the workflows of one type that are stuck or whose undo has failed, and then of those with a
+    /// possible loss. Those that have waited longest come first. It reads an index, so its cost does not depend on the number of other workflows.
     ///
     /// # Errors
     /// Those of a linearizable read, and [`IndexNotReady`](crate::actors::Failure::IndexNotReady) right after an upgrade.

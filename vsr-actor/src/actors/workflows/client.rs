@@ -63,7 +63,7 @@ impl<W: Workflow> WorkflowRef<W> {
 
     /// Returns how far the workflow has got, or `None` if it does not exist.
     pub async fn status(&self) -> Result<Option<WorkflowInfo>, ActorError> {
-        Ok(self.read().await?.0)
+        Ok(self.status_with_position().await?.0)
     }
 
     /// Waits for the workflow's end, and returns its result. This only reads, so any process can call it at any time,
@@ -73,7 +73,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// [`Failure::NoWorkflow`] if it was never started or has expired, or while the start that an actor has sent is queued.
     pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
         loop {
-            let (info, position) = self.read().await?;
+            let (info, position) = self.status_with_position().await?;
             match info.ok_or(Failure::NoWorkflow)? {
                 WorkflowInfo { output: Some(output), .. } => return Ok(Ok(output.decode()?)),
                 WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
@@ -89,7 +89,10 @@ impl<W: Workflow> WorkflowRef<W> {
         }
     }
 
-    async fn read(&self) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
+    /// Like [`status`](Self::status). A watch of `Run<W>` from the position has the workflow's end, if that is still to come.
+    pub async fn status_with_position(
+        &self,
+    ) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
         check_key(self.0.id.key())?;
         match self.0.system.connection.read(Read::Workflow(self.0.id.clone())).await? {
             ReadAnswer::Workflow(info, position) => Ok((info.map(|info| *info), position)),

@@ -4,7 +4,7 @@
 use super::{
     WorkflowError,
     question::{Doubt, OperatorAnswer},
-    state_change::StateChange,
+    state_change::{StateChange, StateDifference},
     terms::Terms,
 };
 use crate::actors::model::Encoded;
@@ -60,7 +60,7 @@ pub(super) enum Entry {
     /// Precedes the start in format 3, with the number of its operation in the log.
     StartOp(u64),
 
-    // Only sagas have the rest.
+    // Only sagas have the next six.
     /// Precedes all operations.
     Saga,
     /// Precedes `Issued` for a step, a call or a child.
@@ -72,6 +72,9 @@ pub(super) enum Entry {
     Asked(Box<Doubt>),
     /// The operation that the question was about, and the answer.
     Answered(Option<u32>, Box<OperatorAnswer>),
+
+    /// Takes the place of `Update` in format 4.
+    UpdateDifference(SmolStr, StateDifference),
 }
 
 /// What a replay of format 2 compares beside the label.

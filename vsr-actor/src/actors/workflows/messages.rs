@@ -42,7 +42,7 @@ pub enum WorkflowMessage<W: Workflow> {
     Abandon,
     /// Starts the workflow unless it exists, and queues a signal. The reply says whether it was started.
     SignalWithStart(W, W::Signal),
-    /// The name of an update, and its value. The reply is a `Verdict`.
+    /// The name of an update, and its value. It fails unless the code has caught up.
     #[doc(hidden)]
     Update(String, Encoded),
     /// Lets the code catch up for an update.
@@ -57,6 +57,9 @@ pub enum WorkflowMessage<W: Workflow> {
     /// Makes a saga from before a restore ask.
     #[doc(hidden)]
     Question,
+    /// Like `Update`, but waits in a queue for up to this many milliseconds. Since format 7.
+    #[doc(hidden)]
+    QueueUpdate(String, Encoded, u64),
 }
 
 /// A workflow of format 2 that starts or awaits a child.

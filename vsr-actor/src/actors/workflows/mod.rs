@@ -54,6 +54,7 @@ mod context;
 mod declarations;
 mod describing;
 mod format;
+mod inbox;
 mod journal;
 mod journal_writer;
 pub(super) mod listing;
@@ -145,6 +146,10 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// deleted, or has expired after an undo. A completed key stays taken, unless [`KEY_RETENTION`](Self::KEY_RETENTION) is set.
     /// So a few bytes stay permanently.
     const UNIQUE_KEYS: bool = false;
+
+    /// Whether a signal may go unread, as a second approval may. Otherwise a workflow that ends with one is shown to an
+    /// operator as a [possible loss](WorkflowInfo::possible_loss), because its sender was told that it was accepted.
+    const IGNORES_UNREAD_SIGNALS: bool = false;
 
     /// What callers can [send](WorkflowRef::signal) to a running workflow.
     type Signal: Serialize + DeserializeOwned + Send + 'static;

@@ -154,6 +154,15 @@ pub(super) type CheckValue = fn(&Encoded) -> Result<Encoded, String>;
 pub(super) fn check_value<T: Serialize + DeserializeOwned>(
     value: &Encoded,
 ) -> Result<Encoded, String> {
+    // A command sends its JSON as it is, but a type such as a UUID is stored in another form.
+    #[cfg(feature = "json")]
+    if value.decode::<T>().is_err()
+        && let Ok(json) = value.decode::<serde_json::Value>()
+        && let Ok(value) = crate::actors::json::encoded::<T>(&json.to_string())
+    {
+        return Ok(value);
+    }
+
     let name = std::any::type_name::<T>();
     value
         .decode::<T>()

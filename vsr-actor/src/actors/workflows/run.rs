@@ -23,7 +23,10 @@ use crate::actors::{
     },
     state::indexes::NEEDS_OPERATOR,
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 use std::{
     fmt,
     marker::PhantomData,
@@ -44,6 +47,12 @@ impl<W: Workflow> Run<W> {
     #[must_use]
     pub fn status(&self) -> Option<WorkflowStatus> {
         self.stored.progress.status()
+    }
+
+    /// Returns whether the workflow has expired, but its [key](Workflow::KEY_RETENTION) is still taken.
+    #[must_use]
+    pub fn has_only_key(&self) -> bool {
+        self.stored.safeguards.key_kept_since.is_some()
     }
 
     /// Returns the input, or `None` if the workflow was never started.
@@ -129,9 +138,11 @@ fn compare_message<W: Workflow>(
     #[derive(Deserialize)]
     enum Only {
         Update(String, Encoded),
+        QueueUpdate(String, Encoded, IgnoredAny),
     }
 
-    let Ok(Only::Update(name, update)) = decode(message) else {
+    let Ok(Only::Update(name, update) | Only::QueueUpdate(name, update, _)) = decode(message)
+    else {
         return compare::<WorkflowMessage<W>>(message, first);
     };
     let mask = vsr_core::checksum(name.as_bytes());
@@ -168,8 +179,9 @@ fn input_of<W: Workflow>(
         WorkflowMessage::SignalWithStart(input, signal) => {
             Input::SignalWithStart(encoded_checked(&input)?, encoded_checked(&signal)?)
         }
-        WorkflowMessage::Update(name, update) => {
-            Input::Update(name.clone(), declared_update::<W>(&name)?, update)
+        WorkflowMessage::Update(name, update) => Input::Update(name, update, None),
+        WorkflowMessage::QueueUpdate(name, update, patience) => {
+            Input::Update(name, update, Some(patience))
         }
         WorkflowMessage::Answer(answer) => Input::Answer(answer),
         WorkflowMessage::Question => Input::Question,
@@ -207,7 +219,9 @@ impl<W: Workflow> Actor for Run<W> {
         let rules = Rules {
             retention: retention::<W>(),
             has_unique_keys: W::UNIQUE_KEYS,
+            ignores_unread_signals: W::IGNORES_UNREAD_SIGNALS,
             compare: compare::<W>,
+            find_update: declared_update::<W>,
             has_updates: || !W::reads().0.updates.is_empty(),
             event: |outcome| encoded_checked(&typed::<W>(outcome)),
             start_for: start_for::<W>,
@@ -259,7 +273,9 @@ impl<W: Workflow> Index for NeedsOperator<W> {
     type Key = u64;
 
     fn keys(_: &str, run: &Run<W>) -> impl IntoIterator<Item = u64> {
-        run.stored.needs_operator_since()
+        // Many possible losses must not hide a workflow that is stuck.
+        let rank = u64::from(!run.stored.progress.is_unfinished()) << 63;
+        run.stored.needs_operator_since().map(|since| rank | since)
     }
 }
 

@@ -1,10 +1,6 @@
 //! The state that a workflow shares with its callers, and the updates by which they change it.
 
-use super::{
-    Workflow,
-    journal::no_value,
-    state_change::{StateChange, StoredState},
-};
+use super::{Workflow, journal::no_value, state_change::StoredState};
 use crate::actors::{
     handler::repeats::compare,
     model::{
@@ -111,6 +107,11 @@ impl StoredState {
         Ok(Self { value: encoded_checked(state)?, writer })
     }
 
+    fn sorted<W: WorkflowState>(state: &W::State, writer: u32) -> Result<Self, Failure> {
+        let bytes = crate::codec::encode_sorted(state).map_err(Failure::unencodable::<W::State>)?;
+        Ok(Self { value: Encoded(bytes.into()), writer })
+    }
+
     /// Fails if this binary would lose a field that it may not drop.
     pub(super) fn load<W: WorkflowState>(&self, binary: u32) -> Result<W::State, Failure> {
         if self.value.is_empty() {
@@ -128,8 +129,9 @@ pub(super) fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate
 /// The encoded reply to an update.
 pub(super) type Verdict = Result<Encoded, Encoded>;
 
-/// Returns the reply, and the change if the update is accepted. The number is the version of this binary.
-type Apply = fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<StateChange>), Failure>;
+/// Returns the reply, and the states before and after an accepted update. The number is the version of this binary.
+type Apply =
+    fn(&StoredState, &Encoded, u32) -> Result<(Verdict, Option<[StoredState; 2]>), Failure>;
 
 /// One [`WorkflowUpdate`] without its types.
 #[derive(Clone, Copy)]
@@ -137,6 +139,8 @@ pub(in crate::actors) struct DeclaredUpdate {
     pub(super) apply: Apply,
     pub(super) compare: Compare,
     pub(super) state_type: StateType,
+    #[cfg(feature = "json")]
+    pub(in crate::actors) from_json: fn(&str) -> Result<Encoded, String>,
 }
 
 /// What a replay needs to know about a [`WorkflowState::State`]. Both functions take the version of this binary.
@@ -169,18 +173,23 @@ impl DeclaredUpdate {
                 }
             };
 
-            // Only this very value has its hash maps in the same order as afterwards.
-            let before = StoredState::of::<W>(&state, binary)?;
+            let before = StoredState::sorted::<W>(&state, binary)?;
             Ok(match W::update(&mut state, update) {
                 Ok(accepted) => {
-                    let change =
-                        StateChange::between(&before, StoredState::of::<W>(&state, binary)?);
-                    (Ok(encoded_checked(&accepted)?), Some(change))
+                    encoded_checked(&state)?;
+                    let after = StoredState::sorted::<W>(&state, binary)?;
+                    (Ok(encoded_checked(&accepted)?), Some([before, after]))
                 }
                 Err(refused) => (Err(encoded_checked(&refused)?), None),
             })
         };
-        Self { apply, compare: compare::<U>, state_type: StateType::of::<W>() }
+        Self {
+            apply,
+            compare: compare::<U>,
+            state_type: StateType::of::<W>(),
+            #[cfg(feature = "json")]
+            from_json: crate::actors::json::encoded::<U>,
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::{
     actors::model::{Encoded, value::decode},
-    codec::map_entries,
+    codec::{Difference, map_entries},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,36 @@ pub(super) struct StateChange {
     /// The encoded names of the fields that were changed, added or removed, with their earlier values.
     /// An empty name stands for the whole of a state that has no named fields.
     replaced: Vec<(Encoded, Option<Encoded>)>,
+}
+
+/// What the journal records of a [`StateChange`]. It refers to the state that the previous difference has led to, and not
+/// to the code's own, so it means the same after any deploy.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateDifference {
+    /// What the code has written since.
+    by_code: Difference,
+    by_update: Difference,
+    writer: u32,
+}
+
+impl StateDifference {
+    pub(super) fn new(last: &[u8], before: &StoredState, after: &StoredState) -> Self {
+        Self {
+            by_code: Difference::between(last, &before.value),
+            by_update: Difference::between(&before.value, &after.value),
+            writer: after.writer,
+        }
+    }
+
+    /// Returns the change, and moves `last` to its result.
+    pub(super) fn follow(&self, last: &mut Vec<u8>) -> Option<StateChange> {
+        let before = self.by_code.apply(last)?;
+        *last = self.by_update.apply(&before)?;
+
+        let stored =
+            |bytes: &[u8]| StoredState { value: Encoded(bytes.into()), writer: self.writer };
+        Some(StateChange::between(&stored(&before), stored(last)))
+    }
 }
 
 impl StateChange {
@@ -33,14 +63,6 @@ impl StateChange {
             replaced.push((Encoded([].into()), Some(before.value.clone())));
         }
         Self { after, replaced }
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        let replaced = self
-            .replaced
-            .iter()
-            .map(|(name, value)| name.len() + value.as_ref().map_or(0, |value| value.len()));
-        self.after.value.len() + replaced.sum::<usize>()
     }
 
     /// Returns a field that it has changed, and whose value in `current` is not the one that it has replaced. `content`

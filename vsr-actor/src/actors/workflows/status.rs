@@ -66,7 +66,7 @@ pub struct WorkflowInfo {
     /// The number of the [question](crate::actors::workflows::Timeline::question) for which it waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question: Option<u64>,
-    /// Why it may have left work half done, if it has failed and is no saga. An operator checks that, and
+    /// Why it may have left work half done, or that it has ended with unread signals. An operator checks that, and
     /// [resolves](crate::actors::ActorSystem::resolve_workflow) it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_loss: Option<String>,

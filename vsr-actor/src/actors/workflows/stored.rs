@@ -4,6 +4,7 @@ use super::{
     WorkflowError,
     declarations::Declarations,
     format::Format,
+    inbox::Inbox,
     journal::{MILLISECOND, Outcome, take},
     messages::{Leftovers, Obstacle, Waiter},
     state_change::StoredState,
@@ -115,6 +116,9 @@ pub(super) struct Safeguards {
     /// Format 3 stores these behind the rest.
     #[serde(skip)]
     pub(super) declared: Declarations,
+    /// Format 4 stores this last.
+    #[serde(skip)]
+    pub(super) inbox: Inbox,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
@@ -196,7 +200,9 @@ pub(super) fn seed_of(workflow: &ActorId) -> u64 {
 impl Stored {
     /// Returns the oldest format that can hold this workflow.
     fn format_number(&self) -> u8 {
-        if self.safeguards.declared != Declarations::default() {
+        if self.safeguards.inbox != Inbox::default() {
+            4
+        } else if self.safeguards.declared != Declarations::default() {
             3
         } else if self.safeguards != Safeguards::default() {
             2
@@ -211,6 +217,9 @@ fn decode_progress(format: u8, mut bytes: &[u8]) -> Result<(Progress, Safeguards
     let mut safeguards = if format >= 2 { take(&mut bytes)? } else { Safeguards::default() };
     if format >= 3 {
         safeguards.declared = take(&mut bytes)?;
+    }
+    if format >= 4 {
+        safeguards.inbox = take(&mut bytes)?;
     }
     Ok((progress, safeguards))
 }
@@ -231,6 +240,9 @@ impl Serialize for Stored {
         if format >= 3 {
             append(&self.safeguards.declared, &mut progress);
         }
+        if format >= 4 {
+            append(&self.safeguards.inbox, &mut progress);
+        }
         (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
     }
 }
@@ -239,9 +251,9 @@ impl<'de> Deserialize<'de> for Stored {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (format, journal, progress): (u8, Encoded, Encoded) =
             Deserialize::deserialize(deserializer)?;
-        if !matches!(format, 1..=3) {
+        if !matches!(format, 1..=4) {
             return Err(D::Error::custom(format!(
-                "the workflow has format {format}, but this binary reads 1 to 3"
+                "the workflow has format {format}, but this binary reads 1 to 4"
             )));
         }
 

@@ -17,6 +17,9 @@ use crate::actors::{
 };
 use std::collections::BTreeMap;
 
+/// Updates show the states that they have left, until those add up to this size.
+const STATE_BYTES_MAX: usize = 1 << 20;
+
 /// What one workflow has done so far. After its end, only about the last hundred entries are kept, with their small results,
 /// and the signals that it has not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,6 +102,9 @@ struct Reader {
     unfinished: BTreeMap<u32, (Kind, usize)>,
     /// Those of the next operation.
     details: Details,
+    /// The state that the last update has left, and the size of all such states so far.
+    last_state: Vec<u8>,
+    state_bytes: usize,
     /// `None` in format 1.
     seed: Option<u64>,
     /// The line of each operation.
@@ -134,6 +140,12 @@ impl Reader {
             Entry::Details(details) => self.details = details,
             Entry::Update(name, change) => {
                 self.add(&format!("update {name}"), time, shown(change.after.value))
+            }
+            Entry::UpdateDifference(name, difference) => {
+                let is_shown = self.state_bytes <= STATE_BYTES_MAX;
+                let change = is_shown.then(|| difference.follow(&mut self.last_state)).flatten();
+                self.state_bytes += self.last_state.len();
+                self.add(&format!("update {name}"), time, change.map(|change| change.after.value))
             }
             Entry::Resolved(note) => {
                 self.add("resolved by an operator", time, Some(encoded(&note)))

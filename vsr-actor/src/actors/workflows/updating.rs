@@ -1,27 +1,47 @@
 //! The caller's side of the state and of updates.
 
 use super::{
-    WorkflowMessage, WorkflowRef, WorkflowState, WorkflowUpdate,
+    WorkflowInfo, WorkflowMessage, WorkflowRef, WorkflowState, WorkflowUpdate,
+    describing::milliseconds,
+    inbox::UpdateReply,
     messages::{Untyped, encoded},
     state::{Verdict, shown, typed_verdict},
 };
 use crate::actors::{
-    client::{ActorSystem, connection::READ_INTERVAL},
+    client::{
+        ActorSystem,
+        connection::{READ_INTERVAL, is_temporary},
+    },
     model::{
         ActorError, ActorId, Encoded, Failure,
         command::{Command, Idempotency},
         limits::{check_idempotency_key, check_key},
         value::{decode, encode, encoded_checked},
     },
-    wire::read::Read,
+    wire::read::{Read, ReadAnswer},
 };
+use crate::{PayloadError, RequestError};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use smol_str::SmolStr;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
 
-/// The longest pause before an update is sent again to a workflow that is busy.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// The longest pause between two questions about an update.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// How long after its deadline a caller still waits to learn that its update has left the queue.
+const GRACE: Duration = Duration::from_secs(2);
+
+impl WorkflowInfo {
+    /// Decodes its [state](WorkflowRef::state).
+    ///
+    /// # Errors
+    /// If that is not the state of a `W`.
+    pub fn state_of<W: WorkflowState>(&self) -> Result<Option<W::State>, PayloadError> {
+        self.state.as_ref().map(shown::<W>).transpose()
+    }
+}
 
 impl<W: WorkflowState> WorkflowRef<W> {
     /// Returns the state. The read is linearizable and replays nothing, so it also works for a workflow that is stuck or
@@ -30,16 +50,16 @@ impl<W: WorkflowState> WorkflowRef<W> {
     /// It is `None` if the workflow does not exist. It is also `None` until the code first uses it, unless the type had
     /// an update when the workflow started, and always for a workflow of format 1.
     pub async fn state(&self) -> Result<Option<W::State>, ActorError> {
-        let state = self.status().await?.and_then(|info| info.state);
-        Ok(state.as_ref().map(shown::<W>).transpose()?)
+        self.status().await?.map_or(Ok(None), |info| Ok(info.state_of::<W>()?))
     }
 
-    /// Asks for a change of the state, and returns the reply of [`WorkflowUpdate::update`]. It first waits until the code has
+    /// Asks for a change of the state, and returns the reply of [`WorkflowUpdate::update`]. It waits in a queue until the code has
     /// reacted to all that came before, but not for a step or a sleep.
     ///
     /// # Errors
     /// [`Failure::NoWorkflow`], [`Failure::WorkflowEnded`], [`Failure::NotUpdatable`], [`Failure::WorkflowBusy`],
-    /// [`Failure::TooManySignals`], and [`Failure::TooLarge`] for the update or the new state. Nothing has changed then.
+    /// [`Failure::TooManyUpdates`], [`Failure::TooManySignals`], and [`Failure::TooLarge`] for the update or the new state.
+    /// The update never takes effect then. It may after [`RequestError::UpdateUnanswered`], and if the future is dropped.
     pub async fn update<U: Serialize + DeserializeOwned>(
         &self,
         update: U,
@@ -73,12 +93,24 @@ impl ActorSystem {
     ) -> Result<Result<Encoded, Encoded>, ActorError> {
         let mut value = Vec::new();
         encode(&update, &mut value)?;
+        self.update_encoded(name, key, update_name, Encoded(value.into()), idempotency_key).await
+    }
+
+    #[doc(hidden)]
+    pub async fn update_encoded(
+        &self,
+        name: &str,
+        key: &str,
+        update_name: &str,
+        update: Encoded,
+        idempotency_key: Option<&str>,
+    ) -> Result<Verdict, ActorError> {
         check_key(key)?;
 
         // An actor type may have a message with the same name.
         let to = ActorId { key: key.into(), type_name: name.into() };
         self.connection.read(Read::Workflow(to.clone())).await?;
-        self.send_update(&to, update_name, Encoded(value.into()), idempotency_key).await
+        self.send_update(&to, update_name, update, idempotency_key).await
     }
 
     async fn send_update(
@@ -95,7 +127,6 @@ impl ActorSystem {
 
         let idempotency = idempotency_key
             .map(|key| Idempotency { key: key.into(), hash: vsr_core::checksum(&value) });
-        let update = WorkflowMessage::Update(name.into(), value);
         let send = |message: &WorkflowMessage<Untyped>, idempotency| {
             self.connection.execute(
                 Command::Call { to: to.clone(), idempotency },
@@ -104,21 +135,75 @@ impl ActorSystem {
         };
 
         let began = Instant::now();
-        let mut pause = READ_INTERVAL;
+        let time_left = || self.connection.deadline().saturating_sub(began.elapsed());
+        let has_queue = self.queues_updates().await?;
         loop {
-            match send(&update, idempotency.clone()).await {
+            let update = if has_queue {
+                WorkflowMessage::QueueUpdate(name.into(), value.clone(), milliseconds(time_left()))
+            } else {
+                WorkflowMessage::Update(name.into(), value.clone())
+            };
+            let verdict = match send(&update, idempotency.clone()).await {
+                Ok(reply) => self.await_verdict(decode(&reply)?, time_left()).await,
+                Err(error) => Err(error),
+            };
+
+            // Without format 7, or without room for its reply, the update is not queued, so the caller sends it again.
+            match verdict {
                 Err(ActorError::Failed(Failure::WorkflowBusy { needs_turn }))
-                    if began.elapsed() < self.connection.deadline() =>
+                    if time_left() > READ_INTERVAL =>
                 {
                     if needs_turn {
                         // Its error says nothing about the update.
                         _ = send(&WorkflowMessage::Refresh, None).await;
                     }
                 }
-                reply => return Ok(decode(&reply?)?),
+                verdict => return verdict,
             }
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(pause + pause / 2);
+            pause(began).await;
         }
     }
+
+    async fn queues_updates(&self) -> Result<bool, ActorError> {
+        if !self.queues_updates.load(Relaxed) && self.stats().await?.has_format_7 {
+            self.queues_updates.store(true, Relaxed);
+        }
+        Ok(self.queues_updates.load(Relaxed))
+    }
+
+    async fn await_verdict(
+        &self,
+        mut reply: UpdateReply,
+        patience: Duration,
+    ) -> Result<Verdict, ActorError> {
+        let began = Instant::now();
+        let verdict = async {
+            loop {
+                let key = match reply {
+                    UpdateReply::Ok(accepted) => return Ok(Ok(accepted)),
+                    UpdateReply::Err(refused) => return Ok(Err(refused)),
+                    UpdateReply::Queued(key) => key,
+                };
+                pause(began).await;
+                reply = self.stored_reply(key).await?;
+            }
+        };
+        timeout(patience.saturating_add(GRACE), verdict)
+            .await
+            .unwrap_or(Err(RequestError::UpdateUnanswered.into()))
+    }
+
+    async fn stored_reply(&self, key: SmolStr) -> Result<UpdateReply, ActorError> {
+        match self.connection.read(Read::Reply(key.clone())).await {
+            Ok(ReadAnswer::Reply(Some(outcome))) => Ok(decode(&outcome?)?),
+            // The error of a read would claim that nothing was executed.
+            Err(error) if !is_temporary(&error) => Err(RequestError::UpdateUnanswered.into()),
+            _ => Ok(UpdateReply::Queued(key)),
+        }
+    }
+}
+
+/// The pause grows with the wait, so that the callers in a long queue cause few reads.
+async fn pause(waiting_since: Instant) {
+    sleep((waiting_since.elapsed() / 4).clamp(READ_INTERVAL, PAUSE_MAX)).await;
 }

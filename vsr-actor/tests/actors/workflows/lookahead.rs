@@ -164,6 +164,9 @@ async fn assert_overtakes(request: impl AsyncFnOnce(&WorkflowRef<Parcel>), expec
     })
     .await;
 
+    // A client's first update also reads the format of the group, and would lose the race.
+    depot.system.workflow::<Parcel>("missing").update(to("home")).await.unwrap_err();
+
     tokio::join!(request(&depot.parcel), async { step_end.notify_one() });
     assert_eq!(timeout(10 * SECOND, depot.parcel.result()).await.unwrap(), Ok(expected));
     assert_eq!(

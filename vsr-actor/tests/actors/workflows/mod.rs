@@ -5,6 +5,7 @@ mod attention;
 mod backups;
 mod calls;
 mod cancellation;
+mod cart;
 mod changed_reasons;
 mod children;
 mod code;
@@ -30,6 +31,7 @@ mod state;
 mod state_encodings;
 mod stored;
 mod undo;
+mod update_queue;
 mod updates;
 mod upgrades;
 

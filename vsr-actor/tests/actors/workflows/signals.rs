@@ -72,3 +72,51 @@ async fn a_late_signal_loses_against_a_timeout_that_waits_behind_other_timers() 
     assert_eq!(ended(&flow).await, Err("expired".into()));
     assert_eq!(flow.status().await.unwrap().unwrap().unread_signals, 1);
 }
+
+#[derive(Serialize, Deserialize)]
+struct Invoice<const IGNORES: bool>;
+
+impl<const IGNORES: bool> Workflow for Invoice<IGNORES> {
+    const NAME: &str = "invoice";
+    const IGNORES_UNREAD_SIGNALS: bool = IGNORES;
+    type Signal = u64;
+    type Output = ();
+}
+
+/// Pays five invoices while they undo their work.
+async fn paid_late<const IGNORES: bool>() -> (Cluster<Actors<Run<Invoice<IGNORES>>>>, ActorSystem) {
+    let cluster = Cluster::in_process(1, Actors::default).await.unwrap();
+    let expire = async |_, cx: WorkflowContext<Invoice<IGNORES>>| {
+        cx.undo(|cx| cx.sleep(2 * SECOND));
+        Err("unpaid".into())
+    };
+    tokio::spawn(Effects::new().workflow(expire).run_in(&cluster));
+    let system = ActorSystem::new(cluster.client());
+    system.limit(|limits| limits.dead_letters_max = 1).await;
+
+    for key in 0..5 {
+        let invoice = system.workflow(key.to_string());
+        invoice.start(Invoice::<IGNORES>).await.unwrap();
+        sleep(SECOND).await;
+        invoice.signal(500).await.unwrap();
+        timeout(60 * SECOND, invoice.result()).await.unwrap().unwrap().unwrap_err();
+    }
+    (cluster, system)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_signal_is_shown_until_it_is_resolved_and_stops_nothing() {
+    let (_cluster, system) = paid_late::<false>().await;
+    assert_eq!(system.resolve_workflow("invoice", "0", "refunded").await, Ok(true));
+
+    let listed = system.workflows_needing_operator("invoice", None).await.unwrap().rows;
+    assert!(listed.iter().map(|info| &info.key).eq(["1", "2", "3", "4"]), "{listed:?}");
+    let stats = system.stats().await.unwrap();
+    assert_eq!((stats.possible_losses["invoice"], stats.dead_letters), (4, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_type_can_declare_that_it_ignores_unread_signals() {
+    let (_cluster, system) = paid_late::<true>().await;
+    assert_eq!(system.workflows_needing_operator("invoice", None).await.unwrap().rows, []);
+}

@@ -209,11 +209,12 @@ async fn a_state_and_an_output_that_each_nearly_reach_the_limit_fit_into_one_tur
 #[test]
 fn a_flood_of_updates_uses_the_budget_of_signals_and_leaves_room_to_complete() {
     let mut test = TestWorkflow::start("key", Parcel, pack);
-    let refused = (30_000..30_100).find(|bytes| test.update(Inflate(*bytes)).is_err()).unwrap();
-    assert_eq!(test.update(Inflate(refused)), Err(Failure::TooManySignals));
+    let address = |letter: u8| char::from(letter).to_string().repeat(30_000);
+    let refused = (b'a'..=b'z').find(|letter| test.update(to(&address(*letter))).is_err()).unwrap();
+    assert_eq!(test.update(to(&address(refused))), Err(Failure::TooManySignals));
 
     test.on_step("pack", |_| Ok(()));
-    assert_eq!(test.result().unwrap().unwrap().len(), refused - 1);
+    assert_eq!(test.result().unwrap().unwrap(), address(refused - 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 
 use super::Group;
 use crate::actors::{
+    json,
     monitor::{held, paused, stored_values},
     protocol::{Answer, List, Outcome, Request, check_type},
     table::{self, Row},
@@ -39,7 +40,7 @@ fn types(stats: &Stats) -> Page {
     Page {
         header: Some(table::TYPE_HEADER),
         rows: stats.actors.iter().map(|(name, count)| table::actor_type(name, *count)).collect(),
-        warning: stored_values(stats),
+        warning: stored_values(stats, |reason| format!("The first: {}.", json::harmless(reason))),
         next: None,
     }
 }

@@ -8,7 +8,7 @@ use super::{
     effects::check_name,
     find, json,
     protocol::{Answer, Outcome, Request, check_type},
-    send::{Call, SendJson},
+    send::{Call, Types},
     table, workflows,
 };
 use crate::Program;
@@ -25,7 +25,7 @@ pub(super) struct Group {
     pub(super) system: ActorSystem,
     /// The names of the effects that have a function.
     pub(super) names: Vec<&'static str>,
-    pub(super) send: SendJson,
+    pub(super) types: Types,
 }
 
 impl Group {
@@ -76,7 +76,7 @@ async fn execute(group: &Group, request: Request) -> Outcome {
     match request {
         Request::List { list, json } => lists::page(group, stats, list, json).await,
         Request::Workflows(request) => {
-            workflows::route::answer(system, group.send, stats, request).await
+            workflows::route::answer(system, group.types, stats, request).await
         }
 
         Request::Indexes { json } => Ok(find::indexes(stats, json).into()),
@@ -114,8 +114,8 @@ async fn execute(group: &Group, request: Request) -> Outcome {
 
 async fn send(group: &Group, stats: &Stats, call: &Call) -> Outcome {
     check_type(stats, &call.type_name)?;
-    let sending =
-        (group.send)(&group.system, call).ok_or("this binary does not have that actor type")?;
+    let sending = (group.types.send)(&group.system, call)
+        .ok_or("this binary does not have that actor type")?;
     Ok(json::harmless(&sending.await?).into())
 }
 

@@ -165,7 +165,7 @@ async fn oldest(system: &ActorSystem, stats: &Stats) -> (Vec<Row>, Option<String
         }
     }
 
-    found.sort_by_key(|(_, info)| info.needs_operator_since);
+    found.sort_by_key(|(_, info)| (info.possible_loss.is_some(), info.needs_operator_since));
     let rows = found.iter().take(ROWS_MAX).map(|(name, info)| workflow_row(name, info)).collect();
     let note = gap.map(|gap| {
         format!("{gap}. `workflows list --status stuck --status undo-failed` lists all.")

@@ -11,7 +11,7 @@ use crate::actors::{
         Answer, Outcome, Request as ActorRequest,
         workflows::{Change, Message, Reply, Request},
     },
-    send::{Call, SendJson, failed},
+    send::{Call, Types, failed},
 };
 use serde_json::Value;
 use std::time::Duration;
@@ -211,38 +211,38 @@ pub(super) async fn retry_page(
     Ok(Answer { output, note: None, next: next.map(ActorRequest::Workflows) })
 }
 
-pub(super) async fn signal(system: &ActorSystem, send: SendJson, message: Message) -> Outcome {
+pub(super) async fn signal(system: &ActorSystem, types: Types, message: Message) -> Outcome {
     let Message { name, key, value, idempotency_key } = message;
     let output = format!("queued the signal for {} {}\n", json::word(&name), json::word(&key));
 
     // The text is passed on, because a parsed value would round the largest numbers.
     parse(&value)?;
+    let value = value.trim_start_matches(BYTE_ORDER_MARK).to_owned();
     let call =
         Call { type_name: name, key, message: json::object(&[("Signal", value)]), idempotency_key };
-    send(system, &call).ok_or("this binary does not have that workflow type")?.await?;
+    (types.send)(system, &call).ok_or("this binary does not have that workflow type")?.await?;
     Ok(output.into())
 }
 
 pub(super) async fn update(
     system: &ActorSystem,
+    types: Types,
     stats: &Stats,
     update: &str,
     message: Message,
 ) -> Outcome {
     let Message { name, key, value, idempotency_key } = message;
-    let known = stats.workflow_updates.get(&name).map_or(&[][..], Vec::as_slice);
-    if !known.iter().any(|known| known == update) {
+    let Some(parsed) = (types.parse_update)(&name, update, &value) else {
+        let known = stats.workflow_updates.get(&name).map_or(&[][..], Vec::as_slice);
         let known = if known.is_empty() { "none".into() } else { known.join(", ") };
         return Err(
             format!("there is no update {}: this type has {known}", json::string(update)).into()
         );
-    }
+    };
 
-    let value = parse(&value)?;
-    match system
-        .update_workflow(&name, &key, update, Plain(&value), idempotency_key.as_deref())
-        .await
-    {
+    parse(&value)?;
+    let value = parsed.map_err(|reason| format!("the update is invalid: {reason}"))?;
+    match system.update_encoded(&name, &key, update, value, idempotency_key.as_deref()).await {
         Ok(Ok(reply)) => Ok(format!("{}\n", json::value(&reply)).into()),
         Ok(Err(refusal)) => {
             Err(format!("the workflow has refused the update: {}", json::value(&refusal)).into())
@@ -251,7 +251,10 @@ pub(super) async fn update(
     }
 }
 
+/// Windows tools put it into the files that they save.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 fn parse(value: &str) -> Result<Value, String> {
-    serde_json::from_str(value)
+    serde_json::from_str(value.trim_start_matches(BYTE_ORDER_MARK))
         .map_err(|error| format!("the value is not JSON ({error}): a text needs double quotes"))
 }

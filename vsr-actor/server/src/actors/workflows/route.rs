@@ -4,13 +4,13 @@ use super::{attention, changes, list, questions, show};
 use crate::actors::{
     json,
     protocol::{Outcome, workflows::Request},
-    send::SendJson,
+    send::Types,
 };
 use vsr_actor::actors::{ActorSystem, Stats};
 
 pub(in crate::actors) async fn answer(
     system: &ActorSystem,
-    send: SendJson,
+    types: Types,
     stats: &Stats,
     request: Request,
 ) -> Outcome {
@@ -35,9 +35,9 @@ pub(in crate::actors) async fn answer(
             changes::retry_page(system, name, after, count).await
         }
         Request::Release => questions::release(system, stats).await,
-        Request::Signal(message) => changes::signal(system, send, message).await,
+        Request::Signal(message) => changes::signal(system, types, message).await,
         Request::Update { update, message } => {
-            changes::update(system, stats, &update, message).await
+            changes::update(system, types, stats, &update, message).await
         }
     }
 }

@@ -79,7 +79,8 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
     let operation = entry.to_string();
     let value = entry.value.as_ref().map(json::value);
     let took = entry.ended_at.map(|end| {
-        humantime::format_duration(Duration::from_nanos(end - entry.started_at)).to_string()
+        humantime::format_duration(Duration::from_nanos(end.saturating_sub(entry.started_at)))
+            .to_string()
     });
     let status = match entry.ended_at {
         None => "pending",

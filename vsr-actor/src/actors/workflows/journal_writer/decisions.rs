@@ -89,11 +89,14 @@ impl JournalWriter<'_, '_> {
         let last_start =
             decision.starts.last().filter(|_| !decision.has_more).map(|(label, _)| label.id);
 
+        let mut has_advanced = !decision.stops.is_empty();
         for (label, command) in mem::take(&mut decision.starts) {
             let details = details.next_if(|(id, _)| *id == label.id).map(|(_, details)| details);
             let input = details.as_ref().and_then(|details| details.input.as_ref());
             let input_bytes = input.map_or(0, |input| input.len());
             if !self.has_room_for(&label, input_bytes) {
+                // The code may have stopped an operation that was only just recorded.
+                self.progress.needs_turn |= decision.has_more && has_advanced;
                 return self.run_out_of_room(&label, decision.accepts_refusal);
             }
 
@@ -113,6 +116,7 @@ impl JournalWriter<'_, '_> {
                 self.declare(id, terms, &command);
             }
             self.note_issued(&label, details, input_bytes);
+            has_advanced = true;
             let id = label.id;
             let is_last = last_start == Some(id);
             if let Some(outcome) = self.issue(label, command, decision, awaits_replies, is_last) {
@@ -311,6 +315,8 @@ impl JournalWriter<'_, '_> {
     }
 
     fn stop(&mut self, id: u32, needs_result: bool) {
+        // An update may only follow once the journal has the end of all that the code has stopped.
+        self.release_outcome(id);
         if self.withdraw_if_untried(id) || self.interrupt(id, needs_result) {
             self.append(&Entry::Stopped(id));
         }

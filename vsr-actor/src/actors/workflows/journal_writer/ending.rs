@@ -26,11 +26,14 @@ const KEPT_VALUE_BYTES: usize = 128;
 
 pub(super) const NOTE_BYTES_MAX: u64 = 4096;
 
+const UNREAD: &str = "it has ended without reading a signal that it had accepted";
+
 /// A time beyond the end of the clock. A key that is kept since then never expires.
 const NEVER: u64 = u64::MAX / 2;
 
 impl JournalWriter<'_, '_> {
     fn end(&mut self, outcome: Outcome) {
+        self.close_queue(&Failure::WorkflowEnded);
         for (id, open) in take(&mut self.progress.open) {
             if let PendingOperation::Step { effect: Some(effect), is_stopped, .. } = open
                 && (!is_stopped || self.safeguards.succeeded.contains(&id))
@@ -62,16 +65,32 @@ impl JournalWriter<'_, '_> {
             self.safeguards.unread_signals = mark_unread(&mut entries, leftovers);
         }
         if self.safeguards.unread_signals > 0 {
-            count_unread_signals(self.safeguards.unread_signals);
+            self.report_unread_signals();
         }
+        self.safeguards.inbox.last_state = None;
         *self.journal = outline(entries);
+    }
+
+    /// They are no dead letters, because too many of those would pause the type.
+    fn report_unread_signals(&mut self) {
+        let count = self.safeguards.unread_signals;
+        count_unread_signals(count);
+        if self.rules.ignores_unread_signals {
+            return;
+        }
+
+        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, count, "a workflow has ended with unread signals");
+        if self.call.sagas.is_some() {
+            let loss = &mut self.safeguards.declared.possible_loss;
+            *loss = Some(loss.take().map_or(UNREAD.into(), |other| format!("{other}; {UNREAD}")));
+        }
     }
 
     /// Ends the workflow until an operator retries it, which completes the operation `id`.
     pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError, leftovers: &Leftovers) {
         self.safeguards.leftovers =
             self.format().tracks_signals().then(|| Box::new(leftovers.clone()));
-        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, %error, "a workflow waits for an operator");
+        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, error = error.to_string(), "a workflow waits for an operator");
 
         // The code has stopped these timers, and waits for the journal to confirm that.
         let timers = take(&mut self.progress.open);
@@ -252,7 +271,9 @@ fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
             Entry::Answered(_, answer) => {
                 _ = answer.value.take_if(|value| value.len() > KEPT_VALUE_BYTES)
             }
-            Entry::Update(_, change) => *change = Default::default(),
+            Entry::Update(name, _) | Entry::UpdateDifference(name, _) => {
+                entry = Entry::Update(name.clone(), Default::default())
+            }
             Entry::Done(_, Ok(value), _) if value.len() > KEPT_VALUE_BYTES => *value = no_value(),
             Entry::Details(details) => {
                 _ = details.input.take_if(|input| input.len() > KEPT_VALUE_BYTES)

@@ -61,6 +61,7 @@ impl JournalWriter<'_, '_> {
         matches!(progress.open[..], [(only, _)] if only == step)
             && !progress.is_in_turn
             && !progress.needs_turn
+            && !self.has_queue()
             && progress.stuck.is_none()
     }
 

@@ -7,6 +7,7 @@ mod ending;
 mod lookahead;
 mod outcomes;
 mod questions;
+mod queue;
 mod restored;
 mod room;
 mod saga;
@@ -42,7 +43,8 @@ pub(super) enum Input {
     Start(Encoded, Starter),
     Signal(Encoded),
     SignalWithStart(Encoded, Encoded),
-    Update(String, DeclaredUpdate, Encoded),
+    /// Its name, its value, and the milliseconds for which it may wait in the queue.
+    Update(String, Encoded, Option<u64>),
     Refresh,
     Resolve(String),
     Answer(OperatorAnswer),
@@ -58,7 +60,9 @@ pub(super) enum Input {
 pub(super) struct Rules {
     pub(super) retention: Retention,
     pub(super) has_unique_keys: bool,
+    pub(super) ignores_unread_signals: bool,
     pub(super) compare: Compare,
+    pub(super) find_update: fn(&str) -> Result<DeclaredUpdate, Failure>,
     /// Whether the type declares an update, which shows that it has a state.
     pub(super) has_updates: fn() -> bool,
     pub(super) event: fn(&Outcome) -> Result<Encoded, Failure>,
@@ -92,6 +96,9 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         let mut journal_writer = Self { progress, safeguards, journal, call, rules, now };
         let handled = input.and_then(|input| journal_writer.dispatch(input));
         journal_writer.show_question();
+        if handled.is_ok() && journal_writer.has_queue() {
+            journal_writer.serve_queue();
+        }
         journal_writer.schedule();
 
         let after = journal_writer.progress.status();
@@ -131,7 +138,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
             Input::Delete => Err(Failure::NoWorkflow),
             _ if self.progress.run == 0 => Err(Failure::NoWorkflow),
             Input::Signal(signal) => self.signal(signal).map(|()| true),
-            Input::Update(name, declared, update) => self.update(name.into(), declared, &update),
+            Input::Update(name, update, patience) => self.update(name.into(), update, patience),
             Input::Refresh => Ok(self.refresh()),
             Input::Resolve(note) => self.resolve(&note),
             Input::Answer(answer) => self.answer(answer),
@@ -333,8 +340,12 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         self.safeguards.uncounted_bytes += (self.journal.len() - before - value_bytes) as u64;
     }
 
-    /// Appends an entry that the code must see.
+    /// Appends an entry that the code must see, or queues it behind the updates that have come earlier.
     fn feed(&mut self, entry: &Entry) {
+        if self.has_queue() { self.queue_entry(entry) } else { self.feed_now(entry) }
+    }
+
+    fn feed_now(&mut self, entry: &Entry) {
         self.append(entry);
         self.progress.needs_turn = true;
     }

@@ -68,6 +68,7 @@ impl JournalWriter<'_, '_> {
             Some(Err(failure)) => {
                 self.done(id, Err(failure.into()));
                 // The code may be about to end without knowing of it.
+                self.release_outcome(id);
                 self.outdate_turn();
             }
             None => {}
@@ -138,7 +139,13 @@ impl JournalWriter<'_, '_> {
             }
         }
         self.feed(&Entry::Done(id, outcome, attempts));
+        if !self.has_queue() {
+            self.note_end_of_drain(id);
+        }
+    }
 
+    /// The journal has just got the outcome of this operation.
+    pub(super) fn note_end_of_drain(&mut self, id: u32) {
         if let Some(drain) = self.safeguards.drain.as_mut().filter(|drain| drain.id == id) {
             drain.ended_at = Some(self.journal.len() as u64);
         }

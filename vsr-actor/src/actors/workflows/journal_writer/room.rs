@@ -13,7 +13,7 @@ const TIMER_BYTES: usize = 32;
 /// The size up to which the journal takes something, in sixteenths of `state_bytes_max`.
 #[derive(Clone, Copy)]
 pub(super) enum Share {
-    /// This one counts only the signals.
+    /// This one counts only the signals and the updates.
     Signals = 4,
     Operations = 6,
     Outcomes = 10,
@@ -34,7 +34,7 @@ impl JournalWriter<'_, '_> {
             if matches!(open, PendingOperation::Timer(_)) { TIMER_BYTES } else { OUTCOME_BYTES }
         };
         let reserved: usize = self.progress.open.iter().map(reserve).sum();
-        (self.journal.len() + reserved + bytes) as u64
+        (self.journal.len() + self.safeguards.inbox.entry_bytes() + reserved + bytes) as u64
             <= self.bytes_of(share) + self.safeguards.uncounted_bytes
     }
 

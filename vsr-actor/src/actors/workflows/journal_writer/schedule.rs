@@ -73,7 +73,8 @@ impl JournalWriter<'_, '_> {
         let retry_at = self.progress.stuck.as_ref().and_then(|stuck| stuck.retry_at);
         let timers = self.timers().map(|(due, _)| due);
         let deadline = self.safeguards.declared.next_deadline();
-        let wake_at = timers.chain(deadline).chain(retry_at).chain(self.expires_at()).min();
+        let others = [deadline, retry_at, self.expires_at(), self.safeguards.inbox.next_expiry()];
+        let wake_at = timers.chain(others.into_iter().flatten()).min();
         if mem::replace(&mut self.progress.wake_at, wake_at) == wake_at {
             return;
         }

@@ -15,7 +15,7 @@ impl JournalWriter<'_, '_> {
         if self.progress.end.is_some() || has_aborted {
             return Err(Failure::WorkflowEnded);
         }
-        self.take_room_for_signal(signal.len())?;
+        self.take_room_for_input(signal.len(), SIGNAL_BYTES)?;
 
         // After an outage, the actor's timer may wait behind thousands of others.
         self.end_due_timers();
@@ -37,12 +37,18 @@ impl JournalWriter<'_, '_> {
     }
 
     /// Signals and updates share one budget.
-    pub(super) fn take_room_for_signal(&mut self, bytes: usize) -> Result<(), Failure> {
-        self.progress.signal_bytes += (bytes + SIGNAL_BYTES) as u64;
+    pub(super) fn take_room_for_input(
+        &mut self,
+        bytes: usize,
+        overhead: usize,
+    ) -> Result<(), Failure> {
+        let total = self.progress.signal_bytes + (bytes + overhead) as u64;
         let has_room = !self.progress.is_full && self.has_room(bytes, Share::Operations);
-        if !has_room || self.progress.signal_bytes > self.bytes_of(Share::Signals) {
+        if !has_room || total > self.bytes_of(Share::Signals) {
             return Err(Failure::TooManySignals);
         }
+
+        self.progress.signal_bytes = total;
         Ok(())
     }
 

@@ -2,11 +2,11 @@
 
 use super::JournalWriter;
 use crate::actors::{
-    model::{Encoded, Failure, limits::at_most},
+    model::{Encoded, Failure, limits::at_most, value::append},
     workflows::{
         journal::Entry,
         messages::{Decision, encoded},
-        state::DeclaredUpdate,
+        state_change::{StateChange, StateDifference, StoredState},
     },
 };
 use smol_str::SmolStr;
@@ -32,29 +32,77 @@ impl JournalWriter<'_, '_> {
         Ok(())
     }
 
-    /// Returns whether the update is accepted.
     pub(super) fn update(
         &mut self,
         name: SmolStr,
-        declared: DeclaredUpdate,
-        update: &Encoded,
+        value: Encoded,
+        patience: Option<u64>,
     ) -> Result<bool, Failure> {
+        (self.rules.find_update)(&name)?;
         self.check_updatable()?;
-        let state = self.safeguards.state.clone().unwrap_or_default();
-        let (verdict, changed) =
-            (declared.apply)(&state, update, self.call.writer.unwrap_or_default())?;
-        self.call.outputs.reply = Some(encoded(&verdict));
-        let Some(change) = changed else { return Ok(false) };
-        let state = change.after.clone();
 
-        at_most("message_bytes_max", state.value.len() as u64, self.call.limits.message_bytes_max)?;
-        self.take_room_for_signal(name.len() + change.bytes())?;
-        self.feed(&Entry::Update(name, change));
-        self.safeguards.state = Some(state);
+        let reply = if self.has_caught_up() && !self.has_overdue_timer() && !self.has_queue() {
+            self.apply_update(name, &value, self.now)?
+        } else if let Some((wanted, most)) = patience.zip(self.patience_max()) {
+            self.queue_update(name, value, wanted.min(most))?
+        } else {
+            return Err(Failure::WorkflowBusy { needs_turn: !self.awaits_turn() });
+        };
+        self.call.outputs.reply = Some(reply);
         Ok(true)
     }
 
-    fn check_updatable(&self) -> Result<(), Failure> {
+    /// Returns the encoded verdict. A failure changes nothing.
+    pub(super) fn apply_update(
+        &mut self,
+        name: SmolStr,
+        value: &Encoded,
+        arrived_at: u64,
+    ) -> Result<Encoded, Failure> {
+        let declared = (self.rules.find_update)(&name)?;
+        let state = self.safeguards.state.clone().unwrap_or_default();
+        let (verdict, states) =
+            (declared.apply)(&state, value, self.call.writer.unwrap_or_default())?;
+        let reply = encoded(&verdict);
+        at_most("state_bytes_max", reply.len() as u64, self.call.limits.state_bytes_max)?;
+
+        if let Some([before, after]) = states {
+            at_most(
+                "message_bytes_max",
+                after.value.len() as u64,
+                self.call.limits.message_bytes_max,
+            )?;
+            self.record_update(name, &before, after, arrived_at)?;
+        }
+        Ok(reply)
+    }
+
+    fn record_update(
+        &mut self,
+        name: SmolStr,
+        before: &StoredState,
+        after: StoredState,
+        arrived_at: u64,
+    ) -> Result<(), Failure> {
+        let has_format_7 = self.call.sagas.is_some();
+        let entry = if has_format_7 {
+            let last = self.safeguards.inbox.last_state.as_deref().unwrap_or_default();
+            Entry::UpdateDifference(name, StateDifference::new(last, before, &after))
+        } else {
+            Entry::Update(name, StateChange::between(before, after.clone()))
+        };
+
+        let mut bytes = Vec::new();
+        append(&entry, &mut bytes);
+        self.take_room_for_input(bytes.len(), 0)?;
+        self.feed_encoded(arrived_at, &bytes);
+
+        self.safeguards.inbox.last_state = has_format_7.then(|| after.value.clone());
+        self.safeguards.state = Some(after);
+        Ok(())
+    }
+
+    pub(super) fn check_updatable(&self) -> Result<(), Failure> {
         let refused = |reason: &str| Err(Failure::NotUpdatable { reason: reason.into() });
         let progress = &self.progress;
         if progress.end.is_some() {
@@ -70,13 +118,16 @@ impl JournalWriter<'_, '_> {
         } else if self.is_held() {
             return refused("it is held after a restore");
         }
-
-        // The code must have seen all that came before, and that includes a deadline whose timer is late.
-        let is_in_turn = progress.is_in_turn || progress.needs_turn || self.call.are_turns_held;
-        if is_in_turn || self.is_state_stale() || self.has_overdue_timer() {
-            return Err(Failure::WorkflowBusy { needs_turn: !is_in_turn });
-        }
         Ok(())
+    }
+
+    /// Whether the stored state is the one that the code reaches with the whole journal.
+    pub(super) fn has_caught_up(&self) -> bool {
+        !self.awaits_turn() && !self.is_state_stale()
+    }
+
+    fn awaits_turn(&self) -> bool {
+        self.progress.is_in_turn || self.progress.needs_turn || self.call.are_turns_held
     }
 
     /// Another primary may have other code, which writes more into the state.
@@ -84,7 +135,7 @@ impl JournalWriter<'_, '_> {
         self.safeguards.turn_era != self.call.position.era
     }
 
-    /// Lets the code catch up for an update.
+    /// Lets the code catch up for an update that is not queued.
     pub(super) fn refresh(&mut self) -> bool {
         if self.progress.end.is_none() {
             self.end_due_timers();

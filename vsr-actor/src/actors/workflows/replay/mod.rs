@@ -133,6 +133,8 @@ pub(super) struct Replay {
     terms: Option<Terms>,
     changed: ChangedMessages,
     signals: Vec<Arrival>,
+    /// The state that the journal's last difference has led to.
+    last_state: Vec<u8>,
     /// The moment at which a trial stops following the journal.
     trial_until: Option<Moment>,
     /// In a trial, an operation that has this outcome at its first poll.
@@ -167,6 +169,7 @@ impl Replay {
             terms: None,
             changed: ChangedMessages::default(),
             signals: Vec::new(),
+            last_state: Vec::new(),
             trial_until,
             planted: None,
             guessed_from: None,

@@ -114,10 +114,12 @@ impl Replay {
             Entry::Done(..)
             | Entry::Signal(_)
             | Entry::Update(..)
+            | Entry::UpdateDifference(..)
             | Entry::Cancel
             | Entry::Withdrawn
             | Entry::Full => {
-                operations.now = self.started_at + time;
+                // An outcome may have passed older entries in the queue of updates.
+                operations.now = operations.now.max(self.started_at + time);
                 operations.arrival += 1;
                 drop(operations);
                 return self.deliver(&workflow, entry);
@@ -162,6 +164,10 @@ impl Replay {
         match entry {
             Entry::Done(id, outcome, _) => self.done(workflow, id, outcome)?,
             Entry::Update(_, change) => workflow.take_update(change)?,
+            Entry::UpdateDifference(_, difference) => {
+                let change = difference.follow(&mut self.last_state);
+                workflow.take_update(change.ok_or("the journal has a damaged update")?)?;
+            }
             Entry::Cancel if workflow.lock().is_saga() => workflow.lock().cancel_saga(),
             Entry::Cancel => self.cancel(workflow)?,
             Entry::Withdrawn => {

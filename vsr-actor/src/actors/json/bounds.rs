@@ -1,6 +1,6 @@
 //! Checks one value against the bounds of its schema.
 
-use super::{node::Node, schemas::Applicable};
+use super::node::Node;
 use serde_json::Value;
 use std::cmp::Ordering;
 
@@ -18,21 +18,23 @@ const NUMBER_BOUNDS: [NumberBound; 4] = [
     NumberBound { keyword: "exclusiveMaximum", words: "below", holds: Ordering::is_lt },
 ];
 
-pub(super) fn check(node: &Node<'_>, applicable: &Applicable<'_>) -> Result<(), String> {
+pub(super) fn check(node: &Node<'_>, schema: &Value) -> Result<(), String> {
     match node {
-        Node::Number(text) => check_number(text, applicable),
+        Node::Number(text) => check_number(text, schema),
         Node::String(text) => {
-            check_count(text.chars().count(), "characters", "minLength", "maxLength", applicable)
+            // A decimal may be sent as a text.
+            check_number(&text.trim().replace('_', ""), schema)?;
+            check_count(text.chars().count(), "characters", "minLength", "maxLength", schema)
         }
         Node::Array(elements) => {
-            check_count(elements.len(), "elements", "minItems", "maxItems", applicable)
+            check_count(elements.len(), "elements", "minItems", "maxItems", schema)
         }
         Node::Object(_) | Node::Boolean | Node::Null => Ok(()),
     }
 }
 
-fn check_number(text: &str, applicable: &Applicable<'_>) -> Result<(), String> {
-    let is_single = applicable.values("format").any(|format| format == "float");
+fn check_number(text: &str, schema: &Value) -> Result<(), String> {
+    let is_single = schema["format"] == "float";
     if is_single && text.parse().is_ok_and(f32::is_infinite) {
         return Err("it is too large for a float of 32 bits".into());
     }
@@ -40,7 +42,7 @@ fn check_number(text: &str, applicable: &Applicable<'_>) -> Result<(), String> {
     for NumberBound { keyword, words, holds } in NUMBER_BOUNDS {
         let is_broken =
             |bound: &&Value| compare(text, bound, is_single).is_some_and(|order| !holds(order));
-        if let Some(bound) = applicable.values(keyword).find(is_broken) {
+        if let Some(bound) = schema.get(keyword).filter(is_broken) {
             return Err(format!("it must be {words} {bound}"));
         }
     }
@@ -62,13 +64,12 @@ fn check_count(
     unit: &str,
     min_keyword: &'static str,
     max_keyword: &'static str,
-    applicable: &Applicable<'_>,
+    schema: &Value,
 ) -> Result<(), String> {
-    let bounds = |keyword| applicable.values(keyword).filter_map(Value::as_u64);
-    if let Some(min) = bounds(min_keyword).find(|min| *min > count as u64) {
+    if let Some(min) = schema[min_keyword].as_u64().filter(|min| *min > count as u64) {
         return Err(format!("it must have at least {min} {unit}"));
     }
-    if let Some(max) = bounds(max_keyword).find(|max| *max < count as u64) {
+    if let Some(max) = schema[max_keyword].as_u64().filter(|max| *max < count as u64) {
         return Err(format!("it must have at most {max} {unit}"));
     }
     Ok(())

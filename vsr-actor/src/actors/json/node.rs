@@ -1,10 +1,29 @@
 //! One level of a JSON text. Its parts stay text, so it takes little memory, and keeps repeated keys and exact numbers.
 
-use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
+use smol_str::SmolStr;
 use std::fmt;
 
-pub(super) type Fields<'a> = Vec<(String, &'a str)>;
+/// `serde_json` gives no type more levels than these.
+pub(super) const DEPTH_MAX: usize = 128;
+
+type Fields<'a> = Vec<Field<'a>>;
+
+#[derive(Clone)]
+pub(super) struct Field<'a> {
+    pub(super) name: SmolStr,
+    /// The name and the value as parts of the text.
+    pub(super) quoted: &'a str,
+    pub(super) value: &'a str,
+}
+
+impl Field<'_> {
+    /// Returns a number that no other field of the text has, and that grows with its position.
+    pub(super) fn id(&self) -> usize {
+        self.value.as_ptr().addr()
+    }
+}
 
 pub(super) enum Node<'a> {
     Object(Fields<'a>),
@@ -43,15 +62,6 @@ impl<'a> Node<'a> {
             Self::Null => "null",
         }
     }
-
-    /// Like [`parse`](Self::parse), but leaves an object or an array empty.
-    pub(super) fn outline(text: &'a str) -> Option<Self> {
-        match text.as_bytes().first()? {
-            b'{' => Some(Self::Object(Vec::new())),
-            b'[' => Some(Self::Array(Vec::new())),
-            _ => Self::parse(text),
-        }
-    }
 }
 
 struct AllFields;
@@ -65,8 +75,9 @@ impl<'a> Visitor<'a> for AllFields {
 
     fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Fields<'a>, A::Error> {
         let mut fields = Vec::new();
-        while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
-            fields.push((name, value.get()));
+        while let Some((quoted, value)) = map.next_entry::<&RawValue, &RawValue>()? {
+            let name = serde_json::from_str(quoted.get()).map_err(A::Error::custom)?;
+            fields.push(Field { name, quoted: quoted.get(), value: value.get() });
         }
         Ok(fields)
     }

@@ -1,0 +1,38 @@
+//! Encodes a value with its hash maps and hash sets in a fixed order, so that similar values have similar bytes.
+
+use super::{
+    formats::{Format, Named},
+    nesting::{NAMED_MAX, write_nested},
+    serializer::{Observed, WriteObserver},
+};
+use serde::Serialize;
+
+struct Sorting;
+
+impl WriteObserver for Sorting {
+    type Fields = ();
+
+    const SORTS: bool = true;
+}
+
+/// Returns plain MessagePack, without a round trip.
+pub(crate) fn encode_sorted(value: &impl Serialize) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    write_nested(NAMED_MAX, &mut bytes, |levels, exceeded, into| {
+        Named::write(&Observed::new(value, &Sorting).within(levels, exceeded), into)
+    })?;
+    Ok(bytes)
+}
+
+/// Any other collection keeps its order, which may have a meaning.
+pub(super) fn is_hashed<Collection>() -> bool {
+    let name = std::any::type_name::<Collection>().split('<').next().unwrap_or_default();
+    name.ends_with("::HashMap") || name.ends_with("::HashSet")
+}
+
+pub(super) fn sort_key<K: Serialize>(key: &K) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // The same error follows when the key is written.
+    _ = Named::write(key, &mut bytes);
+    bytes
+}
