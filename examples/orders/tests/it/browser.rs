@@ -206,6 +206,7 @@ fn an_operator_settles_an_unanswered_wire() {
     page.click("#answer-done");
     await_on_screen(&mut page, "#actor pre", &format!("output: {}", json!(KEY)));
     await_on_screen(&mut page, "[data-list=Timeline] td", "answer done");
+    page.picture("answered.png", "true");
 
     assert_eq!(page.value("!!(window.hacked || document.querySelector('main img'))"), false);
 
