@@ -4,7 +4,6 @@ use super::{
     bulk::{Bulk, Written},
     layout::Kind,
     nesting,
-    sorted::{is_hashed, sort_key},
     type_number::number_of,
 };
 use serde::ser::{
@@ -473,3 +472,14 @@ macro_rules! fields {
 }
 
 fields!(SerializeStruct, SerializeStructVariant);
+
+/// Any other collection keeps its order, which may have a meaning.
+fn is_hashed<Collection>() -> bool {
+    let name = std::any::type_name::<Collection>().split('<').next().unwrap_or_default();
+    name.ends_with("::HashMap") || name.ends_with("::HashSet")
+}
+
+fn sort_key<K: Serialize>(key: &K) -> Vec<u8> {
+    // The same error follows when the key is written.
+    rmp_serde::to_vec_named(key).unwrap_or_default()
+}

@@ -23,16 +23,3 @@ pub(crate) fn encode_sorted(value: &impl Serialize) -> Result<Vec<u8>, String> {
     })?;
     Ok(bytes)
 }
-
-/// Any other collection keeps its order, which may have a meaning.
-pub(super) fn is_hashed<Collection>() -> bool {
-    let name = std::any::type_name::<Collection>().split('<').next().unwrap_or_default();
-    name.ends_with("::HashMap") || name.ends_with("::HashSet")
-}
-
-pub(super) fn sort_key<K: Serialize>(key: &K) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    // The same error follows when the key is written.
-    _ = Named::write(key, &mut bytes);
-    bytes
-}
