@@ -71,6 +71,7 @@ pub(crate) struct GatewayPort {
     pub(crate) spare_connections: usize,
     /// Says that it has no tokens.
     pub(crate) warning: Option<&'static str>,
+    pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) serve: Box<ServeGateway>,
 }
 

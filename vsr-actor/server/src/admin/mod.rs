@@ -158,6 +158,7 @@ impl Admin {
                 }
             },
             ("/healthz", Some(state)) => {
+                state.gateway_health().await.map_err(unavailable)?;
                 state.health().map(|()| ok(TEXT, "ok\n".into())).map_err(unavailable)?
             }
             ("/readyz", Some(state)) => {

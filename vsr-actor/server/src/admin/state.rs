@@ -12,7 +12,7 @@ use crate::{
 use serde_json::{Value, json};
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 use tokio::time::timeout;
@@ -52,6 +52,8 @@ pub(crate) struct ProcessState {
     tcp: Option<Arc<Tcp>>,
     started: Instant,
     phase: Mutex<Phase>,
+    /// The runtime of the gateway, once that is served.
+    pub(crate) gateway: OnceLock<tokio::runtime::Handle>,
 }
 
 impl ProcessState {
@@ -66,6 +68,7 @@ impl ProcessState {
             durability: options.durability,
             tcp,
             started: Instant::now(),
+            gateway: OnceLock::new(),
             phase: Mutex::new(Phase::Starting),
         }
     }
@@ -88,6 +91,15 @@ impl ProcessState {
             },
             Phase::Joining(_) | Phase::Starting | Phase::Stopping(_) => Ok(()),
         }
+    }
+
+    /// Fails if the functions of routes block all threads of the gateway, which only a restart cures.
+    pub(crate) async fn gateway_health(&self) -> Result<(), String> {
+        const PATIENCE: std::time::Duration = std::time::Duration::from_secs(3);
+
+        let Some(gateway) = self.gateway.get() else { return Ok(()) };
+        let answered = tokio::time::timeout(PATIENCE, gateway.spawn(async {})).await;
+        answered.map(drop).map_err(|_| "all threads of the gateway are blocked: look for a route whose function does not return".into())
     }
 
     /// Checks readiness: whether the replica would answer requests promptly.

@@ -94,6 +94,7 @@ async fn open(
         address,
         scheme: if tls.is_some() { "https" } else { "http" },
         connections: settings.http_connections.map_or(CONNECTIONS_MAX, usize::from),
+        runtime: runtime.handle.clone(),
         serve: Box::new(move |system, id, places, stop| {
             let mut reloads = JoinSet::new();
             if let Some(tokens) = &tokens {

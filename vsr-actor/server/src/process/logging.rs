@@ -1,22 +1,65 @@
 //! Sends log messages to standard error.
 
-use std::io::IsTerminal;
+use super::log_queue::LogQueue;
+use std::{
+    io::{self, IsTerminal, Write},
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tracing::warn;
 use tracing_subscriber::{
     filter::{LevelFilter, ParseError, Targets},
+    fmt::writer::BoxMakeWriter,
     prelude::*,
 };
 
-/// Logs to standard error, filtered by `RUST_LOG`, or by `level` if that is unset or invalid.
+/// How long an exit waits for a reader that has stalled.
+const EXIT_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Only a process that serves has one.
+static QUEUE: OnceLock<Arc<LogQueue>> = OnceLock::new();
+
+/// For a command, whose log must keep its order with what it prints.
 pub(super) fn log_to_stderr(level: LevelFilter) {
+    log_to(BoxMakeWriter::new(io::stderr), level);
+}
+
+/// For a replica. [`end_log`] must precede the exit.
+pub(super) fn log_through_queue(level: LevelFilter) -> io::Result<()> {
+    let queue = LogQueue::start(unlocked_stderr()?)?;
+    log_to(BoxMakeWriter::new(QUEUE.get_or_init(|| queue).clone()), level);
+    Ok(())
+}
+
+/// Prints the waiting lines, and then this text.
+pub(super) fn end_log(text: &str) {
+    match QUEUE.get() {
+        Some(queue) => queue.finish_with(text, EXIT_PATIENCE),
+        None => eprint!("{text}"),
+    }
+}
+
+/// Code that hangs within `eprintln!` keeps the lock of [`io::stderr`] forever.
+#[cfg(unix)]
+fn unlocked_stderr() -> io::Result<impl Write + Send> {
+    std::os::fd::AsFd::as_fd(&io::stderr()).try_clone_to_owned().map(std::fs::File::from)
+}
+
+#[cfg(not(unix))]
+fn unlocked_stderr() -> io::Result<impl Write + Send> {
+    Ok(io::stderr())
+}
+
+/// Filters by `RUST_LOG`, or by `level` if that is unset or invalid.
+fn log_to(writer: BoxMakeWriter, level: LevelFilter) {
     let asked = std::env::var("RUST_LOG").unwrap_or_default();
     let by_level = || Targets::new().with_default(level);
     let (events, refused) = match events_asked_for(&asked) {
         Ok(events) => (events.unwrap_or_else(by_level), None),
         Err(reason) => (by_level(), Some(reason)),
     };
-    let colours = std::io::stderr().is_terminal();
-    let lines = tracing_subscriber::fmt::layer().with_ansi(colours).with_writer(std::io::stderr);
+    let colours = io::stderr().is_terminal();
+    let lines = tracing_subscriber::fmt::layer().with_ansi(colours).with_writer(writer);
     // An application that has installed its own subscriber keeps it.
     let _ = tracing_subscriber::registry().with(lines.with_filter(events)).try_init();
     if let Some(reason) = refused {

@@ -1,6 +1,7 @@
 //! Runs a [command](crate::Server::command) as the built-in ones run: with logging, a runtime, signal
 //! handlers and exit codes.
 
+mod log_queue;
 mod logging;
 mod signal;
 
@@ -14,7 +15,7 @@ use crate::{
     serve::{WRONG_SETTINGS, hosted::Hosted},
     settings::OptionsError,
 };
-use logging::log_to_stderr;
+use logging::{end_log, log_through_queue, log_to_stderr};
 use std::{error::Error, io, num::NonZeroUsize, pin::Pin, process::ExitCode};
 use tokio::runtime::{self, Runtime};
 use tracing::{info, warn};
@@ -69,9 +70,12 @@ pub(crate) fn serve_spawned(
 }
 
 fn serve_on(program: &Program, threads: NonZeroUsize, work: Work<'_, ExitCode>) -> ExitCode {
-    log_to_stderr(Level::INFO.into());
-    match runtime(threads) {
-        Ok(runtime) => complete(runtime, work),
+    match log_through_queue(Level::INFO.into()).and_then(|()| runtime(threads)) {
+        Ok(runtime) => {
+            let code = complete(runtime, work);
+            end_log("");
+            code
+        }
         Err(error) => fail(program, &ServeError::Threads(error)),
     }
 }
@@ -113,21 +117,20 @@ pub fn fail(program: &Program, error: &(dyn Error + 'static)) -> ExitCode {
 
 fn explain(program: &Program, error: &(dyn Error + 'static)) -> u8 {
     if let Some(embedded) = error.downcast_ref::<EmbeddedError>() {
-        eprintln!("error: {embedded}");
+        end_log(&format!("error: {embedded}\n"));
         return embedded.reason().code();
     }
     if error.is::<OptionsError>() || matches!(error.downcast_ref(), Some(OfflineError::Options(_)))
     {
         // These errors quote keys and values in backticks, which are not commands.
-        eprintln!("error: {}", error_message(error));
+        end_log(&format!("error: {}\n", error_message(error)));
         return WRONG_SETTINGS;
     }
-    eprintln!("error: {}", program.error_message(error));
-    let Some(error) = error.downcast_ref::<ServeError>() else { return 1 };
-    if let Some(advice) = error.advice() {
-        eprintln!("{advice}");
-    }
-    error.code()
+
+    let of_server = error.downcast_ref::<ServeError>();
+    let advice = of_server.and_then(ServeError::advice).map(|advice| format!("{advice}\n"));
+    end_log(&format!("error: {}\n{}", program.error_message(error), advice.unwrap_or_default()));
+    of_server.map_or(1, ServeError::code)
 }
 
 /// Runs `work`, then shuts the runtime down without waiting. A thread that is blocked on a DNS lookup or on
@@ -163,6 +166,7 @@ async fn serve_until_signal(
         signal = stop.received() => {
             signal?;
             warn!("received a second signal: exiting immediately");
+            end_log("");
             // Returning would wait for the graceful shutdown that the first signal started.
             std::process::exit(1);
         }

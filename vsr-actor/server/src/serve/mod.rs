@@ -185,6 +185,7 @@ pub(crate) async fn start_with_gateway(
     options.client_connections = clients.try_into().ok();
     let mut process = start(app, options, metrics).await?;
     let system = (gateway.of_replica)(&process.roster.replica);
+    _ = process.state.gateway.set(port.runtime);
     process.addresses.push((port.scheme, port.address));
     process.ports.spawn((port.serve)(system, id, places, process.stop_ports.subscribe()));
     Ok(process)

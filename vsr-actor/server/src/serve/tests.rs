@@ -158,6 +158,15 @@ async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
     let remote = RemoteClient::<Counter>::connect(running.clients(), ClientSecurity::none());
     assert_eq!(remote.await.expect("it listens").request(1).await, Ok(6));
     assert_eq!(get(running.admin(), "/healthz").await.0, 200);
+
+    // No thread drives this runtime, as if all hung in a route.
+    let gateway =
+        tokio::runtime::Builder::new_current_thread().build().expect("it needs no resources");
+    running.process.state.gateway.set(gateway.handle().clone()).expect("there is no other");
+    let (status, reason) = get(running.admin(), "/healthz").await;
+    gateway.shutdown_background();
+    assert!(status == 503 && reason.contains("gateway"), "{status} {reason}");
+
     trigger.notify_one();
     let error = running.failed().await;
     assert!(error.code() == 1 && error.to_string().contains("on purpose"), "{error}");
