@@ -483,7 +483,12 @@ tests:
       - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x40 }
       - { series: 'vsr_sagas_held{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x20 }
       - { series: 'vsr_workflows_possible_losses{job="shop", instance="a", group="0", replica="0", workflow="order"}', values: 0x29 1x10 }
+      - { series: 'vsr_actor_pauses{job="shop", instance="a", group="0", replica="0", type="cart"}', values: 0x2 1x3 0x33 }
     promql_expr_test:
+      - expr: group by (alertname, type) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="VsrCodePaused", type="cart"}', value: 1 }
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 17m
         exp_samples:

@@ -302,6 +302,14 @@ groups:
           summary: Group {{ $labels.group }} holds its sagas after a restore or a force
           description: Redeliver the webhooks since the backup, run `workflows question` for each workflow that a provider has heard from, and then `workflows release`.
 
+      - alert: VsrCodePaused
+        expr: max by (job, cluster, group, type) ((vsr_actor_pauses and ignoring (type) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} has paused code of the actor type {{ $labels.type }}
+          description: It has hung or crashed several times, and `actors list` names it. Deploy a fix, or remove the cause and run `actors resume`.
+
       - alert: VsrIndexFailed
         expr: max by (job, cluster, group) ((vsr_actor_indexes_failed and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
         for: 1m

@@ -170,6 +170,7 @@ impl From<ActorError> for Problem {
                 Overloaded { .. }
                 | WorkflowBusy { .. }
                 | TooManyUpdates
+                | Paused { .. }
                 | UnknownUpdate { .. }
                 | NotActive { .. }
                 | IndexNotReady { .. }

@@ -27,6 +27,7 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
 
     let own = block.own.to_token_stream();
     let enumeration = format_ident!("{}Message", block.ident);
+    let migration = default_migration(&block);
     let trait_items = block.take_trait_items(&["upgrade"]);
     let introduced_in = introduced_in(&mut block, &enumeration);
     let list = reads::list(&mut block, &own);
@@ -50,6 +51,7 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
             type Message = #enumeration;
             type Reply = #actors::MethodReply;
 
+            #migration
             #handle_commit
             #visit_reply
             #introduced_in
@@ -61,6 +63,13 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
 
         impl<__Resources> #actors::workflows::WorkflowList<__Resources> for #own {}
     })
+}
+
+fn default_migration(block: &Block) -> Option<TokenStream> {
+    let actors = &block.actors;
+    let default =
+        quote!(const MIGRATION: #actors::MigrationRules = #actors::MigrationRules::CHECKED;);
+    (!block.has_constant("MIGRATION")).then_some(default)
 }
 
 fn messages(block: &Block) -> impl Iterator<Item = &Method> {

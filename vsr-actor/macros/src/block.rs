@@ -70,6 +70,13 @@ impl Block {
         })
     }
 
+    pub(crate) fn has_constant(&self, name: &str) -> bool {
+        self.rest
+            .items
+            .iter()
+            .any(|member| matches!(member, ImplItem::Const(constant) if constant.ident == name))
+    }
+
     /// Removes the items that belong to the trait: these functions, and all constants. A misspelt constant
     /// therefore does not compile.
     pub(crate) fn take_trait_items(&mut self, functions: &[&str]) -> TokenStream {

@@ -24,7 +24,8 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
 
     let Block { actors, own, .. } = &block;
     let actor = quote!(#actors::workflows::Run<#own>);
-    let trait_items = block.take_trait_items(&["introduced_in", "signal_introduced_in"]);
+    let trait_items =
+        block.take_trait_items(&["introduced_in", "signal_introduced_in", "fairness_key"]);
     let list = reads::list(&mut block, &actor);
 
     let declarations = block.declarations();

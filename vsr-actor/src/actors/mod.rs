@@ -112,13 +112,15 @@ pub use handler::types::ActorType;
 pub use machine::Actors;
 pub use model::{
     Actor, ActorError, ActorId, ActorLimits, ActorMethod, DiskLimits, Effect, Encoded, Failure,
-    GaveUp, InvalidPosition, KEY_BYTES_MAX, MethodReply, Position, Publish, limits::PAGE_MAX,
+    GaveUp, InvalidPosition, KEY_BYTES_MAX, MethodReply, MigrationRules, Position, Publish,
+    limits::PAGE_MAX,
 };
 #[doc(hidden)]
 pub use model::{actor::VisitReply, returned};
 pub use state::{
     DeadLetter,
     effects::{EffectProgress, EffectStatus, PendingEffect},
+    pauses::PausedCode,
 };
 pub use test_actor::TestActor;
 pub use wire::operation::{ActorOperation, ActorReply};

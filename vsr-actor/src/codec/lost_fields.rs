@@ -24,6 +24,16 @@ type Leaf = (String, Vec<u8>);
 /// as with a serde `alias`, is not lost. If the type has skipped something, an equal value may be the default
 /// of another field, so nothing counts as moved.
 pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> Option<String> {
+    lost_field_except(&[], stored, rewritten, ignored)
+}
+
+/// Like [`lost_field`], apart from the fields with these names and all within them.
+pub(crate) fn lost_field_except(
+    names: &[&str],
+    stored: &[u8],
+    rewritten: &[u8],
+    ignored: Ignored,
+) -> Option<String> {
     if are_permutations(stored, rewritten) {
         return None;
     }
@@ -37,7 +47,8 @@ pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> O
         let is_lost = |(path, value): &&Leaf| {
             !value.is_empty() && !new_paths.contains(path.as_str()) && !moved.contains(value)
         };
-        before.iter().find(is_lost).map(|(path, _)| shown(path))
+        let counts = |(path, _): &&Leaf| !path.split(['.', '[']).any(|name| names.contains(&name));
+        before.iter().filter(is_lost).find(counts).map(|(path, _)| shown(path))
     })
 }
 

@@ -32,6 +32,7 @@ mod strings;
 mod tests;
 mod type_number;
 mod unnamed;
+mod unread_fields;
 mod verified;
 mod zeros;
 
@@ -44,8 +45,8 @@ pub(crate) use formats::write_bincode;
 pub(crate) use ignored::Ignored;
 pub(crate) use layout::Layout;
 pub(crate) use lost_fields::{
-    Rewrite, are_permutations, changed_field, lost_field, lost_variant, map_entries, missing_field,
-    unknown_field,
+    Rewrite, are_permutations, changed_field, lost_field, lost_field_except, lost_variant,
+    map_entries, missing_field, unknown_field,
 };
 pub(crate) use named::{
     MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked,
@@ -56,4 +57,5 @@ pub(crate) use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
+pub(crate) use unread_fields::unread_field;
 pub(crate) use zeros::{lost_zero, mark_zeros};

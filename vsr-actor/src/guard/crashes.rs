@@ -23,9 +23,7 @@ pub(super) struct Crash {
 pub(super) enum Verdict {
     /// It may have run beside the cause, or when the process was killed.
     Suspect,
-    Guilty {
-        crashes: u32,
-    },
+    Guilty,
 }
 
 #[derive(Default)]
@@ -141,7 +139,7 @@ impl Crashes {
         let verdict = |site: &Site, ids: &[u64]| {
             let unexplained = ids.iter().filter(|id| !explained.contains(id)).count();
             if causes.contains(site) || unexplained >= UNEXPLAINED_MAX {
-                Verdict::Guilty { crashes: ids.len() as u32 }
+                Verdict::Guilty
             } else {
                 Verdict::Suspect
             }

@@ -23,8 +23,8 @@ const CAREFUL_TIME: Duration = Duration::from_secs(60);
 /// How long messages are [delivered stepwise](Culprits::is_stepwise) after a crash or a timeout.
 const STEPWISE_TIME: Duration = Duration::from_secs(5);
 
-/// How long a guilty message or query is refused at first. Each further crash makes that ten times as long.
-const REFUSAL_TIME: Duration = Duration::from_secs(60);
+/// How long code that has ended processes is kept from running.
+pub(crate) const REFUSAL_TIME: Duration = Duration::from_secs(600);
 
 /// The most crashes that it takes to find a culprit.
 const CRASHES_PER_CULPRIT: usize = 5;
@@ -71,6 +71,13 @@ struct Overdue {
     is_pardoned: bool,
     /// Its task is repeated, and must be refused once even if the thread has ended by then.
     awaits_refusal: bool,
+}
+
+pub(crate) struct Refusal {
+    pub(crate) site: Site,
+    pub(crate) fault: Fault,
+    /// Whether it is the first since the timeout or the crashes. Later ones have cost nothing.
+    pub(super) is_first: bool,
 }
 
 /// How a site may run.
@@ -164,6 +171,45 @@ impl Culprits {
         crashes.explained().any(|crash| latest.contains(crash))
     }
 
+    /// Whether a function has lately ended more processes than one culprit would. Only crashes after `since` count, which
+    /// is in nanoseconds since the Unix epoch.
+    pub(crate) fn keeps_crashing(&self, class: Class, since: u64) -> bool {
+        if !self.is_alert() {
+            return false;
+        }
+
+        let lately = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(REFUSAL_TIME);
+        let since = since.max(lately.as_nanos() as u64);
+        let known = lock(&self.known);
+        let crashes = known.crashes.all.iter().filter(|crash| crash.id > since);
+        let causes = crashes.filter_map(|crash| crash.running.last());
+        let subjects: Vec<_> =
+            causes.filter(|site| site.class == class).map(|site| site.subject).collect();
+        subjects.len() > CRASHES_PER_CULPRIT
+            && subjects.iter().any(|subject| *subject != subjects[0])
+    }
+
+    pub(super) fn program(&self) -> [u8; 3] {
+        lock(&self.known).program
+    }
+
+    pub(super) fn refused_handlers(&self) -> HashSet<Site> {
+        let known = lock(&self.known);
+        let overdue = known.overdue.iter().map(|overdue| overdue.site.culprit());
+        overdue
+            .chain(known.crashes.guilty())
+            .filter(|site| site.class.code == Code::Handler)
+            .collect()
+    }
+
+    pub(super) fn threads_lost_at(&self, site: Site) -> usize {
+        lock(&self.known)
+            .overdue
+            .iter()
+            .filter(|overdue| overdue.is_running && overdue.site == site)
+            .count()
+    }
+
     /// Returns the numbers of lost threads and of guilty sites.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let known = lock(&self.known);
@@ -189,15 +235,14 @@ impl Culprits {
         self.is_alert() && lock(&self.known).crashes.guilty_inputs.contains(&(class, input))
     }
 
-    pub(super) fn admit(&self, site: Site, always_records: bool) -> Result<Admission, Fault> {
+    pub(super) fn admit(&self, site: Site, always_records: bool) -> Result<Admission, Refusal> {
         self.change(|known| {
             known.check_overdue(site)?;
             let is_careful = known.careful_since.is_some() && !known.returned.contains(&site);
+            let is_first = !known.refused_since.contains_key(&site.culprit());
             match known.crashes.verdict(site) {
-                Some(Verdict::Guilty { crashes })
-                    if known.lenient_after.is_none() && known.refuses(site, crashes) =>
-                {
-                    Err(Fault::Crashed)
+                Some(Verdict::Guilty) if known.lenient_after.is_none() && known.refuses(site) => {
+                    Err(Refusal { site, fault: Fault::Crashed, is_first })
                 }
                 Some(_) if !known.returned.contains(&site) => Ok(Admission::Suspect),
                 _ if is_careful || always_records => Ok(Admission::Recorded),
@@ -294,6 +339,7 @@ impl Known {
         if self.crashes.add(report.crashes) {
             self.lenient_after.take_if(|id| self.crashes.explained().any(|crash| crash.id > *id));
             self.returned.clear();
+            self.refused_since.retain(|_, since| since.elapsed() < REFUSAL_TIME);
             self.is_file_outdated = true;
             self.become_careful();
         }
@@ -320,7 +366,7 @@ impl Known {
         self.stepwise_since = self.careful_since;
     }
 
-    fn check_overdue(&mut self, site: Site) -> Result<(), Fault> {
+    fn check_overdue(&mut self, site: Site) -> Result<(), Refusal> {
         let mut inputs = HashSet::new();
         let applies = |overdue: &&mut Overdue| {
             !overdue.is_pardoned && overdue.site.culprit() == site.culprit()
@@ -329,9 +375,9 @@ impl Known {
             inputs.insert(overdue.site.input);
             if overdue.site == site || inputs.len() >= THREADS_PER_CULPRIT {
                 let fault = Fault::TimedOut(overdue.timeout);
-                overdue.awaits_refusal = false;
+                let is_first = mem::take(&mut overdue.awaits_refusal);
                 self.forget_ended();
-                return Err(fault);
+                return Err(Refusal { site, fault, is_first });
             }
         }
         Ok(())
@@ -343,9 +389,8 @@ impl Known {
     }
 
     /// A caller gets another chance after a while. What the library repeats by itself would only crash again.
-    fn refuses(&mut self, site: Site, crashes: u32) -> bool {
+    fn refuses(&mut self, site: Site) -> bool {
         let since = self.refused_since.entry(site.culprit()).or_insert_with(Instant::now);
-        let time = REFUSAL_TIME.saturating_mul(10_u32.saturating_pow(crashes - 2));
-        !matches!(site.class.code, Code::Handler | Code::Query) || since.elapsed() < time
+        !matches!(site.class.code, Code::Handler | Code::Query) || since.elapsed() < REFUSAL_TIME
     }
 }

@@ -22,10 +22,13 @@ mod task;
 mod thread;
 
 pub(crate) use {
-    culprits::Culprits,
+    culprits::{Culprits, REFUSAL_TIME},
     site::{Class, Code, Fault, Site},
     task::{Running, Stopped},
-    thread::{culprits_of, has_crashed_with, is_culprit, note_progress, pardon, run, take_refusal},
+    thread::{
+        culprits_of, has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers, program,
+        run, take_new_culprit, take_refusal, threads_lost_at,
+    },
 };
 
 use crate::util::{clock::is_paused, tasks::Boxed};

@@ -1,6 +1,11 @@
 //! One thread of a pool: shows the watchdog and the next process which site it runs.
 
-use super::{Class, Culprits, Fault, Site, culprits::Admission, lock, task::Task};
+use super::{
+    Class, Culprits, Fault, Site,
+    culprits::{Admission, Refusal},
+    lock,
+    task::Task,
+};
 use crate::util::panics::caught;
 use std::{
     cell::RefCell,
@@ -35,6 +40,7 @@ struct Current {
     returned: Vec<Site>,
     runs_suspect: bool,
     has_refused: bool,
+    first_refusal: Option<Refusal>,
 }
 
 thread_local!(static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) });
@@ -60,6 +66,7 @@ pub(super) fn attach(
         returned,
         runs_suspect: false,
         has_refused: false,
+        first_refusal: None,
     };
     CURRENT.set(Some(current));
 }
@@ -106,6 +113,24 @@ pub(crate) fn note_progress() {
 /// Returns whether this thread has refused a culprit since the last call.
 pub(crate) fn take_refusal() -> bool {
     with_current(|current| mem::take(&mut current.has_refused)).unwrap_or(false)
+}
+
+/// Returns a culprit that this thread has refused since the last call, and that was not refused before.
+pub(crate) fn take_new_culprit() -> Option<Refusal> {
+    with_current(|current| current.first_refusal.take()).flatten()
+}
+
+/// Identifies the executable of a replica with a data directory.
+pub(crate) fn program() -> [u8; 3] {
+    with_current(|current| current.culprits.program()).unwrap_or_default()
+}
+
+pub(crate) fn threads_lost_at(site: Site) -> usize {
+    with_current(|current| current.culprits.threads_lost_at(site)).unwrap_or(0)
+}
+
+pub(crate) fn pardon_handlers() {
+    with_current(|current| current.culprits.pardon(&current.culprits.refused_handlers()));
 }
 
 /// Returns for how many subjects a function hangs or ends the process.
@@ -174,7 +199,7 @@ impl Current {
     fn admit(&mut self, site: Site) -> Result<Option<Box<Recording>>, Fault> {
         self.unwatched(|current| {
             let admission = current.culprits.admit(site, current.always_records);
-            let admission = admission.inspect_err(|_| current.has_refused = true)?;
+            let admission = admission.map_err(|refusal| current.note_refusal(refusal))?;
             if admission == Admission::Free {
                 return Ok(None);
             }
@@ -186,6 +211,15 @@ impl Current {
             current.culprits.record(&mut current.slot, Some(site));
             Ok(Some(Box::new(Recording { outer: current.recorded.replace(site), has_taken_turn })))
         })
+    }
+
+    fn note_refusal(&mut self, refusal: Refusal) -> Fault {
+        let fault = refusal.fault.clone();
+        self.has_refused = true;
+        if refusal.is_first {
+            self.first_refusal = Some(refusal);
+        }
+        fault
     }
 
     fn take_turn(&mut self) {

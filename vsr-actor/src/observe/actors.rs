@@ -80,6 +80,8 @@ meters! {
     workflows_possible_losses: Gauge by "workflow": &'static str;
     /// 1 while sagas are held after a restore or a force, otherwise 0.
     sagas_held: Gauge;
+    /// Handlers and effects that are paused, because they have hung or crashed several times.
+    actor_pauses: Gauge by "type": &'static str;
 }
 
 meters! {

@@ -110,6 +110,7 @@ impl Executing {
             holds_deliveries: self.holds_deliveries,
             began: None,
             is_stepwise: self.guard.culprits.is_stepwise(),
+            has_culprits: self.guard.culprits.is_alert(),
             progress: self.progress.clone(),
         };
         let execute = move |began| {

@@ -109,6 +109,8 @@ pub struct ExecutionBudget {
     pub(crate) began: Option<Instant>,
     /// See [`Culprits::is_stepwise`](crate::guard::Culprits::is_stepwise).
     pub(crate) is_stepwise: bool,
+    /// Whether the guard may refuse any code.
+    pub(crate) has_culprits: bool,
     pub(crate) progress: Arc<Progress>,
 }
 

@@ -85,8 +85,12 @@ async fn the_next_version_waits_for_a_migration_that_was_interrupted() {
 #[tokio::test(start_paused = true)]
 async fn an_actor_whose_upgrade_has_failed_is_named_and_is_migrated_after_a_fix() {
     let directory = purses(20).await;
+    let replica: Handle<Actors<Purse, 1>> = started(&directory, true).await;
+    let system = ActorSystem::new(replica.client());
+
+    // The trial has passed by now.
     UNLUCKY.set(13);
-    let (replica, system) = deploy::<1>(&directory).await;
+    replica.change(replica.members().now.change().version(1)).await.unwrap();
     let stats = system.until(|stats| stats.unreadable_values == 1).await;
     assert!(stats.unreadable_reasons[0].contains(r#"purse "13""#), "{stats:?}");
     replica.shutdown().await.unwrap();

@@ -115,7 +115,7 @@ impl Actor for Account {
     }
 
     fn upgrade(&mut self, versions: RangeInclusive<u32>) {
-        if versions.contains(&2) {
+        if versions.contains(&2) && crate::fault::has_passed_trial() {
             Place::UpgradeInCall.run(&self.key);
             Place::UpgradeInRead.run(&self.key);
         }

@@ -83,3 +83,38 @@ async fn await_all_replicas(group: &Group<'_>, system: &ActorSystem) {
         error = failure => panic!("a bystander's call has failed: {error}"),
     }
 }
+
+/// Runs `provoke`, which meets a bug twenty times.
+async fn assert_paused(place: Place, name: &str, provoke: impl AsyncFn(&ActorSystem)) {
+    let directory = Directory::default();
+    let group = Group::start(&directory, Some(Bug { place, fault: Fault::Overflow }));
+
+    let scenario = async {
+        let system = group.connect().await;
+        group.add_cause();
+        provoke(&system).await;
+
+        group.begin("the code is paused");
+        let paused = eventually(async || system.stats().await.ok()?.paused_code.pop()).await;
+        assert!(paused.to_string().contains(name), "{paused}");
+        await_all_replicas(&group, &system).await;
+    };
+    group.supervise(scenario, 3 * PATIENCE, 5 * ENDED_PER_CULPRIT_MAX).await;
+}
+
+#[tokio::test]
+async fn a_handler_or_an_effect_that_crashes_for_many_actors_is_paused() {
+    let send = async |system: &ActorSystem, message: fn() -> Message| {
+        for key in (0..20).map(fault::culprit) {
+            system.actor::<Account>(key).request(message()).await.unwrap();
+        }
+    };
+    assert_paused(Place::Timer, "the message", async |system| {
+        send(system, || Message::SetTimer).await
+    })
+    .await;
+    assert_paused(Place::Effect, "the effect", async |system| {
+        send(system, || Message::SendMail).await
+    })
+    .await;
+}

@@ -3,7 +3,7 @@
 
 use crate::{
     application::Bank,
-    fault::{CULPRIT, Fault, culprit},
+    fault::{CULPRIT, Fault, culprit, is_thread_of_handlers},
     group::until,
     server::{TIMEOUT, config, is_replica_process},
 };
@@ -69,7 +69,8 @@ impl Actor for Gauge {
     fn upgrade(&mut self, _: RangeInclusive<u32>) {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
-        hang_if(self.reading == Reading::HangsUpgrade);
+        // It passes its trial, which runs on another thread.
+        hang_if(self.reading == Reading::HangsUpgrade && is_thread_of_handlers());
         self.upgrade_id = NEXT_ID.fetch_add(1, Relaxed);
     }
 

@@ -2,7 +2,7 @@
 //! workflow. The actor or workflow for which it does so is the *culprit*.
 //!
 //! This binary starts itself as three replica processes, and restarts those that end. By default it runs a
-//! sample of the table. `CELLS` selects cells by a substring of their names, such as `Timer/Hang/30`:
+//! sample of the table. `CELLS` selects cells by a substring of their names, such as `Timer/Hang/8`:
 //!
 //! ```sh
 //! CELLS=/Hang/ cargo test -p vsr-actor --test culprits -- --ignored every_cell
@@ -44,10 +44,33 @@ fn sample_of_cells() {
     table::run(sample.map(|(place, fault, culprits)| Cell { bug: Bug { place, fault }, culprits }));
 }
 
+/// Returns a number of culprits that are still blamed one by one. More would pause their function for the bystanders too.
+fn most_without_pause(Bug { place, fault }: Bug) -> Option<usize> {
+    match (place, fault) {
+        (_, Fault::Panic)
+        | (
+            Place::Query
+            | Place::UpgradeInRead
+            | Place::IndexPass
+            | Place::IntoMessage
+            | Place::WorkflowCode,
+            _,
+        )
+        | (Place::Effect | Place::WorkflowStep, Fault::Hang) => Some(30),
+        (Place::Effect | Place::WorkflowStep, _) => None,
+        (_, Fault::Hang) => Some(8),
+        _ => Some(2),
+    }
+}
+
 #[test]
 #[ignore = "takes many minutes"]
 fn every_cell() {
-    let cells = Bug::all().flat_map(|bug| [1, 30].map(|culprits| Cell { bug, culprits }));
+    let cells = Bug::all().flat_map(|bug| {
+        std::iter::once(1)
+            .chain(most_without_pause(bug))
+            .map(move |culprits| Cell { bug, culprits })
+    });
 
     assert!(table::run(cells) > 0, "CELLS matches no cell");
 }

@@ -98,6 +98,8 @@ enum ActorsAction {
         #[arg(long)]
         follow: bool,
     },
+    /// Lets the code run again that was paused after hangs or crashes. `actors list` names it.
+    Resume,
     /// Prints the limits of the group's actors, after changing those that are given.
     Limits {
         /// A new value, such as queue_max=200000 or idempotency_retention=12h.
@@ -121,6 +123,7 @@ pub(super) fn actors(
                 type_name.map_or(List::Types, |type_name| List::Keys { type_name, after: None });
             Request::List { list, json }
         }
+        ActorsAction::Resume => Request::EndPauses,
         ActorsAction::Show { type_name, key, quoted } => {
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Show { type_name, key }

@@ -77,7 +77,9 @@ fn actors_panel(stats: &Stats) -> PanelInfo {
         stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
     // The panels need no token, and a reason has an actor's key and may quote its data.
     let advice = |_: &str| "`actors list` names the first.".into();
-    panel("Actors", &figures, disk(stats).or(stored_values(stats, advice)))
+    let pauses = paused_code(stats)
+        .map(|_| "Code is paused after hangs or crashes. `actors list` names it.".into());
+    panel("Actors", &figures, disk(stats).or(pauses).or(stored_values(stats, advice)))
 }
 
 fn messages_panel(stats: &Stats) -> PanelInfo {
@@ -126,6 +128,12 @@ pub(super) fn held_sagas(stats: &Stats) -> Option<String> {
 
 pub(super) fn paused(stats: &Stats) -> Option<String> {
     stats.deliveries_paused.then(|| PAUSED.into())
+}
+
+/// It may have the keys of actors.
+pub(super) fn paused_code(stats: &Stats) -> Option<String> {
+    let names: Vec<_> = stats.paused_code.iter().map(ToString::to_string).collect();
+    (!names.is_empty()).then(|| format!("paused: {}", json::harmless(&names.join(", "))))
 }
 
 fn disk(stats: &Stats) -> Option<String> {
@@ -182,9 +190,9 @@ mod tests {
     fn a_panel_counts_unreadable_values_but_does_not_quote_them() {
         let mut stats = Stats::default();
         stats.unreadable_values = 3;
-        stats.unreadable_reasons = vec!["account ada: invalid IBAN".into()];
+        stats.unreadable_reasons = vec!["account grace: invalid IBAN".into()];
 
         let warning = actors_panel(&stats).warning.expect("it warns");
-        assert!(warning.contains("values: 3") && !warning.contains("ada"), "{warning}");
+        assert!(warning.contains("values: 3") && !warning.contains("grace"), "{warning}");
     }
 }

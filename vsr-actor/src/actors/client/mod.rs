@@ -193,6 +193,14 @@ impl ActorSystem {
         read!(self, Read::DeadLetters { after }, ReadAnswer::DeadLetters(letters) => letters)
     }
 
+    /// Lets all [paused code](Stats::paused_code) run again, and returns the number of pauses. Dead letters stay.
+    pub async fn end_pauses(&self) -> Result<u64, ActorError> {
+        if !self.stats().await?.has_format_7 {
+            return Ok(0);
+        }
+        self.execute(Command::EndPauses).await
+    }
+
     /// Queues one dead letter again, or all for `None`, and returns their number. One that fails again gets a
     /// new id.
     pub async fn retry_dead_letters(&self, id: Option<u64>) -> Result<u64, ActorError> {

@@ -13,7 +13,7 @@ use crate::{
     actors::{
         client::connection::{GroupClient, RETRY_DELAY, is_temporary},
         handler::{failed::guarded, sites, types::Find},
-        model::{Failure, GaveUp, command::Command, limits::nanoseconds, value::decode},
+        model::{Failure, GaveUp, Position, command::Command, limits::nanoseconds, value::decode},
         state::{effects::PendingEffect, resident::shortened},
         wire::operation::CheckedCommand,
     },
@@ -36,6 +36,9 @@ const NO_FUNCTION: &str =
 const SET_ASIDE: &str = "it is set aside, because the primary has crashed several times in a row during its attempts, \
     which may be the cause: look for a stack overflow or a lack of memory, and then retry it";
 
+const NO_RETRY: &str =
+    "a retry skips it, so tell its actor with `actors send`, and run `effects delete`";
+
 const CUT_OFF: &str =
     "its only attempt was cut off, so it may or may not have reached its receiver";
 
@@ -46,6 +49,10 @@ pub(super) struct Worker {
     pub(super) version: Option<u32>,
     pub(super) shared: Arc<Shared>,
     pub(super) guard: Arc<Guard>,
+    /// Identifies the runner in its term. It is 0 before format 7.
+    pub(super) claim: u64,
+    /// Earlier crashes cause no pause.
+    pub(super) pauses_cleared_at: u64,
     /// Whether it still counts towards the concurrency of its kind.
     pub(super) has_place: bool,
     /// A graceful stop waits for the jobs that have one.
@@ -103,6 +110,7 @@ impl Worker {
     /// `abort` ends the attempt, but no commit. The rare paths are boxed, to keep the task of every job small.
     pub(super) async fn run(&self, abort: oneshot::Receiver<()>) -> Reached {
         let done = match self.function.as_ref().filter(|_| self.job.is_ordinary()) {
+            _ if self.keeps_crashing() => Box::pin(self.pause()).await,
             Some(function) => match self.attempt_until(function, abort).await {
                 Ok(Ok(message)) => return Reached::Success(message),
                 attempted => Box::pin(self.conclude(attempted)).await,
@@ -110,6 +118,24 @@ impl Worker {
             None => Box::pin(self.work(abort)).await,
         };
         Reached::End(Box::pin(self.end(done)).await)
+    }
+
+    fn keeps_crashing(&self) -> bool {
+        let culprits = &self.guard.culprits;
+        let may_pause = self.claim > 0 && self.job.work != Work::Notify && culprits.is_alert();
+        may_pause
+            && culprits.keeps_crashing(
+                sites::of_effect(Code::Effect, &self.job.effect).class,
+                self.pauses_cleared_at,
+            )
+    }
+
+    /// Pauses all effects of this kind. This one stays as it is.
+    async fn pause(&self) -> Result<(), Problem> {
+        let (type_name, name) = self.job.effect.kind();
+        self.commit(Command::PauseEffect { type_name, name }, Message::default())
+            .await
+            .map_err(Problem::Unable)
     }
 
     pub(super) async fn commit_alone(&self, message: Message) -> Ending {
@@ -205,7 +231,15 @@ impl Worker {
                 let Err(error) = self.finish(outcome).await else { return Ok(()) };
                 let reason =
                     format!("it has succeeded, but its result cannot be committed: {error}");
-                self.fail(&reason).await
+                if self.job.config.at_most_once && self.claim > 0 {
+                    self.fail_with(&reason, |id, reason| Command::FailAfterSuccess {
+                        id,
+                        reason: format!("{NO_RETRY}: {reason}"),
+                    })
+                    .await
+                } else {
+                    self.fail(&reason).await
+                }
             }
             Err(Problem::Failed(error, advice))
                 if self.job.is_last() || advice == Some(Advice::Never) =>
@@ -233,9 +267,12 @@ impl Worker {
 
     /// Returns whether the attempt may begin.
     async fn announce(&self) -> Result<bool, Problem> {
-        let effect = &self.job.effect;
-        let announce =
-            Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
+        let id = self.job.effect.id;
+        let unreported = self.job.effect.progress.unreported + 1;
+        let announce = match self.claim {
+            0 => Command::AnnounceAttempt { id, unreported },
+            claim => Command::AnnounceAs { id, unreported, claim },
+        };
         let outdated = commit(&*self.shared.connection, announce, Message::default())
             .await
             .map_err(Problem::Unable)?;
@@ -265,7 +302,13 @@ impl Worker {
             ..sites::of_effect(Code::Effect, &self.job.effect)
         };
         let limit = self.job.config.timeout;
-        let ended = self.run_guarded(site, limit, self.timed_attempt(function)).await;
+        let running = self.run_guarded(site, limit, self.timed_attempt(function));
+
+        // The attempt's own timer stands still if the tasks that it has spawned block their runtime. This one is later than
+        // the guard's, which can name the code that hangs.
+        let last_resort = limit.saturating_add(self.guard.culprits.timeout).saturating_mul(2);
+        let blocked = Stopped::At(Code::Effect, Fault::TimedOut(limit));
+        let ended = timeout(last_resort, running).await.unwrap_or(Err(blocked));
 
         // A step has succeeded even if the workflow's code behind it was stopped.
         let ended = ended.or_else(|stopped| match self.known_success() {
@@ -409,6 +452,14 @@ impl Worker {
 
     /// Leaves the effect to an operator.
     async fn fail(&self, reason: &str) -> Result<(), Problem> {
+        self.fail_with(reason, |id, reason| Command::FailEffect { id, reason }).await
+    }
+
+    async fn fail_with(
+        &self,
+        reason: &str,
+        command: fn(Position, String) -> Command,
+    ) -> Result<(), Problem> {
         let effect = &self.job.effect;
         let reason = shortened(reason);
 
@@ -425,7 +476,7 @@ impl Worker {
             name = effect.name(), key = %effect.id, actor = %effect.actor, reason,
             "an effect waits for an operator"
         );
-        let fail = Command::FailEffect { id: effect.id, reason: reason.into() };
+        let fail = command(effect.id, reason.into());
         self.commit(fail, Message::default()).await.map_err(Problem::Unable)
     }
 

@@ -1,7 +1,10 @@
-//! The effects of one kind that wait for an attempt. Actors share the attempts fairly.
+//! The effects of one kind that wait for an attempt. Customers share the attempts fairly.
 
 use super::EffectConfig;
-use crate::actors::model::{ActorId, Position};
+use crate::actors::{
+    model::{ActorId, Position},
+    state::effects::PendingEffect,
+};
 use foldhash::HashMap;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -11,7 +14,7 @@ use std::{
 /// How long a failed attempt keeps its place. This bounds the work for a receiver that fails at once.
 const REST: Duration = Duration::from_millis(100);
 
-/// One place in this many is for actors without an attempt in flight.
+/// One place in this many is for customers without an attempt in flight.
 const RESERVED_SHARE: usize = 8;
 
 /// A rate limit makes up for a start that is this late, because timers have a resolution of a millisecond.
@@ -25,7 +28,20 @@ pub(super) struct Ticket {
     pub(super) number: u64,
 }
 
-/// One actor's part of a lane.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum Customer {
+    /// The hash of a fairness key.
+    Named(u64),
+    Actor(ActorId),
+}
+
+impl Customer {
+    pub(super) fn of(effect: &PendingEffect) -> Self {
+        effect.facts.customer.map_or_else(|| Self::Actor(effect.actor.clone()), Self::Named)
+    }
+}
+
+/// One customer's part of a lane.
 #[derive(Default)]
 struct Share {
     ready: VecDeque<Ticket>,
@@ -37,10 +53,10 @@ struct Share {
 pub(super) struct Lane {
     pub(super) config: EffectConfig,
     pub(super) is_held: bool,
-    delayed: BTreeMap<(Duration, Ticket), ActorId>,
-    shares: HashMap<ActorId, Share>,
-    /// The actors with an effect that is due, by their attempts in flight and their turn.
-    order: BTreeMap<(usize, u64), ActorId>,
+    delayed: BTreeMap<(Duration, Ticket), Customer>,
+    shares: HashMap<Customer, Share>,
+    /// The customers with an effect that is due, by their attempts in flight and their turn.
+    order: BTreeMap<(usize, u64), Customer>,
     turns: u64,
     running: usize,
     /// When the places of failed attempts become free.
@@ -53,32 +69,38 @@ impl Lane {
         Self { config, ..Self::default() }
     }
 
-    /// Changes an actor's share, and keeps its place in `order` up to date.
-    fn change<R>(&mut self, actor: &ActorId, change: impl FnOnce(&mut Share) -> R) -> R {
-        let share = self.shares.entry(actor.clone()).or_default();
+    /// Changes a customer's share, and keeps its place in `order` up to date.
+    fn change<R>(&mut self, customer: &Customer, change: impl FnOnce(&mut Share) -> R) -> R {
+        let share = self.shares.entry(customer.clone()).or_default();
         let waiting = share.ready.len();
         let had_turn = waiting > 0 && self.order.remove(&(share.running, share.turn)).is_some();
 
         let result = change(share);
 
-        // An actor that is new, or has just been served, goes behind the others.
+        // A customer that is new, or has just been served, goes behind the others.
         if !had_turn || share.ready.len() < waiting {
             self.turns += 1;
             share.turn = self.turns;
         }
         if !share.ready.is_empty() {
-            self.order.insert((share.running, share.turn), actor.clone());
+            self.order.insert((share.running, share.turn), customer.clone());
         } else if share.running == 0 {
-            self.shares.remove(actor);
+            self.shares.remove(customer);
         }
         result
     }
 
-    pub(super) fn push(&mut self, ticket: Ticket, actor: &ActorId, due: Duration, now: Duration) {
+    pub(super) fn push(
+        &mut self,
+        ticket: Ticket,
+        customer: &Customer,
+        due: Duration,
+        now: Duration,
+    ) {
         if due <= now {
-            self.change(actor, |share| share.ready.push_back(ticket));
+            self.change(customer, |share| share.ready.push_back(ticket));
         } else {
-            self.delayed.insert((due, ticket), actor.clone());
+            self.delayed.insert((due, ticket), customer.clone());
         }
     }
 
@@ -90,27 +112,30 @@ impl Lane {
         self.config.concurrency.max(1).saturating_sub(self.running + self.resting.len())
     }
 
-    /// Returns the actor whose turn it is, if there is a place for it.
-    fn next_actor(&self) -> Option<&ActorId> {
-        let ((running, _), actor) = self.order.first_key_value()?;
-        let reserved = if *running == 0 { 0 } else { self.config.concurrency / RESERVED_SHARE };
-        (self.free_places() > reserved).then_some(actor)
+    /// Returns the customer whose turn it is, if there is a place for it.
+    fn next_customer(&self) -> Option<&Customer> {
+        let ((running, _), customer) = self.order.first_key_value()?;
+        let concurrency = self.config.concurrency;
+        let least = usize::from(matches!(customer, Customer::Named(_)) && concurrency > 1);
+        let reserved = if *running == 0 { 0 } else { least.max(concurrency / RESERVED_SHARE) };
+        (self.free_places() > reserved).then_some(customer)
     }
 
     /// Returns an effect that may start now. If it does, [`start`](Self::start) must follow.
     pub(super) fn pop(&mut self, now: Duration) -> Option<Ticket> {
         self.resting.drain(..self.resting.partition_point(|until| *until <= now));
         while let Some(entry) = self.delayed.first_entry().filter(|entry| entry.key().0 <= now) {
-            let ((_, ticket), actor) = entry.remove_entry();
-            self.push(ticket, &actor, now, now);
+            let ((_, ticket), customer) = entry.remove_entry();
+            self.push(ticket, &customer, now, now);
         }
 
-        let actor = self.next_actor().filter(|_| !self.is_held && self.next_start <= now)?.clone();
-        self.change(&actor, |share| share.ready.pop_front())
+        let customer =
+            self.next_customer().filter(|_| !self.is_held && self.next_start <= now)?.clone();
+        self.change(&customer, |share| share.ready.pop_front())
     }
 
-    pub(super) fn start(&mut self, actor: &ActorId, now: Duration) {
-        self.change(actor, |share| share.running += 1);
+    pub(super) fn start(&mut self, customer: &Customer, now: Duration) {
+        self.change(customer, |share| share.running += 1);
         self.running += 1;
 
         let is_on_time = now <= self.next_start.saturating_add(LATENESS);
@@ -123,8 +148,8 @@ impl Lane {
         self.next_start = self.next_start.max(time.saturating_add(self.config.start_interval));
     }
 
-    pub(super) fn end(&mut self, actor: &ActorId, has_failed: bool, now: Duration) {
-        self.change(actor, |share| share.running -= 1);
+    pub(super) fn end(&mut self, customer: &Customer, has_failed: bool, now: Duration) {
+        self.change(customer, |share| share.running -= 1);
         self.running -= 1;
         if has_failed {
             self.resting.push_back(now + REST.min(self.config.backoff_min));
@@ -137,7 +162,7 @@ impl Lane {
             return None;
         }
 
-        let ready = self.next_actor().map(|_| self.next_start);
+        let ready = self.next_customer().map(|_| self.next_start);
         let delayed = self
             .delayed
             .first_key_value()

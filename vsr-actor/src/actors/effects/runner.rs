@@ -86,6 +86,8 @@ pub(super) struct Jobs {
     effects: Effects,
     shared: Arc<Shared>,
     scheduler: Scheduler,
+    /// See [`Worker::claim`].
+    claim: u64,
     origin: Instant,
     tasks: JoinSet<Report>,
     completions: Completions,
@@ -130,6 +132,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
                 effects,
                 shared,
                 scheduler,
+                claim: 0,
                 origin: Instant::now(),
                 tasks: JoinSet::new(),
                 completions: Completions::default(),
@@ -148,9 +151,11 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
         let Self { client, jobs } = self;
         // A replica that is replaying its log still has effects whose results follow later. The reads below are
         // at or after the claim, which is also the operation that detects a restore.
-        if commit(&*jobs.shared.connection, Command::Claim, Message::default()).await.is_err() {
+        let Ok(claim) = commit(&*jobs.shared.connection, Command::Claim, Message::default()).await
+        else {
             return;
-        }
+        };
+        jobs.claim = claim;
         jobs.scheduler.begin_term();
 
         let mut commits = Commits::new(jobs.shared.connection.clone());
@@ -232,6 +237,8 @@ impl Jobs {
                 version: pending.has_results.then_some(version),
                 shared: self.shared.clone(),
                 guard: guard.clone(),
+                claim: self.claim,
+                pauses_cleared_at: pending.pauses.cleared_at,
                 has_place: true,
                 _delays_stop: (!is_stopping).then(|| self.is_stopping.subscribe()),
             };

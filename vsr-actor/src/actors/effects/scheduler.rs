@@ -6,7 +6,7 @@
 
 use super::{
     EffectConfig,
-    lane::{Lane, Ticket},
+    lane::{Customer, Lane, Ticket},
 };
 use crate::{
     actors::{
@@ -14,6 +14,7 @@ use crate::{
         state::{
             State,
             effects::{EffectStatus, EffectTable, Kind, PendingEffect},
+            pauses::{PausedCode, Pauses},
         },
     },
     util::random::mix,
@@ -41,6 +42,7 @@ const NOTICES: EffectConfig = EffectConfig::new().concurrency(256);
 /// What a runner reads from the state.
 pub(in crate::actors) struct Pending {
     pub(super) table: EffectTable,
+    pub(super) pauses: Pauses,
     head: Position,
     /// The replicated time of the last operation.
     pub(super) time: u64,
@@ -56,6 +58,7 @@ impl Pending {
     pub(in crate::actors) fn of(State { head, has_results, .. }: &State) -> Self {
         Self {
             table: head.effects.clone(),
+            pauses: head.pauses.clone(),
             head: head.history.head(),
             time: head.time,
             batch_version: head.has_format_6.then_some(head.version),
@@ -272,7 +275,7 @@ impl Scheduler {
 
         let mut lanes = mem::take(&mut self.lanes);
         for (kind, lane) in &mut lanes {
-            lane.is_held = self.is_held(kind.as_ref(), &lane.config, table);
+            lane.is_held = self.is_held(kind.as_ref(), &lane.config, pending);
             while let Some(ticket) = lane.pop(now) {
                 plan.jobs.extend(self.start(ticket, lane, pending, now));
             }
@@ -316,11 +319,15 @@ impl Scheduler {
         ids
     }
 
-    /// Returns whether an operator or a graceful stop keeps a lane from starting jobs.
-    fn is_held(&self, kind: Option<&Kind>, config: &EffectConfig, table: &EffectTable) -> bool {
+    /// Returns whether an operator, a pause or a graceful stop keeps a lane from starting jobs.
+    fn is_held(&self, kind: Option<&Kind>, config: &EffectConfig, pending: &Pending) -> bool {
+        let Pending { table, pauses, .. } = pending;
+
         // A notice runs code of the application too, so an operator can hold it.
         let Some((actor_type, name)) = kind else { return table.holds.all };
-        if table.is_held(name) {
+        let is_paused = pauses.has_strikes()
+            && pauses.covering(&PausedCode::effect(actor_type, name)).is_some();
+        if table.is_held(name) || is_paused {
             return true;
         }
 
@@ -344,7 +351,7 @@ impl Scheduler {
             if id <= term.start {
                 lane.assume_start(term.started_at);
             }
-            lane.push(ticket, &effect.actor, tracked.due, now);
+            lane.push(ticket, &Customer::of(effect), tracked.due, now);
         }
         self.tracked.insert(id, tracked);
     }
@@ -394,7 +401,7 @@ impl Scheduler {
         tracked.is_running = true;
         tracked.is_inherited = false;
         let is_untried = mem::take(&mut tracked.is_untried);
-        lane.start(&effect.actor, now);
+        lane.start(&Customer::of(effect), now);
 
         Some(Job {
             effect: effect.clone(),
@@ -410,7 +417,7 @@ impl Scheduler {
     /// Lets the next attempt of a job's kind begin.
     pub(in crate::actors) fn free_place(&mut self, job: &Job, has_failed: bool, now: Duration) {
         let lane = self.lane_of(&job.effect, job.work == Work::Notify);
-        lane.end(&job.effect.actor, has_failed, now);
+        lane.end(&Customer::of(&job.effect), has_failed, now);
     }
 
     /// Ends a job that has freed its place. Without a setback, the next reading decides whether its effect is done.

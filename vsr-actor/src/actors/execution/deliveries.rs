@@ -220,12 +220,18 @@ impl Engine<'_> {
     }
 
     /// Lets dead letters run again even if they have ended processes, because an operator may have removed the cause.
-    pub(super) fn pardon_dead_letters(&self, id: Option<u64>) {
+    pub(super) fn pardon_dead_letters(&mut self, id: Option<u64>) {
         let letters = chosen_letters(&self.fork.head, id);
+        let is_paused =
+            letters.iter().any(|letter| self.check_pause(&letter.to, &letter.message).is_err());
         let suspects = letters.into_iter().flat_map(|DeadLetter { to, message, .. }| {
             [sites::of_message(Code::Handler, to, message), sites::of_actor(Code::Load, to)]
         });
         guard::pardon(suspects);
+
+        if is_paused {
+            self.emit(&Step::Command(Command::EndPauses, &[]));
+        }
     }
 
     fn deliver_message(
@@ -255,6 +261,8 @@ impl Engine<'_> {
 
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
+        } else if self.check_pause(to, message).is_err() {
+            Err(Stopped::Waits(Cause::Pause))
         } else {
             let message =
                 Message { to, from: from.as_ref(), bytes: message, trace: *trace, timer, removal };

@@ -31,6 +31,7 @@ use crate::{
             idempotency::Stored,
             indexes::difference,
             patch,
+            pauses::PausedCode,
             record::ActorRecord,
             store::{Timers, first_at},
             waiting::Cause,
@@ -126,6 +127,7 @@ impl<'a> Engine<'a> {
         if engine.fork.catalog.redefines(&engine.fork.head) {
             engine.define();
         }
+        engine.end_pauses_of_other_programs();
         engine
     }
 
@@ -194,6 +196,9 @@ impl<'a> Engine<'a> {
         let count = self.fork.head.limits.deliveries_per_tick;
         let is_over = self.budget.timer(DELIVERY_TIME);
 
+        if self.budget.has_culprits && self.fork.head.pauses.has_trial_due(self.commit.timestamp) {
+            guard::pardon_handlers();
+        }
         self.emit(&Step::Tick);
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
@@ -250,6 +255,11 @@ impl<'a> Engine<'a> {
                 self.follow(actor_type.name);
                 return Ok(encode(&0_u64, reply)?);
             }
+            Command::PauseEffect { type_name, name } => {
+                self.pause_effect(PausedCode::effect(&type_name, &name));
+                return Ok(encode(&0_u64, reply)?);
+            }
+            Command::EndPauses => guard::pardon_handlers(),
             Command::RetryDeadLetters(id) => self.pardon_dead_letters(id),
             Command::SetLimits(ref limits) => limits.check()?,
             Command::DiscardDeadLetters(id) => {
@@ -288,6 +298,7 @@ impl<'a> Engine<'a> {
             self.has_new_key = true;
         }
 
+        self.check_pause(to, message)?;
         let old = self.record(to).map_err(Unanswered::Unread)?;
         let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
         self.fork.buffers.outputs.key.clone_from(&new_key);
@@ -299,9 +310,9 @@ impl<'a> Engine<'a> {
         }
 
         if let Some(waiter) = self.fork.head.waiting.get(to)
-            && matches!(waiter.cause, Cause::Effects(_))
+            && matches!(waiter.cause, Cause::Effects(_) | Cause::Pause)
         {
-            // The call may have removed the need for the effect, as by cancelling a timer.
+            // The call may have removed the need to wait, as by cancelling a timer.
             self.emit(&Step::Wait(to.into(), Cause::Turn));
         }
 
@@ -332,6 +343,7 @@ impl<'a> Engine<'a> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
         outputs.trace = message.trace;
 
+        self.forget_culprit();
         let is_request = matches!(source, Source::Caller(..));
         let handled = match self.run_handler(&message, &mut record, source, &mut outputs) {
             Ok(()) => self.check_room(&message, old, &outputs, is_request),
@@ -354,6 +366,12 @@ impl<'a> Engine<'a> {
             Err(Stopped::Waits(_)) => {}
         }
 
+        // An index that hangs fails no message, and so must not pause any.
+        if self.budget.has_culprits
+            && (matches!(handled, Err(Stopped::Failed(_))) || outputs.culprit.is_some())
+        {
+            self.strike_culprit(message.to, outputs.culprit.as_deref().unwrap_or(message.bytes));
+        }
         self.note_refusal();
         outputs.clear();
         self.fork.buffers.outputs = outputs;
@@ -490,6 +508,9 @@ impl<'a> Engine<'a> {
         }
         if outputs.is_first_saga {
             self.emit(&Step::FirstSaga);
+        }
+        for (effect, customer) in &outputs.customers {
+            self.emit(&Step::Customer(*effect, *customer));
         }
         for (slot, outcome) in &outputs.late_replies {
             self.emit_late_reply(slot, outcome);

@@ -43,12 +43,17 @@ impl Engine<'_> {
             .filter(|first| first.time.saturating_add(retention) > now && !first.has_failed());
         if first.is_none() {
             self.check_size(message)?;
+            self.check_pause(to, message)?;
         }
 
         // At the handler's site, a repeat would fail while an equal message is overdue.
         let site = sites::of_message(Code::Message, to, message);
+        self.forget_culprit();
         let compared = guarded(site, || compare(message, first.map(|first| first.hash)));
-        let (fingerprint, is_repeat) = compared.map_err(|failed| self.refusal(failed, to))?;
+        let (fingerprint, is_repeat) = compared.map_err(|failed| {
+            self.strike_culprit(to, message);
+            self.refusal(failed, to)
+        })?;
 
         match first {
             // Format 1 has stored the caller's hash.

@@ -13,6 +13,7 @@ mod keys;
 mod loader;
 mod overlay;
 mod pass;
+mod strikes;
 
 pub(super) use overlay::Committed;
 

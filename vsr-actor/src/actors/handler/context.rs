@@ -317,9 +317,15 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// Like [`effect`](Self::effect), and returns the effect's id. Its text is the [key](crate::actors::Attempt::key) that
     /// the receiver sees. Store it in the actor to [cancel](Self::cancel_effect) the effect later.
     pub fn start_effect<E: Effect<Actor = A>>(&mut self, effect: E) -> Position {
-        self.call.emit_numbered(|call| {
+        let id = self.call.emit_numbered(|call| {
             Ok(Output::Effect(SmolStr::new_static(E::NAME), call.encode_value(&effect)?))
-        })
+        });
+        if self.call.sagas.is_some()
+            && let Some(key) = effect.fairness_key()
+        {
+            self.call.outputs.customers.push((id, vsr_core::checksum(key.as_bytes())));
+        }
+        id
     }
 
     /// Gives up an effect of this actor, unless it has ended. No further attempt starts.

@@ -235,6 +235,11 @@ pub(in crate::actors) fn check_jump<A: Actor>(
     record: &ActorRecord<'_>,
     versions: Versions,
 ) -> Result<(), Failure> {
+    // A type that declares its removals is left to the trial.
+    if A::MIGRATION.removed.is_some() {
+        return Ok(());
+    }
+
     let (_, Some(field)) = decode_whole::<A>(record.state)? else { return Ok(()) };
     Err(Failure::unencodable::<A>(format!(
         "version {} would drop its field `{field}`, which a skipped release may need for its `upgrade`. Activate that \

@@ -9,5 +9,7 @@ mod loading;
 pub(super) mod repeats;
 pub(super) mod run;
 pub(super) mod sites;
+mod trial;
 pub(super) mod type_list;
 pub(super) mod types;
+mod variant;

@@ -43,6 +43,12 @@ pub(in crate::actors) fn of_load(actor: &ActorId, record: &ActorRecord<'_>) -> S
     }
 }
 
+/// An `upgrade` that hangs on trial must not keep the actor from being loaded under the active version.
+pub(in crate::actors) fn of_trial(actor: &ActorId, record: &ActorRecord<'_>) -> Site {
+    let class = named_class(Code::Load, &actor.type_name, "trial");
+    Site { input: checksum(record.state), ..of_key(class, &actor.key) }
+}
+
 /// Equal messages to one actor are the same site, because a caller may repeat its call through another process.
 #[inline]
 pub(in crate::actors) fn of_message(code: Code, to: &ActorId, message: &[u8]) -> Site {

@@ -3,8 +3,9 @@
 use super::{
     format_1,
     loading::{check_jump, migrate, read, upgraded},
-    repeats, run,
+    repeats, run, trial,
     types::{ActorType, decode_message},
+    variant::variant_of,
 };
 use crate::{
     Payload,
@@ -51,6 +52,7 @@ impl<A: Actor> ActorTypes for A {
                 is_workflow: A::IS_WORKFLOW,
                 retention: A::WORKFLOW_RETENTION,
                 decode_message: decode_message::<A>,
+                variant_of: variant_of::<A::Message>,
                 rewrite_message: rewrite::<A::Message>,
                 check_reply: |reply| decode::<A::Reply>(reply).map(drop),
                 check_state: |state| decode::<A>(state).map(drop),
@@ -60,6 +62,8 @@ impl<A: Actor> ActorTypes for A {
                 },
                 migrate: migrate::<A>,
                 check_jump: check_jump::<A>,
+                try_migration: trial::of_actor::<A>,
+                try_message: trial::check_losses::<A, A::Message>,
                 reads: || A::reads().0,
                 handle: run::handle::<A>,
                 compare: match A::COMPARE_MESSAGES {

@@ -41,10 +41,13 @@ pub struct ActorType {
     pub(in crate::actors) is_workflow: bool,
     pub(in crate::actors) retention: Option<crate::actors::model::workflow::Retention>,
     pub(in crate::actors) decode_message: fn(&[u8]) -> Result<AnyMessage, Failure>,
+    pub(in crate::actors) variant_of: fn(&[u8]) -> Option<&'static str>,
     pub(in crate::actors) rewrite_message: Rewrite,
     pub(in crate::actors) check_reply: fn(&[u8]) -> Result<(), PayloadError>,
     pub(in crate::actors) check_state: fn(&[u8]) -> Result<(), PayloadError>,
     pub(in crate::actors) check_jump: fn(&ActorRecord<'_>, Versions) -> Result<(), Failure>,
+    pub(in crate::actors) try_migration: fn(&ActorRecord<'_>, Versions) -> Result<(), Failure>,
+    pub(in crate::actors) try_message: fn(&[u8]) -> Result<(), Failure>,
     /// Returns the state as of the active version.
     pub(in crate::actors) current_state: fn(&ActorRecord<'_>, Versions) -> Result<Encoded, Failure>,
     pub(in crate::actors) load: Load,

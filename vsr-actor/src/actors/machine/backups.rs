@@ -25,21 +25,28 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         file: impl AsRef<Path>,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<(Backup, u128), ReplicaError> {
-        Self::visit_backup(file.as_ref(), &mut progress, &mut |_, _| ())
+        Self::visit_backup(file.as_ref(), false, &mut progress, &mut |_, _| ())
     }
 
     pub(in crate::actors) fn visit_backup(
         file: &Path,
+        tries_migration: bool,
         progress: &mut dyn FnMut(u64, u64),
         visit: VisitWorkflow<'_>,
     ) -> Result<(Backup, u128), ReplicaError> {
         let mut actors = Self::default();
-        let backup =
-            Backup::stream::<Self>(file, progress, &mut |from| actors.visit_state(from, visit))?;
+        let backup = Backup::stream::<Self>(file, progress, &mut |from| {
+            actors.visit_state(from, tries_migration, visit)
+        })?;
         Ok((backup, actors.state.digest.into()))
     }
 
-    fn visit_state(&mut self, from: &mut dyn Read, visit: VisitWorkflow<'_>) -> Result<(), Failed> {
+    fn visit_state(
+        &mut self,
+        from: &mut dyn Read,
+        tries_migration: bool,
+        visit: VisitWorkflow<'_>,
+    ) -> Result<(), Failed> {
         let mut start = Vec::new();
         from.take(Stream::MAGIC.len() as u64).read_to_end(&mut start)?;
         let from = &mut start.chain(from);
@@ -47,18 +54,21 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             // Its replica had all of it in memory too.
             self.replace_state(from)?;
             self.visit_workflows(visit);
-            return Ok(());
+            return if tries_migration { self.try_migration() } else { Ok(()) };
         }
 
         let stream = Stream::read(from)?;
         self.state = State::read(&mut &stream.head[..])?;
-        self.check_streamed(&mut State::actors_in(stream).inspect(|next| {
-            if let Ok((actor, record)) = next
-                && self.state.head.workflows.contains_key(&actor.type_name)
-            {
-                visit(actor, record);
-            }
-        }))
+        self.check_streamed(
+            tries_migration,
+            &mut State::actors_in(stream).inspect(|next| {
+                if let Ok((actor, record)) = next
+                    && self.state.head.workflows.contains_key(&actor.type_name)
+                {
+                    visit(actor, record);
+                }
+            }),
+        )
     }
 
     /// # Panics

@@ -1,4 +1,4 @@
-//! Checks that this binary can read what is stored. The replica decides when, and what follows from that.
+//! Checks that this binary can read what is stored, and tries the migration to its version. The replica decides when, and what follows from that.
 //!
 //! Values that a higher version has written are exempt. They exist after a rollback, and fail one message each until
 //! that version returns.
@@ -84,9 +84,14 @@ impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
 
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     fn survey_from(&self, findings: Findings) -> Survey {
-        let upgrades = self.state.has_results && self.guard.is_some();
+        self.survey_with(findings, self.guard.is_some())
+    }
+
+    fn survey_with(&self, findings: Findings, is_thorough: bool) -> Survey {
+        let upgrades = self.state.has_results && is_thorough;
         // Other definitions cause a pass anyway.
         let compares_keys = upgrades
+            && self.guard.is_some()
             && !self.catalog.has_compared_keys.load(Relaxed)
             && !self.catalog.redefines(&self.state.head);
         Survey {
@@ -110,12 +115,18 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         self.check_findings(findings)
     }
 
+    /// Checks a state in memory as a replica would before it activates this version.
+    pub(super) fn try_migration(&self) -> Result<(), on_disk::Failed> {
+        self.check_findings(self.survey_with(Findings::default(), true).advance(usize::MAX)?)
+    }
+
     /// Like [`check_restored`](Self::check_restored), for a state that has only its head, and these actors.
     pub(in crate::actors) fn check_streamed(
         &self,
+        tries_migration: bool,
         actors: &mut dyn Iterator<Item = Result<(ActorId, Encoded), on_disk::Failed>>,
     ) -> Result<(), on_disk::Failed> {
-        let mut survey = self.survey_from(Findings::default());
+        let mut survey = self.survey_with(Findings::default(), tries_migration);
         for next in actors {
             let (actor, record) = next?;
             if !survey.is_retired_workflow(&actor.type_name) {
@@ -146,7 +157,7 @@ struct Survey {
     state: State,
     find: Find,
     versions: Versions,
-    /// Whether actors are also brought up to the active version.
+    /// Whether actors are also brought up to the active version, and on trial to that of this binary.
     upgrades: bool,
     findings: Findings,
 }
@@ -227,6 +238,7 @@ impl Survey {
             if checked.is_err() {
                 return self.note(actor, checked);
             }
+            self.try_migration(actor, record);
             self.findings.has_stale_keys =
                 self.findings.has_stale_keys || self.has_stale_keys(actor, record);
         }
@@ -234,6 +246,22 @@ impl Survey {
         for timer in &record.timers {
             let checked = self.check_message(actor, &timer.message, record.writer_of(timer));
             self.note(format_args!("timer {:?} of {actor}", timer.name), checked);
+        }
+    }
+
+    fn is_trial(&self) -> bool {
+        self.upgrades && self.versions.binary > self.versions.active
+    }
+
+    fn try_migration(&mut self, actor: &ActorId, record: &ActorRecord<'_>) {
+        if self.is_trial()
+            && let Ok(actor_type) = (self.find)(&actor.type_name)
+            && !actor_type.is_workflow
+        {
+            let tried = guarded(sites::of_trial(actor, record), || {
+                (actor_type.try_migration)(record, self.versions)
+            });
+            self.note(format_args!("{actor}, in the trial of its migration"), tried);
         }
     }
 
@@ -319,8 +347,11 @@ impl Survey {
         {
             return Ok(());
         }
-        let decode = (self.find)(&to.type_name)?.decode_message;
-        guarded(sites::of_message(Code::Message, to, message), || decode(message).map(drop))
+        let receiver = (self.find)(&to.type_name)?;
+        guarded(sites::of_message(Code::Message, to, message), || {
+            (receiver.decode_message)(message)?;
+            if self.is_trial() { (receiver.try_message)(message) } else { Ok(()) }
+        })
     }
 
     fn note(&mut self, value: impl Display, checked: Result<(), Failed>) {

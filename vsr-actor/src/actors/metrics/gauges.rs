@@ -18,6 +18,9 @@ impl ActorGauges {
         let Self(meters) = self;
         for name in types {
             meters.actors.take(name, stats.actors.get(*name).map_or(0.0, |count| *count as f64));
+            let pauses = stats.paused_code.iter().filter(|code| code.type_name() == *name);
+            meters.actor_pauses.take(name, pauses.count() as f64);
+
             if let Some(counts) = stats.workflows.get(*name) {
                 meters.workflows_running.take(name, counts.running as f64);
                 meters.workflows_stuck.take(name, counts.stuck as f64);

@@ -1,6 +1,6 @@
 //! The traits that an application implements.
 
-use super::error::Failure;
+use super::{MigrationRules, error::Failure};
 use crate::actors::handler::{context::ActorContext, declared::Reads};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
@@ -78,6 +78,9 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The version that introduced this type. Messages to it are refused until that version is active.
     const SINCE: u32 = 0;
 
+    /// Which fields a new version may drop, and which versions it may skip.
+    const MIGRATION: MigrationRules = MigrationRules::LENIENT;
+
     #[doc(hidden)]
     const IS_WORKFLOW: bool = false;
 
@@ -111,7 +114,7 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     }
 
     /// Migrates an actor that was stored under an earlier version: in the background once a version is active,
-    /// or before that when it handles a message or is read. It may run several times, and one result is stored.
+    /// or before that when it handles a message or is read. It may run several times, also on trial before that, and one result is stored.
     /// `versions` are all the versions that were activated since.
     fn upgrade(&mut self, versions: RangeInclusive<u32>) {
         let _ = versions;
@@ -156,6 +159,12 @@ pub trait Effect: Serialize + DeserializeOwned + Send + 'static {
 
     /// The result of a successful run.
     type Output: Send + 'static;
+
+    /// Names the customer for whom it is done. Customers take turns at the [concurrency](crate::actors::EffectConfig::concurrency) of
+    /// this type, so one whose attempts hang does not hold up the others. By default, each actor counts as one.
+    fn fairness_key(&self) -> Option<String> {
+        None
+    }
 
     /// Returns the message that tells the actor the result. The actor receives at most one per effect.
     ///

@@ -15,7 +15,8 @@ pub(in crate::actors) enum Command {
         to: ActorId,
         idempotency: Option<Idempotency>,
     },
-    /// Changes nothing. An effect runner reads only states that contain its claim.
+    /// Changes nothing. An effect runner reads only states that contain its claim. Since format 7, its count is a
+    /// number that no other claim gets.
     Claim,
     FinishEffect {
         id: Position,
@@ -67,6 +68,24 @@ pub(in crate::actors) enum Command {
     FinishEffects,
     /// Ends the hold of sagas. Its count is 1 if there was one. Since format 7.
     ReleaseSagas,
+    /// Like `AnnounceAttempt`, with the count of the runner's `Claim`, so that it can be repeated. Since format 7.
+    AnnounceAs {
+        id: Position,
+        unreported: u32,
+        claim: u64,
+    },
+    /// Like `FailEffect`, for an effect that must not be retried. Since format 7.
+    FailAfterSuccess {
+        id: Position,
+        reason: String,
+    },
+    /// Forgets all strikes. Its count is the number of pauses. Since format 7.
+    EndPauses,
+    /// Only its steps are logged. Since format 7.
+    PauseEffect {
+        type_name: SmolStr,
+        name: SmolStr,
+    },
 }
 
 /// The result of one effect in a batch.

@@ -101,7 +101,7 @@ pub enum Failure {
     /// The handler did not return within [`handler_timeout`](crate::Config::handler_timeout).
     #[error(
         "the actor's handler did not return within {after:?}, and its changes were dropped: move slow work \
-         into an effect, or raise `handler_timeout`. An equal message fails at once while that handler runs"
+         into an effect, or raise `handler_timeout`"
     )]
     TimedOut {
         /// The timeout.
@@ -258,6 +258,13 @@ pub enum Failure {
     /// The workflow's queue of updates is full.
     #[error("too many updates wait for this workflow: retry later, or send fewer at once")]
     TooManyUpdates,
+    /// The handler was not run, because it has hung or ended the process several times.
+    #[error("{code} is paused, because it has hung or crashed several times: retry later")]
+    #[non_exhaustive]
+    Paused {
+        /// Names the message, the actor type and perhaps the actor.
+        code: String,
+    },
 }
 
 /// The limit that a volume has reached when it is nearly full.

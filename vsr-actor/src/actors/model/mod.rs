@@ -9,6 +9,7 @@ pub(super) mod command;
 pub(super) mod error;
 pub(super) mod limits;
 pub(super) mod method;
+mod migration;
 pub(super) mod outputs;
 mod position;
 #[doc(hidden)]
@@ -21,5 +22,6 @@ pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use error::{ActorError, Failure};
 pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
 pub use method::{ActorMethod, MethodReply};
+pub use migration::MigrationRules;
 pub use position::{InvalidPosition, Position};
 pub use value::Encoded;

@@ -41,6 +41,10 @@ pub(in crate::actors) struct Outputs {
     pub(in crate::actors) is_first_saga: bool,
     /// The reply to the update of a workflow, which takes the place of the handler's.
     pub(in crate::actors) reply: Option<Encoded>,
+    /// A queued update that has hung or crashed during this message, and gets the strike in its place.
+    pub(in crate::actors) culprit: Option<Encoded>,
+    /// The effects that have a fairness key, each with its hash.
+    pub(in crate::actors) customers: Vec<(Position, u64)>,
     /// The scoped idempotency key of the call, and the fingerprint of its message.
     pub(in crate::actors) key: Option<(SmolStr, u64)>,
     /// Whether the call has no such key, but needs an entry among them for a late reply.
@@ -67,6 +71,8 @@ impl Outputs {
         self.is_held = false;
         self.is_first_saga = false;
         self.reply = None;
+        self.customers.clear();
+        self.culprit = None;
         self.key = None;
         self.borrows_key = false;
         self.late_replies.clear();

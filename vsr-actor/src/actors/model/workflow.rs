@@ -1,12 +1,26 @@
 //! What the layers below the workflows know about them.
 
-use super::value::append;
-use serde::{Deserialize, Serialize};
+use super::value::{append, decode};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use smol_str::SmolStr;
 use std::{fmt, time::Duration};
 use vsr_core::checksum;
 
 /// The name of the effect that polls a workflow's future. Each step is an effect with its own name.
 pub(in crate::actors) const TURN: &str = "workflow-turn";
+
+/// Returns `None` for any other message of a workflow. It runs no code of the application.
+pub(in crate::actors) fn name_of_update(message: &[u8]) -> Option<SmolStr> {
+    /// These variants of `WorkflowMessage`.
+    #[derive(Deserialize)]
+    enum Sent {
+        Update(SmolStr, IgnoredAny),
+        QueueUpdate(SmolStr, IgnoredAny, IgnoredAny),
+    }
+
+    let (Sent::Update(name, _) | Sent::QueueUpdate(name, ..)) = decode(message).ok()?;
+    Some(name)
+}
 
 /// How far a workflow has got.
 // The log stores the index of a variant, so a new one comes last.

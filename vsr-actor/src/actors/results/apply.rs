@@ -83,7 +83,8 @@ impl Cursor {
                 head.add_dead_letter(Envelope { to, from, message, writer, trace: None }, reason);
             }
             Step::Dequeue => _ = head.dequeue(),
-            Step::Tick => head.last_tick = head.time,
+            Step::Tick => head.tick(),
+            Step::Strike(ref strike) => head.strike(strike),
             Step::Command(ref command, message) => {
                 return head.command(command, message, Some(writer));
             }
@@ -101,6 +102,7 @@ impl Cursor {
             Step::Follow(type_name, has_actors) => {
                 head.followed.insert(type_name.into(), has_actors);
             }
+            Step::Customer(id, customer) => head.effects.set_customer(id, customer),
             Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
             Step::Park => {

@@ -10,7 +10,7 @@ pub(super) use apply::Cursor;
 
 use super::{
     model::{ActorId, Position, command::Command, outputs::ReplySlot, workflow::WorkflowStatus},
-    state::{indexes::Definitions, store::Timers, waiting::Cause},
+    state::{indexes::Definitions, pauses::Strike, store::Timers, waiting::Cause},
 };
 use crate::{TraceContext, actors::model::value::as_bytes};
 use serde::{Deserialize, Serialize};
@@ -136,6 +136,10 @@ pub(super) enum Step<'a> {
     FirstSaga,
     /// Stores the reply to an earlier call.
     LateReply(Box<ReplySlot>, #[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// Gives an effect the hash of its fairness key.
+    Customer(Position, u64),
+    /// Counts a hang or a crash.
+    Strike(Box<Strike>),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

@@ -40,12 +40,25 @@ pub struct PendingEffect {
     /// The version of the binary that wrote the effect, or 0 in format 1.
     #[serde(skip)]
     pub(in crate::actors) writer: u32,
+    #[serde(skip)]
+    pub(in crate::actors) facts: Facts,
+}
+
+/// What format 7 records about an effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::actors) struct Facts {
+    /// The hash of its fairness key.
+    pub(in crate::actors) customer: Option<u64>,
+    /// The claim of the runner that has announced the last attempt.
+    announced_by: Option<u64>,
+    /// Whether its only attempt has succeeded, although the result could not be stored.
+    has_succeeded: bool,
 }
 
 /// Compares what a remote client sees too.
 impl PartialEq for PendingEffect {
     fn eq(&self, other: &Self) -> bool {
-        let Self { id, actor, effect, status, name, progress, writer: _ } = self;
+        let Self { id, actor, effect, status, name, progress, writer: _, facts: _ } = self;
         (id, actor, effect, status, name, progress)
             == (&other.id, &other.actor, &other.effect, &other.status, &other.name, &other.progress)
     }
@@ -215,7 +228,7 @@ impl EffectTable {
         Some(self.changes.range(first..).flatten().copied())
     }
 
-    fn note_change(&mut self, id: Option<Position>) {
+    pub(super) fn note_change(&mut self, id: Option<Position>) {
         self.revision += 1;
         self.changes.drain(..self.changes.len().saturating_sub(CHANGES_MAX - 1));
         self.changes.push_back(id);
@@ -293,6 +306,27 @@ impl EffectTable {
         self.change(id, |effect| !effect.is_failed(), |effect| report(&mut effect.progress));
     }
 
+    pub(in crate::actors) fn set_customer(&mut self, id: Position, customer: u64) {
+        self.change(id, |_| true, |effect| effect.facts.customer = Some(customer));
+    }
+
+    /// Returns whether the attempt may begin. A runner repeats its announcement if it has got no answer.
+    pub(super) fn announce(&mut self, id: Position, unreported: u32, claim: u64) -> bool {
+        let is_own = |effect: &PendingEffect| {
+            let is_repeat = effect.is_active() && effect.facts.announced_by == Some(claim);
+            is_repeat || (!effect.is_failed() && effect.progress.unreported < unreported)
+        };
+        self.change(id, is_own, |effect| {
+            effect.progress.unreported = unreported;
+            effect.facts.announced_by = Some(claim);
+        })
+    }
+
+    pub(super) fn fail_after_success(&mut self, id: Position, reason: &str) {
+        self.change(id, |_| true, |effect| effect.facts.has_succeeded = true);
+        self.fail(id, reason);
+    }
+
     pub(super) fn fail(&mut self, id: Position, reason: &str) {
         self.change(id, PendingEffect::is_active, |effect| {
             effect.status = EffectStatus::Failed(reason.into());
@@ -305,7 +339,7 @@ impl EffectTable {
     pub(super) fn retry(&mut self, id: Option<Position>, ends_backoff: bool) -> u64 {
         let is_wanted = |effect: &PendingEffect| {
             let is_failing = effect.is_active() && effect.progress.last_error.is_some();
-            effect.is_failed() || (ends_backoff && is_failing)
+            (effect.is_failed() && !effect.facts.has_succeeded) || (ends_backoff && is_failing)
         };
 
         self.command(id, is_wanted, |effect| {

@@ -13,6 +13,7 @@ pub(super) mod keys;
 pub(super) mod layers;
 pub(super) mod patch;
 mod patched;
+pub(super) mod pauses;
 pub(super) mod record;
 pub(super) mod resident;
 pub(super) mod sagas;
@@ -112,7 +113,13 @@ impl State {
         let erases = self.is_on_disk && head.has_format_6;
         let erasure = erases.then(|| head.erasures.next_tick(head.last_tick));
 
-        let due = delivery.into_iter().chain(expiry).chain(pass).chain(erasure).min()?;
+        let due = delivery
+            .into_iter()
+            .chain(expiry)
+            .chain(pass)
+            .chain(erasure)
+            .chain(head.pauses.next_change())
+            .min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }

@@ -6,6 +6,7 @@ use super::{
     erasures::Erasures,
     history::History,
     indexes::{Indexes, Migration},
+    pauses::{Pauses, Strike},
     sagas::SagaTable,
     sorted::SortedMap,
     versions::Versions,
@@ -39,6 +40,7 @@ pub(in crate::actors) struct ResidentState {
     pub(in crate::actors) has_format_6: bool,
     /// `None` before format 7.
     pub(in crate::actors) sagas: Option<SagaTable>,
+    pub(in crate::actors) pauses: Pauses,
     pub(in crate::actors) erasures: Erasures,
     /// The types that have published or had a feed, and so record their deletions. Each tells whether it had actors before.
     pub(in crate::actors) followed: BTreeMap<SmolStr, Option<bool>>,
@@ -127,7 +129,7 @@ impl ResidentState {
         self.waiting.next(|cause| match cause {
             Cause::Turn => true,
             Cause::Effects(kind) => !self.effects.is_full(kind, self.limits.effects_max),
-            Cause::DeadLetters => false,
+            Cause::DeadLetters | Cause::Pause => false,
             Cause::SagaHold => !self.holds_sagas(),
         })
     }
@@ -182,7 +184,16 @@ impl ResidentState {
         let status = EffectStatus::Active;
         let progress =
             EffectProgress { requested_at: Some(self.time), trace, ..EffectProgress::default() };
-        self.effects.insert(PendingEffect { id, actor, effect, status, name, progress, writer });
+        self.effects.insert(PendingEffect {
+            id,
+            actor,
+            effect,
+            status,
+            name,
+            progress,
+            writer,
+            facts: Default::default(),
+        });
     }
 
     /// Executes a command of an effect runner or an operator, and returns how many items it has affected.
@@ -194,6 +205,7 @@ impl ResidentState {
         writer: Option<u32>,
     ) -> u64 {
         match command {
+            Command::Claim if self.sagas.is_some() => return self.history.head().op,
             Command::Call { .. } | Command::Claim | Command::Delete { .. } => {}
 
             Command::FinishEffect { id, type_name } => {
@@ -211,6 +223,12 @@ impl ResidentState {
                     effect.is_none_or(|effect| effect.progress.unreported >= *unreported);
                 self.effects.report(*id, |progress| progress.unreported = *unreported);
                 return is_outdated.into();
+            }
+            Command::AnnounceAs { id, unreported, claim } => {
+                return u64::from(!self.effects.announce(*id, *unreported, *claim));
+            }
+            Command::FailAfterSuccess { id, reason } => {
+                self.effects.fail_after_success(*id, shortened(reason))
             }
             Command::ReportAttempt { id, attempts, error, delay } => {
                 self.effects.report(*id, |progress| {
@@ -236,7 +254,12 @@ impl ResidentState {
             Command::Erase if self.has_format_6 => {
                 return self.erasures.begin(self.time, self.history.head());
             }
-            Command::Erase | Command::Follow(_) | Command::FinishEffects => {}
+            Command::Erase
+            | Command::Follow(_)
+            | Command::FinishEffects
+            | Command::PauseEffect { .. } => {}
+
+            Command::EndPauses => return self.end_pauses(),
 
             Command::ReleaseSagas => {
                 let were_held = self.holds_sagas();
@@ -248,10 +271,34 @@ impl ResidentState {
             Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;
-                self.waiting.release_paused();
+                self.waiting.release(&Cause::DeadLetters);
             }
         }
         0
+    }
+
+    pub(in crate::actors) fn strike(&mut self, strike: &Strike) {
+        self.pauses.strike(strike, self.time);
+        self.effects.note_change(None);
+    }
+
+    pub(in crate::actors) fn tick(&mut self) {
+        self.last_tick = self.time;
+        if self.pauses.has_strikes() && self.pauses.advance(self.time) {
+            self.wake_paused_work();
+        }
+    }
+
+    fn end_pauses(&mut self) -> u64 {
+        let count = self.pauses.paused().count();
+        self.pauses.clear(self.time);
+        self.wake_paused_work();
+        count as u64
+    }
+
+    fn wake_paused_work(&mut self) {
+        self.waiting.release(&Cause::Pause);
+        self.effects.note_change(None);
     }
 
     /// Removes an effect, and queues its result. A second result finds no effect, and is dropped.
@@ -286,7 +333,7 @@ impl ResidentState {
             then(self, Envelope { to, from, message, writer, trace: None });
         }
 
-        self.waiting.release_paused();
+        self.waiting.release(&Cause::DeadLetters);
         before - self.dead_letters.len()
     }
 

@@ -9,14 +9,14 @@
 //! | 4 | the counts of workflows |
 //! | 5 | the indexes and some times |
 //! | 6 | the erasures and the followed types; its workflows may have format 2 |
-//! | 7 | the hold of sagas; its workflows may have format 3 |
+//! | 7 | the hold of sagas, the pauses and the facts about effects; its workflows may have formats 3 and 4 |
 //!
 //! A state is written in format 1 until it has applied a result, so that release 0.1.2 can still
 //! read it. Bincode stores no names, so the order of all values and fields here is the format.
 
 use super::{
     DeadLetter, Envelope, ResidentState, State,
-    effects::{EffectProgress, EffectStatus, EffectTable, Holds, PendingEffect},
+    effects::{EffectProgress, EffectStatus, EffectTable, Facts, Holds, PendingEffect},
 };
 use crate::{
     TraceContext,
@@ -112,6 +112,9 @@ impl State {
         }
         if let Some(sagas) = &head.sagas {
             put(sagas, to)?;
+            put(&head.pauses, to)?;
+            let facts = || head.effects.iter().map(|effect| effect.facts);
+            put(&List(head.effects.pending.len(), facts), to)?;
         }
         to.flush()
     }
@@ -131,6 +134,7 @@ impl State {
         let head = &mut state.head;
         let mut additions = Additions::default();
         let mut event_times = Vec::new();
+        let mut facts = Vec::new();
         if format >= 2 {
             head.result_version = Some(head.version);
             additions = take(from)?;
@@ -156,9 +160,11 @@ impl State {
         }
         if format >= 7 {
             head.sagas = Some(take(from)?);
+            head.pauses = take(from)?;
+            facts = take(from)?;
         }
 
-        head.restore_backlog(backlog, additions);
+        head.restore_backlog(backlog, additions, facts);
         head.waiting.finish_restore();
         state.events.finish_restore(event_times);
         Arc::make_mut(&mut state.idempotency_keys).finish_restore();
@@ -235,7 +241,7 @@ impl ResidentState {
         put(&effects.holds, to)
     }
 
-    fn restore_backlog(&mut self, backlog: Backlog, additions: Additions) {
+    fn restore_backlog(&mut self, backlog: Backlog, additions: Additions, facts: Vec<Facts>) {
         for (stored, (writer, trace)) in zip_or_default(backlog.queue, additions.queue) {
             let StoredMessage { to, from, message, .. } = stored;
             self.enqueue(Envelope { to, from, message, writer, trace });
@@ -246,10 +252,11 @@ impl ResidentState {
         }
 
         let effects = zip_or_default(backlog.effects, additions.effects);
-        let pending = effects.map(|(stored, (writer, progress))| {
-            let StoredEffect { id, actor, effect, status, name, .. } = stored;
-            PendingEffect { id, actor, effect, status, name, progress, writer }
-        });
+        let pending =
+            zip_or_default(effects, facts).map(|((stored, (writer, progress)), facts)| {
+                let StoredEffect { id, actor, effect, status, name, .. } = stored;
+                PendingEffect { id, actor, effect, status, name, progress, writer, facts }
+            });
         self.effects = EffectTable::of(pending, backlog.is_restored, backlog.revision);
         self.effects.holds = additions.holds;
     }
@@ -285,8 +292,11 @@ impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for List<F> {
     }
 }
 
-/// Pairs each item with its addition, or with the default in format 1, which has none.
-fn zip_or_default<T, A: Default>(items: Vec<T>, additions: Vec<A>) -> impl Iterator<Item = (T, A)> {
+/// Pairs each item with its addition, or with the default in a format that has none.
+fn zip_or_default<T, A: Default>(
+    items: impl IntoIterator<Item = T>,
+    additions: Vec<A>,
+) -> impl Iterator<Item = (T, A)> {
     iter::zip(items, additions.into_iter().chain(iter::repeat_with(A::default)))
 }
 

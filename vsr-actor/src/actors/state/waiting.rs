@@ -1,7 +1,7 @@
 //! The actors whose messages and timers wait, so that those of all other actors need not.
 //!
 //! An actor begins to wait when a delivery needs an effect of a full kind, when it has too many dead letters,
-//! or when it is a held saga.
+//! when its code is paused, or when it is a held saga.
 //! Its later messages are parked behind that one to keep their order, and its timers leave the index.
 
 use super::{Envelope, effects::Kind, sorted::SortedMap};
@@ -21,6 +21,8 @@ pub(in crate::actors) enum Cause {
     DeadLetters,
     /// The release of the sagas after a restore. Since format 7.
     SagaHold,
+    /// The end of a pause. Since format 7.
+    Pause,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -144,9 +146,9 @@ impl Waiting {
         self.put(actor, waiter);
     }
 
-    /// Lets the actors that wait for an operator try again.
-    pub(super) fn release_paused(&mut self) {
-        let line = self.lines.get(&Cause::DeadLetters).cloned().unwrap_or_default();
+    /// Lets the actors that wait for this cause try again.
+    pub(super) fn release(&mut self, cause: &Cause) {
+        let line = self.lines.get(cause).cloned().unwrap_or_default();
         for (_, actor) in line.iter() {
             self.wait(actor.clone(), Cause::Turn);
         }

@@ -45,6 +45,8 @@ pub struct Stats {
     pub has_format_7: bool,
     /// Whether a restore or a force has held sagas, until an operator [releases](crate::actors::ActorSystem::release_sagas) them.
     pub sagas_held: bool,
+    /// The handlers and effects that are paused, because they have hung or ended the process.
+    pub paused_code: Vec<crate::actors::state::pauses::PausedCode>,
     /// The workflows with a [possible loss](crate::actors::workflows::WorkflowInfo::possible_loss), for each type
     /// that has some.
     pub possible_losses: BTreeMap<String, u64>,
@@ -133,6 +135,7 @@ impl Stats {
             migrations: migrations.collect(),
             queued_messages: head.queue.len() + head.waiting.messages.len(),
             has_format_7: head.sagas.is_some(),
+            paused_code: head.pauses.paused().collect(),
             sagas_held: head.holds_sagas(),
             possible_losses: possible_losses(head),
             waiting_actors: head.waiting.actors.len() - head.waiting.length_of(&Cause::SagaHold),

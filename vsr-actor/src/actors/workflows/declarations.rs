@@ -13,6 +13,8 @@ use std::collections::VecDeque;
 pub(super) struct Declarations {
     /// The number of the operation that has started it or its topmost saga, which tells whether it is from before a restore.
     pub(super) start_op: u64,
+    /// The hash of its fairness key.
+    pub(super) customer: Option<u64>,
     /// Whether it is a child that no other parent may await.
     pub(super) is_exclusive: bool,
     /// Why a failed workflow may have left work half done.

@@ -157,6 +157,11 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// The result of a workflow that completes.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
+    /// Names the customer of all its steps, like [`Effect::fairness_key`](super::Effect::fairness_key). It is asked once, at the start.
+    fn fairness_key(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the version that an input needs, like [`Actor::introduced_in`](super::Actor::introduced_in). Its start then
     /// waits for that version. Without this, an older primary refuses an input with a field that it does not know.
     fn introduced_in(input: &Self) -> u32 {

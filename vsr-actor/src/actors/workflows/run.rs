@@ -164,6 +164,15 @@ pub(super) fn start_for<W: Workflow>(input: &Encoded, parent: Parent) -> Result<
     encoded_checked(&WorkflowMessage::<W>::StartFor(input, parent))
 }
 
+fn customer_of<W: Workflow>(message: &WorkflowMessage<W>) -> Option<u64> {
+    use WorkflowMessage::{SignalWithStart, Start, StartFor};
+
+    let (Start(input) | SignalWithStart(input, _) | StartFor(input, _)) = message else {
+        return None;
+    };
+    input.fairness_key().map(|key| vsr_core::checksum(key.as_bytes()))
+}
+
 /// Encodes the application's values, so that the journal writer need not be generic.
 fn input_of<W: Workflow>(
     message: WorkflowMessage<W>,
@@ -215,11 +224,13 @@ impl<W: Workflow> Actor for Run<W> {
         cx.call.outputs.is_retried =
             cx.is_request && matches!(message, WorkflowMessage::Retry | WorkflowMessage::Delete);
 
+        let customer = customer_of(&message);
         let input = input_of(message, cx);
         let rules = Rules {
             retention: retention::<W>(),
             has_unique_keys: W::UNIQUE_KEYS,
             ignores_unread_signals: W::IGNORES_UNREAD_SIGNALS,
+            customer,
             compare: compare::<W>,
             find_update: declared_update::<W>,
             has_updates: || !W::reads().0.updates.is_empty(),

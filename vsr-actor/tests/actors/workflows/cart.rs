@@ -55,6 +55,9 @@ impl WorkflowUpdate<Edit> for Cart {
             _ if contents.is_closed => return Err(()),
             Edit::Line(text) => {
                 assert_ne!(text, "panic");
+                if text == "hang" {
+                    std::thread::sleep(Duration::MAX);
+                }
                 contents.lines.push(text);
             }
             Edit::Count(name) => *contents.counts.entry(name).or_default() += 1,

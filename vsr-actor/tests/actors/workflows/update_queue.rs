@@ -282,6 +282,25 @@ async fn updates_without_a_key_leave_room_for_the_keys_of_others() {
     assert_eq!(store.cart.with_idempotency_key("first").update(line(3)).await, Ok(Ok(0)));
 }
 
+#[tokio::test]
+async fn an_update_that_hangs_is_paused_under_its_own_name() {
+    let mut config = Config::default();
+    config.handler_timeout = SECOND;
+    let cluster = Cluster::builder(1, Carts::default).config(config).start().await.unwrap();
+    tokio::spawn(Effects::new().workflow(until_closed).run_in(&cluster));
+    let system = ActorSystem::new(cluster.client()).with_deadline(60 * SECOND);
+    let cart = system.workflow("key");
+    cart.start(Cart).await.unwrap();
+
+    for _ in 0..3 {
+        cart.update(line("hang")).await.unwrap_err();
+    }
+    assert_eq!(
+        system.stats().await.unwrap().paused_code[0].to_string(),
+        r#"the update edit of cart "key""#
+    );
+}
+
 /// Returns the lines that were accepted.
 async fn impatient_customer(store: &Store, name: u64, mut random: Random) -> Vec<String> {
     let mut accepted = Vec::new();

@@ -30,6 +30,7 @@ pub(super) enum Request {
     ResumeEffects,
     RetryEffects(Option<Position>),
     DiscardEffects(Option<Position>),
+    EndPauses,
     DeleteEffect(Position),
     HoldEffects(Option<String>),
     ResumeEffectType(String),

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::actors::{
     json,
-    monitor::{held, paused, stored_values},
+    monitor::{held, paused, paused_code, stored_values},
     protocol::{Answer, List, Outcome, Request, check_type},
     table::{self, Row},
 };
@@ -37,10 +37,18 @@ pub(super) async fn page(group: &Group, stats: &Stats, list: List, json: bool) -
 }
 
 fn types(stats: &Stats) -> Page {
+    let pauses = paused_code(stats).map(|names| {
+        format!("After hangs or crashes, this is {names}. Deploy a fix, or run `actors resume`.")
+    });
+    let unreadable =
+        stored_values(stats, |reason| format!("The first: {}.", json::harmless(reason)));
     Page {
         header: Some(table::TYPE_HEADER),
         rows: stats.actors.iter().map(|(name, count)| table::actor_type(name, *count)).collect(),
-        warning: stored_values(stats, |reason| format!("The first: {}.", json::harmless(reason))),
+        warning: pauses
+            .into_iter()
+            .chain(unreadable)
+            .reduce(|first, second| format!("{first} {second}")),
         next: None,
     }
 }

@@ -47,7 +47,7 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
     let audit = request.audit();
     let subject = match request {
         Request::Workflows(_) => "workflows",
-        Request::DeleteActor { .. } | Request::DeleteType { .. } => "actors",
+        Request::DeleteActor { .. } | Request::DeleteType { .. } | Request::EndPauses => "actors",
         _ => "effects or dead letters",
     };
 
@@ -88,6 +88,7 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         Request::DeleteType { type_name, count } => {
             delete_page(system, stats, type_name, count).await
         }
+        Request::EndPauses => Ok(format!("ended pauses: {}\n", system.end_pauses().await?).into()),
         Request::Limits(changes) => limits::change(system, stats, &changes).await,
 
         Request::RetryDeadLetters(id) => {

@@ -89,6 +89,7 @@ impl Failing {
             counted(stats.dead_letters, "", "dead letter", "dead letters"),
             held_effects(stats).map(|_| "effects held".into()),
             stats.sagas_held.then(|| "sagas held".into()),
+            crate::actors::monitor::paused_code(stats),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }

@@ -312,6 +312,7 @@ impl JournalWriter<'_, '_> {
             undoes: declared.and_then(|step| step.terms.undone_key.clone()),
         });
         *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
+        self.call.outputs.customers.extend(effect.zip(self.safeguards.declared.customer));
     }
 
     fn stop(&mut self, id: u32, needs_result: bool) {

@@ -61,6 +61,8 @@ pub(super) struct Rules {
     pub(super) retention: Retention,
     pub(super) has_unique_keys: bool,
     pub(super) ignores_unread_signals: bool,
+    /// For a start, the hash of its fairness key.
+    pub(super) customer: Option<u64>,
     pub(super) compare: Compare,
     pub(super) find_update: fn(&str) -> Result<DeclaredUpdate, Failure>,
     /// Whether the type declares an update, which shows that it has a state.
@@ -207,6 +209,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
         if self.call.sagas.is_some() {
             let start_op = starter.start_op().unwrap_or(self.call.commit.op.0);
             self.safeguards.declared.start_op = start_op;
+            self.safeguards.declared.customer = self.rules.customer;
             self.safeguards.declared.is_exclusive = starter.is_exclusive();
             self.append_uncounted(&Entry::StartOp(start_op), 0);
         }

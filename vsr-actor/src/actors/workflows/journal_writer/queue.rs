@@ -9,10 +9,11 @@ use crate::{
         handler::{failed::guarded, sites},
         model::{Encoded, Failure, value::append},
         workflows::{
+            WorkflowMessage,
             describing::milliseconds,
             inbox::{BUSY, Queued, QueuedEntry, QueuedUpdate, UpdateReply},
             journal::Entry,
-            messages::encoded,
+            messages::{Untyped, encoded},
         },
     },
     guard::Code,
@@ -135,10 +136,15 @@ impl JournalWriter<'_, '_> {
         let QueuedUpdate { name, value, slot, arrived_at, .. } = update;
 
         // A panic or a hang must fail this update, and not the turn whose end is being recorded.
-        let site = sites::of_message(Code::Handler, self.call.actor, &encoded(&(&name, &value)));
+        let message =
+            encoded(&WorkflowMessage::<Untyped>::QueueUpdate(name.to_string(), value.clone(), 0));
+        let site = sites::of_message(Code::Handler, self.call.actor, &message);
         let reply =
             guarded(site, || self.apply_update(name, &value, arrived_at)).map_err(|failed| {
                 failed.warn_of_fault(self.call.actor);
+                if failed.is_of_culprit() {
+                    self.call.outputs.culprit = Some(message);
+                }
                 failed.failure
             });
         self.call.outputs.late_replies.push((slot, reply));

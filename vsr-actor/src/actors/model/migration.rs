@@ -1,0 +1,36 @@
+//! What a type allows the migration to a new version to do.
+
+/// The value of [`Actor::MIGRATION`](super::Actor::MIGRATION). A version does not become active if its trial breaks these rules.
+///
+/// ```
+/// use vsr_actor::actors::MigrationRules;
+///
+/// const MIGRATION: MigrationRules = MigrationRules::CHECKED.removes(&["fax"]).upgrades_from(3);
+/// ```
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+#[must_use]
+pub struct MigrationRules {
+    /// `None` if any field may be dropped.
+    pub(in crate::actors) removed: Option<&'static [&'static str]>,
+    /// `None` stands for the version before that of the binary.
+    pub(in crate::actors) oldest: Option<u32>,
+}
+
+impl MigrationRules {
+    /// A version drops no stored value, and skips no number. This is the default of [`#[actor]`](macro@crate::actor).
+    pub const CHECKED: Self = Self { removed: Some(&[]), oldest: None };
+
+    /// A version drops the fields that it does not know, and may skip numbers if it drops none.
+    pub const LENIENT: Self = Self { removed: None, oldest: Some(0) };
+
+    /// Names the only fields that may be dropped, at any depth of the actor and of its stored messages.
+    pub const fn removes(self, fields: &'static [&'static str]) -> Self {
+        Self { removed: Some(fields), ..self }
+    }
+
+    /// Declares that [`upgrade`](super::Actor::upgrade) still has all the code for data of this version and later ones.
+    pub const fn upgrades_from(self, version: u32) -> Self {
+        Self { oldest: Some(version), ..self }
+    }
+}
