@@ -214,7 +214,7 @@ async fn an_update_beside_a_step_that_waits_for_room_leaves_the_journal_valid() 
     assert_eq!(timeout(60 * SECOND, store.cart.result()).await.unwrap(), Ok(Ok(Vec::new())));
 }
 
-/// Sends four updates and then a signal, four seconds before the code can go on.
+/// Sends four updates and then a signal, four seconds before the code can continue.
 async fn after_backlog(store: Store) -> Vec<String> {
     store.system.hold_effects(None).await.unwrap();
     for number in 0..4 {

@@ -90,7 +90,7 @@ impl JournalWriter<'_, '_> {
         inbox.queue.extend(end_of_drain.map(Queued::Entry));
     }
 
-    /// Lets one outcome pass the queue, because the code must not go on without it.
+    /// Lets one outcome pass the queue, because the code must not continue without it.
     pub(super) fn release_outcome(&mut self, id: u32) {
         if let Some(entry) = self.safeguards.inbox.take_outcome_of(id) {
             self.feed_encoded(entry.arrived_at, &entry.bytes);
