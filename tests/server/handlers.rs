@@ -106,6 +106,21 @@ fn a_handler_that_hangs_fails_after_the_timeout() {
 }
 
 #[test]
+fn paused_code_is_shown_until_an_operator_resumes_it() {
+    let site = Site::new(ALARM);
+    let replica = site.start_alone("--handler-timeout 1s").ready();
+    for _ in 0..3 {
+        replica.post("/alarm", "", "hang");
+    }
+
+    let admin = format!("--admin {}", replica.ports.admin());
+    replica.await_page("/live", "Code is paused");
+    assert!(site.ok(&format!("actors resume {admin}")).contains("ended pauses: 1"));
+    assert!(site.ok(&format!("actors resume {admin}")).contains("ended pauses: 0"));
+    assert!(send(&replica, "ring").ends_with("1 rings"));
+}
+
+#[test]
 fn only_a_server_of_actors_has_the_settings_for_handlers() {
     let site = Site::new(TALLY);
     for flag in ["--hold-deliveries", "--handler-timeout=1s"] {

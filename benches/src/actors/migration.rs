@@ -112,11 +112,20 @@ async fn second_release(
     let mut replicas = Replicas::<Wallets<1>>::start(directory).await?;
     let system = ActorSystem::new(replicas.client());
     let local = replicas.primary();
-    while local.members().now.version == 0 || !local.status().protocol.is_primary {
+    while !local.status().protocol.is_primary {
         // This is refused during a view change.
         _ = local.hand_over(Some(local.id())).await;
         sleep(POLL).await;
     }
+
+    let tried = async {
+        while local.members().now.version == 0 {
+            sleep(POLL).await;
+        }
+        Ok(())
+    };
+    let trial = rate_during("during the trial", &Depositor(system.clone()), tried).await?;
+    finding("after the trial", &replicas.health()?);
 
     let view = local.status().protocol.view;
     let migrated = async {
@@ -131,7 +140,11 @@ async fn second_release(
     replicas.check(Totals::after_deposits(count, 0)).await?;
     replicas.settle().await?;
     let after = rate_during("after", &Depositor(system), wait(baseline)).await?;
-    finding("during ÷ the mean of before and after", &rounded(during / before.midpoint(after)));
+    finding("the trial ÷ the mean of before and after", &rounded(trial / before.midpoint(after)));
+    finding(
+        "the migration ÷ the mean of before and after",
+        &rounded(during / before.midpoint(after)),
+    );
     finding("failovers", &failovers.to_string());
     println!("  target 0.5, and no failover");
     Ok(())

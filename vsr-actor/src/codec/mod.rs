@@ -9,6 +9,7 @@
 
 mod bulk;
 mod carried_fields;
+mod defaults;
 mod description;
 mod deserializer;
 mod difference;
@@ -34,9 +35,9 @@ mod type_number;
 mod unnamed;
 mod unread_fields;
 mod verified;
-mod zeros;
 
 pub(crate) use carried_fields::with_unknown_fields;
+pub(crate) use defaults::{Marker, lost_zero, without_unknown_defaults};
 pub(crate) use description::Description;
 pub(crate) use difference::Difference;
 pub use error::PayloadError;
@@ -58,4 +59,3 @@ pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
 pub(crate) use unread_fields::unread_field;
-pub(crate) use zeros::{lost_zero, mark_zeros};

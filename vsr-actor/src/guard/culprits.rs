@@ -29,6 +29,10 @@ pub(crate) const REFUSAL_TIME: Duration = Duration::from_secs(600);
 /// The most crashes that it takes to find a culprit.
 const CRASHES_PER_CULPRIT: usize = 5;
 
+/// An index runs on the handlers' thread. It may time out this often in the time of so many timeouts, which is under 5 %.
+const INDEX_TIMEOUTS_MAX: usize = 9;
+const INDEX_WINDOW: u32 = 240;
+
 /// The most sites that are remembered to have returned.
 const RETURNED_MAX: usize = 1 << 16;
 
@@ -45,6 +49,7 @@ pub(crate) struct Culprits {
 #[derive(Default)]
 struct Known {
     overdue: Vec<Overdue>,
+    index_timeouts: Vec<(Class, Instant)>,
     crashes: Crashes,
     /// When each guilty site was first refused.
     refused_since: HashMap<Site, Instant>,
@@ -102,9 +107,14 @@ impl Culprits {
         let mut known = lock(&self.known);
         known.careful_since.take_if(|since| since.elapsed() > CAREFUL_TIME);
         known.stepwise_since.take_if(|since| since.elapsed() > STEPWISE_TIME);
+        known
+            .index_timeouts
+            .retain(|(_, time)| time.elapsed() < self.timeout.saturating_mul(INDEX_WINDOW));
         let result = change(&mut known);
 
-        let is_recent = known.careful_since.is_some() || known.stepwise_since.is_some();
+        let is_recent = known.careful_since.is_some()
+            || known.stepwise_since.is_some()
+            || known.index_timeouts.len() >= INDEX_TIMEOUTS_MAX;
         self.is_alert
             .store(is_recent || !known.overdue.is_empty() || known.crashes.has_verdicts(), Relaxed);
         result
@@ -174,19 +184,7 @@ impl Culprits {
     /// Whether a function has lately ended more processes than one culprit would. Only crashes after `since` count, which
     /// is in nanoseconds since the Unix epoch.
     pub(crate) fn keeps_crashing(&self, class: Class, since: u64) -> bool {
-        if !self.is_alert() {
-            return false;
-        }
-
-        let lately = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(REFUSAL_TIME);
-        let since = since.max(lately.as_nanos() as u64);
-        let known = lock(&self.known);
-        let crashes = known.crashes.all.iter().filter(|crash| crash.id > since);
-        let causes = crashes.filter_map(|crash| crash.running.last());
-        let subjects: Vec<_> =
-            causes.filter(|site| site.class == class).map(|site| site.subject).collect();
-        subjects.len() > CRASHES_PER_CULPRIT
-            && subjects.iter().any(|subject| *subject != subjects[0])
+        self.is_alert() && lock(&self.known).keeps_crashing(class, since)
     }
 
     pub(super) fn program(&self) -> [u8; 3] {
@@ -238,6 +236,8 @@ impl Culprits {
     pub(super) fn admit(&self, site: Site, always_records: bool) -> Result<Admission, Refusal> {
         self.change(|known| {
             known.check_overdue(site)?;
+            known.check_function(site, self.timeout)?;
+
             let is_careful = known.careful_since.is_some() && !known.returned.contains(&site);
             let is_first = !known.refused_since.contains_key(&site.culprit());
             match known.crashes.verdict(site) {
@@ -305,6 +305,9 @@ impl Culprits {
             if let Some(file) = known.file.as_ref().filter(|_| known.excuses(site)) {
                 _ = file.excuse(site);
             }
+            if site.class.code == Code::Index {
+                known.index_timeouts.push((site.class, Instant::now()));
+            }
             if awaits_refusal {
                 known.stepwise_since = Some(Instant::now());
             }
@@ -364,6 +367,34 @@ impl Known {
     fn become_careful(&mut self) {
         self.careful_since = Some(Instant::now());
         self.stepwise_since = self.careful_since;
+    }
+
+    fn keeps_crashing(&self, class: Class, since: u64) -> bool {
+        let lately = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(REFUSAL_TIME);
+        let since = since.max(lately.as_nanos() as u64);
+        let crashes = self.crashes.all.iter().filter(|crash| crash.id > since);
+        let causes = crashes.filter_map(|crash| crash.running.last());
+        let subjects: Vec<_> =
+            causes.filter(|site| site.class == class).map(|site| site.subject).collect();
+        subjects.len() > CRASHES_PER_CULPRIT
+            && subjects.iter().any(|subject| *subject != subjects[0])
+    }
+
+    /// Refuses a whole function that keeps failing, if it is one for which the group commits no pause.
+    fn check_function(&self, site: Site, timeout: Duration) -> Result<(), Refusal> {
+        if !matches!(site.class.code, Code::Query | Code::Index | Code::Workflow) {
+            return Ok(());
+        }
+
+        let timeouts = self.index_timeouts.iter().filter(|(class, _)| *class == site.class);
+        let fault = if timeouts.count() >= INDEX_TIMEOUTS_MAX {
+            Fault::TimedOut(timeout)
+        } else if self.keeps_crashing(site.class, 0) {
+            Fault::Crashed
+        } else {
+            return Ok(());
+        };
+        Err(Refusal { site, fault, is_first: false })
     }
 
     fn check_overdue(&mut self, site: Site) -> Result<(), Refusal> {

@@ -62,7 +62,7 @@ async fn deploy<T: Value, const VERSION: u32>(
 }
 
 /// Runs one binary for one message.
-async fn once<T: Value, const VERSION: u32>(
+pub(super) async fn once<T: Value, const VERSION: u32>(
     directory: &Directory,
     holds: bool,
     message: Option<T>,
@@ -336,6 +336,26 @@ async fn a_repeat_is_recognised_after_its_message_has_gained_a_field() {
     assert_eq!(keyed.request(Some(same.clone())).await, Ok(same));
     let other = WithKind { cents: 1, kind: Tagged::Roles { roles: [1].into() } };
     assert_eq!(keyed.request(Some(other)).await, Err(Failure::KeyReused.into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_is_recognised_after_its_message_has_lost_a_field() {
+    let directory = Directory::new();
+    let Deployed { replica, cell } = deploy::<Long, 0>(&directory, false).await;
+    cell.with_idempotency_key("old").request(Some(long(1))).await.unwrap();
+    replica.shutdown().await.unwrap();
+    once::<Short, 1>(&directory, false, Some(Short { cents: 2 })).await.unwrap();
+
+    let Deployed { replica: _replica, cell } = deploy::<Short, 1>(&directory, false).await;
+    let same = Short { cents: 1 };
+    assert_eq!(
+        cell.with_idempotency_key("old").request(Some(same.clone())).await,
+        Ok(same.clone())
+    );
+
+    let keyed = cell.with_idempotency_key("new");
+    assert_eq!(keyed.request(None).await, Ok(Short { cents: 2 }));
+    assert_eq!(keyed.request(Some(same)).await, Err(Failure::KeyReused.into()));
 }
 
 /// An actor that stores one of the values, which no caller could send.

@@ -8,6 +8,7 @@ mod calls;
 #[path = "../common/mod.rs"]
 #[allow(dead_code, reason = "the binary `it` uses the rest")]
 mod common;
+mod defaults;
 mod deploys;
 #[cfg(feature = "disk")]
 mod disk;

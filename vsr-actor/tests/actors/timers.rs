@@ -212,3 +212,19 @@ async fn past_timers_that_a_late_timer_sets_keep_their_order_and_their_rounds() 
     sleep(SECOND).await;
     assert_eq!([system.notes("ada").await, system.notes("bob").await], [vec![3000, 1000], vec![3]]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_dead_letter_of_a_repeating_timer_keeps_its_rounds() {
+    let (_cluster, system) = start().await;
+    system
+        .run("ada", [SetBroken(true), RepeatSince(3, vec![PanicIfBroken, NoteMissedRounds])])
+        .await;
+
+    for is_broken in [true, false] {
+        sleep(SECOND).await;
+        system.run("ada", [SetBroken(is_broken)]).await;
+        assert_eq!(system.retry_dead_letters(None).await, Ok(1));
+    }
+    sleep(SECOND).await;
+    assert_eq!(system.notes("ada").await, [3]);
+}

@@ -1,7 +1,7 @@
 //! A crash counts against its culprit even after a timeout, and no longer once the culprit is deleted.
 
 use crate::{
-    application::{Account, Audit, Message},
+    application::{Account, Audit, Deposits, Message},
     fault::{self, Bug, Fault, Place},
     group::{Group, eventually, until},
     scenario::set_aside,
@@ -117,4 +117,22 @@ async fn a_handler_or_an_effect_that_crashes_for_many_actors_is_paused() {
         send(system, || Message::SendMail).await
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_query_that_crashes_for_many_actors_ends_few_processes() {
+    let directory = Directory::default();
+    let group = Group::start(&directory, Some(Bug { place: Place::Query, fault: Fault::Overflow }));
+
+    let scenario = async {
+        let system = group.connect().await;
+        group.add_cause();
+        for key in (0..30).map(fault::culprit) {
+            let culprit = system.actor::<Account>(key);
+            eventually(async || culprit.request(Message::Deposit).await.ok()).await;
+            assert!(culprit.query(Deposits).await.is_err());
+        }
+        await_all_replicas(&group, &system).await;
+    };
+    group.supervise(scenario, 3 * PATIENCE, 15).await;
 }

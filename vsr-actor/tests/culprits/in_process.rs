@@ -31,6 +31,8 @@ pub(crate) enum Reading {
     Valid(u64),
     HangsUpgrade,
     HangsIndex,
+    /// Like `HangsIndex`, and adds to [`COUNTED_HANGS`].
+    CountsHangs,
     RequestsTaskId,
     HasTaskId,
     /// Its index returns, but only after the timeout.
@@ -38,6 +40,8 @@ pub(crate) enum Reading {
     /// Sends `SlowsIndex` to this many gauges.
     Spreads(usize),
 }
+
+static COUNTED_HANGS: AtomicU64 = AtomicU64::new(0);
 
 /// How often a handler has run for `SlowsIndex`, including the runs whose results were discarded.
 static SLOW_RUNS: AtomicU64 = AtomicU64::new(0);
@@ -88,7 +92,8 @@ impl Index for ByValue {
     type Key = u64;
 
     fn keys(_: &str, gauge: &Gauge) -> impl IntoIterator<Item = u64> {
-        hang_if(gauge.reading == Reading::HangsIndex);
+        COUNTED_HANGS.fetch_add(u64::from(gauge.reading == Reading::CountsHangs), Relaxed);
+        hang_if(matches!(gauge.reading, Reading::HangsIndex | Reading::CountsHangs));
         if gauge.reading == Reading::SlowsIndex {
             thread::sleep(TIMEOUT * 3 / 2);
         }
@@ -226,6 +231,18 @@ async fn an_index_recovers_after_its_culprit_is_repaired() {
 
     gauge.request(Reading::Valid(1)).await.unwrap();
     assert_eq!(failed_actors().await, 0);
+}
+
+#[tokio::test]
+async fn an_index_that_hangs_for_many_actors_takes_nine_timeouts() {
+    let directory = Directory::default();
+    let (_replica, system) = start::<1>(&directory).await;
+    for key in (0..20).map(culprit) {
+        system.actor::<Gauge>(key).request(Reading::CountsHangs).await.unwrap();
+    }
+
+    assert_eq!(COUNTED_HANGS.load(Relaxed), 9);
+    assert_eq!(system.stats().await.unwrap().indexes[0].failed_actors, 20);
 }
 
 #[tokio::test]

@@ -47,17 +47,15 @@ fn sample_of_cells() {
 /// Returns a number of culprits that are still blamed one by one. More would pause their function for the bystanders too.
 fn most_without_pause(Bug { place, fault }: Bug) -> Option<usize> {
     match (place, fault) {
-        (_, Fault::Panic)
-        | (
+        (_, Fault::Panic) | (Place::UpgradeInRead | Place::IndexPass, _) => Some(30),
+        (
             Place::Query
-            | Place::UpgradeInRead
-            | Place::IndexPass
             | Place::IntoMessage
-            | Place::WorkflowCode,
+            | Place::WorkflowCode
+            | Place::Effect
+            | Place::WorkflowStep,
             _,
-        )
-        | (Place::Effect | Place::WorkflowStep, Fault::Hang) => Some(30),
-        (Place::Effect | Place::WorkflowStep, _) => None,
+        ) => matches!(fault, Fault::Hang).then_some(30),
         (_, Fault::Hang) => Some(8),
         _ => Some(2),
     }

@@ -61,6 +61,11 @@ pub(in crate::actors) trait Function: Send + Sync {
         None
     }
 
+    /// Returns a message if the actor can request its effect again after a while, and has not done so before.
+    fn postponed(&self, _: &PendingEffect, _reason: &str) -> Option<Bytes> {
+        None
+    }
+
     /// Returns a message if the actor waits for an operator in the place of its effect.
     fn parked(&self, _: &PendingEffect, _reason: &str) -> Option<Bytes> {
         None

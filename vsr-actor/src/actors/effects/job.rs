@@ -123,11 +123,13 @@ impl Worker {
     fn keeps_crashing(&self) -> bool {
         let culprits = &self.guard.culprits;
         let may_pause = self.claim > 0 && self.job.work != Work::Notify && culprits.is_alert();
-        may_pause
-            && culprits.keeps_crashing(
-                sites::of_effect(Code::Effect, &self.job.effect).class,
+        let crashes_in = |code| {
+            culprits.keeps_crashing(
+                sites::of_effect(code, &self.job.effect).class,
                 self.pauses_cleared_at,
             )
+        };
+        may_pause && (crashes_in(Code::Effect) || crashes_in(Code::Outcome))
     }
 
     /// Pauses all effects of this kind. This one stays as it is.
@@ -152,7 +154,18 @@ impl Worker {
             Work::SetAside if self.guard.culprits.explains_crashes() => {
                 self.attempt_and_finish(abort).await
             }
-            Work::SetAside => self.fail(SET_ASIDE).await,
+            Work::SetAside => self.set_aside().await,
+        }
+    }
+
+    /// A count of interrupted attempts proves little, because the process may have been killed from outside.
+    async fn set_aside(&self) -> Result<(), Problem> {
+        let function = self.function.as_ref();
+        match function.and_then(|function| function.postponed(&self.job.effect, SET_ASIDE)) {
+            Some(message) => {
+                self.finish(Ok(Message::of_library(message))).await.map_err(Problem::Unable)
+            }
+            None => self.fail(SET_ASIDE).await,
         }
     }
 

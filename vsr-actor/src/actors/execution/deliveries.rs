@@ -275,12 +275,17 @@ impl Engine<'_> {
                 self.emit_move(&Step::Wait(to.into(), cause), to, old);
                 Delivered::Waits
             }
-            Err(Stopped::Failed(failed)) => self.report_failure(envelope, failed),
+            Err(Stopped::Failed(failed)) => self.report_failure(envelope, timer, failed),
         }
     }
 
     /// Sends the failure to the actor that has asked. Any other message becomes a dead letter.
-    fn report_failure(&mut self, envelope: &Envelope, failed: Failed) -> Delivered {
+    fn report_failure(
+        &mut self,
+        envelope: &Envelope,
+        timer: Option<Fired>,
+        failed: Failed,
+    ) -> Delivered {
         let Envelope { to, from, message, writer, trace } = envelope;
         self.fork.has_met_culprit |= failed.is_of_culprit();
 
@@ -303,6 +308,10 @@ impl Engine<'_> {
         let reason = failed.reason();
         let reason = shortened(&reason);
         tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
+
+        let late = timer.filter(|fired| fired.missed > 0 && self.fork.head.sagas.is_some());
+        let with_rounds = late.map(|fired| AskHeader::MissedRounds(fired.missed).with(message));
+        let message = with_rounds.as_ref().unwrap_or(message);
 
         let from = from.as_ref().map(Into::into);
         self.emit(&Step::DeadLetter { from, message, writer: *writer, reason });

@@ -55,6 +55,11 @@ impl Engine<'_> {
             self.refusal(failed, to)
         })?;
 
+        // Another version may have had other fields. A refusal would then invite the caller to pay again.
+        let is_of_other_version =
+            first.is_some_and(|first| first.time < self.fork.head.writer.since);
+        let is_repeat = is_repeat.unwrap_or(is_of_other_version);
+
         match first {
             // Format 1 has stored the caller's hash.
             Some(first) if is_repeat || first.hash == *hash => {

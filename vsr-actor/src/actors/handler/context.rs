@@ -4,17 +4,14 @@ use super::{
     format_1::encoding::encode_output,
     types::{Call, check_active, decode_message},
 };
-use crate::{
-    actors::model::{
-        Actor, ActorId, ActorMethod, Effect, Encoded, Failure, Position, Publish,
-        ask::AskHeader,
-        limits::{at_most, check_key, nanoseconds},
-        outputs::Output,
-        returned::NoReply,
-        summary::Summary,
-        value::{decode, decode_written, encode_checked, rewrite},
-    },
-    codec::mark_zeros,
+use crate::actors::model::{
+    Actor, ActorId, ActorMethod, Effect, Encoded, Failure, Position, Publish,
+    ask::AskHeader,
+    limits::{at_most, check_key, nanoseconds},
+    outputs::Output,
+    returned::NoReply,
+    summary::Summary,
+    value::{decode, decode_written, encode_checked, mark_message},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
@@ -78,12 +75,14 @@ pub struct ActorContext<'a, A> {
     pub(in crate::actors) answered_by: u32,
     /// Why this binary cannot read the reply.
     pub(in crate::actors) unread_reply: OnceCell<Failure>,
+    pub(in crate::actors) missed_rounds: u64,
     actor: PhantomData<fn(A)>,
 }
 
 impl<'a, A: Actor> ActorContext<'a, A> {
     pub(in crate::actors) fn new(call: Call<'a>) -> Self {
         Self {
+            missed_rounds: call.timer.map_or(0, |fired| fired.missed),
             call,
             is_request: false,
             answer: None,
@@ -234,7 +233,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     ///
     /// The rounds do not drift: a late one does not delay the next. If several have passed, as after an outage,
     /// the timer fires once, and [`missed_rounds`](Self::missed_rounds) counts the others. A round whose handler
-    /// fails becomes a dead letter, and the timer continues.
+    /// fails becomes a dead letter, which keeps that count, and the timer continues.
     ///
     /// ```
     /// # use std::time::{Duration, SystemTime};
@@ -288,7 +287,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// for any other message.
     #[must_use]
     pub fn missed_rounds(&self) -> u64 {
-        self.call.timer.map_or(0, |fired| fired.missed)
+        self.missed_rounds
     }
 
     fn add_timer(&mut self, name: &str, due: u64, period: u64, message: &A::Message) {
@@ -447,7 +446,7 @@ impl Call<'_> {
         encode_checked(value, bytes)?;
         at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
         if self.writer > Some(self.commit.version) {
-            mark_zeros(bytes, rewrite::<T>);
+            mark_message::<T>(bytes);
         }
 
         check(bytes)?;

@@ -16,7 +16,7 @@ use crate::{
     },
     codec::{
         Ignored, Rewrite, are_permutations, changed_field, map_entries, unknown_field,
-        with_unknown_fields,
+        with_unknown_fields, without_unknown_defaults,
     },
 };
 use std::collections::BTreeMap;
@@ -153,16 +153,20 @@ impl Difference {
         record.carried_from = None;
         let Some(known) = &self.known else { return Ok(()) };
 
+        let reduced =
+            without_unknown_defaults(record.state, known).filter(|_| self.source > binary);
+        let stored = reduced.as_deref().unwrap_or(record.state);
+
         let is_valid = |carried: &[u8]| read_alike(carried, bytes, rewrite::<A>);
-        match with_unknown_fields(bytes, record.state, known, self.source > binary, &is_valid) {
+        match with_unknown_fields(bytes, stored, known, self.source > binary, &is_valid) {
             Some(carried) if carried != *bytes => {
                 *bytes = carried;
                 record.carried_from = Some(self.source);
                 Ok(())
             }
             Some(_) => Ok(()),
-            None => match self.field_to_keep(bytes, record.state, known, binary) {
-                Some(field) => Err(match newly_set(bytes, record.state, known) {
+            None => match self.field_to_keep(bytes, stored, known, binary) {
+                Some(field) => Err(match newly_set(bytes, stored, known) {
                     Some(own) if self.source > binary => {
                         maybe_renamed::<A>(&own, &field, self.source)
                     }

@@ -18,11 +18,11 @@ use crate::{
             method::{AnyReply, value_of},
             outputs::{Output, Outputs},
             summary::content_hash,
-            value::{decode_written, encode_stored, lost_in},
+            value::{decode_written, encode_stored, lost_in, mark_state},
         },
         state::{record::ActorRecord, versions::Versions},
     },
-    codec::{decode_unmarked, mark_zeros},
+    codec::decode_unmarked,
     guard::{self, Code},
 };
 
@@ -54,6 +54,9 @@ fn run<A: Actor>(
 
     let mut cx = ActorContext::new(call);
     cx.answer = header.as_ref().and_then(AskHeader::outcome).cloned();
+    if let Some(AskHeader::MissedRounds(count)) = header {
+        cx.missed_rounds = count;
+    }
     match delivery.source {
         Source::Caller(..) => cx.is_request = true,
         Source::Stored(writer) => cx.answered_by = writer,
@@ -154,7 +157,7 @@ fn answer(
     reply.encode(bytes)?;
     at_most("message_bytes_max", bytes.len() as u64, call.limits.message_bytes_max)?;
     if versions.binary > versions.active {
-        mark_zeros(bytes, reply.rewrite());
+        reply.mark(bytes);
     }
 
     let reply = Encoded(bytes[..].into());
@@ -201,6 +204,10 @@ fn store<A: Actor>(
     let size = record.bytes() - record.state.len() as u64 + outputs.bytes.len() as u64;
     if size > size_before && !outputs.limits_own_size {
         at_most("state_bytes_max", size, limits.state_bytes_max)?;
+    }
+
+    if versions.binary > versions.active && !A::IS_WORKFLOW {
+        mark_state::<A>(&mut outputs.bytes, record.state);
     }
     Ok(())
 }

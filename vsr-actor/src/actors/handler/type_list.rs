@@ -12,7 +12,7 @@ use crate::{
     actors::{
         model::{
             Actor, Encoded, Failure,
-            value::{decode, encode, rewrite},
+            value::{decode, encode, mark_message},
         },
         state::{record::ActorRecord, versions::Versions},
     },
@@ -53,7 +53,7 @@ impl<A: Actor> ActorTypes for A {
                 retention: A::WORKFLOW_RETENTION,
                 decode_message: decode_message::<A>,
                 variant_of: variant_of::<A::Message>,
-                rewrite_message: rewrite::<A::Message>,
+                mark_message: mark_message::<A::Message>,
                 check_reply: |reply| decode::<A::Reply>(reply).map(drop),
                 check_state: |state| decode::<A>(state).map(drop),
                 current_state: current_state::<A>,

@@ -18,7 +18,6 @@ use crate::{
         },
         state::{record::ActorRecord, sagas::SagaTable, versions::Versions},
     },
-    codec::Rewrite,
 };
 use std::any::Any;
 
@@ -42,7 +41,7 @@ pub struct ActorType {
     pub(in crate::actors) retention: Option<crate::actors::model::workflow::Retention>,
     pub(in crate::actors) decode_message: fn(&[u8]) -> Result<AnyMessage, Failure>,
     pub(in crate::actors) variant_of: fn(&[u8]) -> Option<&'static str>,
-    pub(in crate::actors) rewrite_message: Rewrite,
+    pub(in crate::actors) mark_message: fn(&mut Vec<u8>),
     pub(in crate::actors) check_reply: fn(&[u8]) -> Result<(), PayloadError>,
     pub(in crate::actors) check_state: fn(&[u8]) -> Result<(), PayloadError>,
     pub(in crate::actors) check_jump: fn(&ActorRecord<'_>, Versions) -> Result<(), Failure>,

@@ -26,6 +26,8 @@ pub(in crate::actors) enum AskHeader {
         outcome: Result<Encoded, Failure>,
         asked_by: u32,
     },
+    /// The dead letter of a repeating timer also stands for this many earlier rounds. Since format 7.
+    MissedRounds(u64),
 }
 
 impl AskHeader {
@@ -36,7 +38,7 @@ impl AskHeader {
             Self::AskIfChanged { changed, unchanged } => {
                 Some(if has_changed { changed } else { unchanged })
             }
-            Self::Answer(_) | Self::LateAnswer { .. } => None,
+            Self::Answer(_) | Self::LateAnswer { .. } | Self::MissedRounds(_) => None,
         }
     }
 
@@ -57,7 +59,7 @@ impl AskHeader {
     pub(in crate::actors) fn outcome(&self) -> Option<&Result<Encoded, Failure>> {
         match self {
             Self::Answer(outcome) | Self::LateAnswer { outcome, .. } => Some(outcome),
-            Self::Ask(_) | Self::AskIfChanged { .. } => None,
+            Self::Ask(_) | Self::AskIfChanged { .. } | Self::MissedRounds(_) => None,
         }
     }
 

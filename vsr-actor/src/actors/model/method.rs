@@ -3,9 +3,9 @@
 use super::{
     actor::Actor,
     error::Failure,
-    value::{decode, encode_checked, rewrite},
+    value::{decode, encode_checked, mark_message},
 };
-use crate::{PayloadError, codec::Rewrite};
+use crate::PayloadError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned, ser};
 use std::fmt;
 
@@ -64,7 +64,7 @@ impl MethodReply {
 pub(in crate::actors) trait AnyReply: Send {
     fn encode(&self, into: &mut Vec<u8>) -> Result<(), Failure>;
 
-    fn rewrite(&self) -> Rewrite;
+    fn mark(&self, encoded: &mut Vec<u8>);
 }
 
 impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
@@ -73,8 +73,8 @@ impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
         encode_checked(self, into)
     }
 
-    fn rewrite(&self) -> Rewrite {
-        rewrite::<T>
+    fn mark(&self, encoded: &mut Vec<u8>) {
+        mark_message::<T>(encoded);
     }
 }
 

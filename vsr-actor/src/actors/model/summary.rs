@@ -35,8 +35,38 @@ pub(in crate::actors) struct Rules<'a> {
     pub(in crate::actors) any_order: bool,
     /// The fields that do not count. Here and below, a name is its [`checksum`].
     pub(in crate::actors) ignored: &'a [u64],
-    /// Receives the names of the fields that are not empty.
-    pub(in crate::actors) seen: Option<&'a RefCell<BTreeSet<u64>>>,
+    pub(in crate::actors) seen: Option<&'a RefCell<Names>>,
+}
+
+/// The names that occur in a value.
+#[derive(Default)]
+pub(in crate::actors) struct Names {
+    pub(in crate::actors) fields: BTreeSet<u64>,
+    /// The fields that are not empty.
+    pub(in crate::actors) set_fields: BTreeSet<u64>,
+    /// The variants that have content.
+    variants: BTreeSet<u64>,
+}
+
+impl Names {
+    pub(in crate::actors) fn of(value: &impl Serialize) -> Result<Self, Failure> {
+        let seen = RefCell::default();
+        Summary::with(value, Rules { is_exact: true, seen: Some(&seen), ..Rules::default() })?;
+        Ok(seen.into_inner())
+    }
+
+    pub(in crate::actors) fn contains(&self, name: &str) -> bool {
+        let name = checksum(name.as_bytes());
+        self.fields.contains(&name) || self.variants.contains(&name)
+    }
+
+    #[cold]
+    fn add_field(&mut self, name: u64, is_empty: bool) {
+        self.fields.insert(name);
+        if !is_empty {
+            self.set_fields.insert(name);
+        }
+    }
 }
 
 impl Summary {
@@ -73,7 +103,14 @@ impl<'a> Rules<'a> {
         stacker::maybe_grow(64 << 10, 1 << 20, || value.serialize(self))
     }
 
+    fn note_variant(self, variant: Option<&str>) {
+        if let Some((seen, name)) = self.seen.zip(variant) {
+            seen.borrow_mut().variants.insert(checksum(name.as_bytes()));
+        }
+    }
+
     fn parts(self, variant: Option<&'static str>) -> Parts<'a> {
+        self.note_variant(variant);
         Parts { rules: self, variant, is_set: self.any_order, ..Parts::default() }
     }
 }
@@ -106,13 +143,18 @@ impl Parts<'_> {
     }
 
     fn field(&mut self, name: u64, part: Summary) {
+        if self.rules.ignored.contains(&name) {
+            // The names within it have been added already.
+            self.total.names = self.total.names.wrapping_sub(part.names);
+            return;
+        }
         self.total.names = self.total.names.wrapping_add(name as u16);
 
         let is_empty = part.hash == 0 && part.size == 0;
-        if !is_empty && !self.rules.ignored.contains(&name) {
-            if let Some(seen) = self.rules.seen {
-                seen.borrow_mut().insert(name);
-            }
+        if let Some(seen) = self.rules.seen {
+            seen.borrow_mut().add_field(name, is_empty);
+        }
+        if !is_empty {
             self.in_any_order(name, part);
         }
     }
@@ -208,6 +250,7 @@ impl<'a> Serializer for Rules<'a> {
         variant: &'static str,
         value: &T,
     ) -> Result<Summary, Error> {
+        self.note_variant(Some(variant));
         Ok(self.nested(value)?.tagged(variant))
     }
 

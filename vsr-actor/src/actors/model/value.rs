@@ -1,9 +1,9 @@
 //! Encodes the application's values.
 
-use super::error::Failure;
+use super::{error::Failure, summary::Names};
 use crate::{
     PayloadError,
-    codec::{self, Ignored, Rewrite},
+    codec::{self, Ignored, Marker, Rewrite},
     util::panics::caught,
 };
 use serde::{
@@ -94,9 +94,36 @@ pub(in crate::actors) fn lost_part(
     ignored: Ignored,
     rewrite: Rewrite,
 ) -> Option<String> {
-    codec::lost_field(bytes, known, ignored)
+    let reduced = codec::without_unknown_defaults(bytes, known);
+    let set = reduced.as_deref().unwrap_or(bytes);
+    codec::lost_field(set, known, ignored)
         .or_else(|| codec::lost_zero(bytes, known))
-        .or_else(|| codec::lost_variant(bytes, known, rewrite))
+        .or_else(|| codec::lost_variant(set, known, rewrite))
+}
+
+/// Records in an encoded message which fields have their defaults, while an older binary may still read it.
+#[cold]
+pub(in crate::actors) fn mark_message<T: Serialize + DeserializeOwned>(bytes: &mut Vec<u8>) {
+    mark::<T>(bytes, &|marker, bytes| marker.mark_message(bytes));
+}
+
+/// The same for a state that replaces `previous`.
+#[cold]
+pub(in crate::actors) fn mark_state<T: Serialize + DeserializeOwned>(
+    bytes: &mut Vec<u8>,
+    previous: &[u8],
+) {
+    mark::<T>(bytes, &|marker, bytes| marker.mark_state(bytes, previous));
+}
+
+fn mark<T: Serialize + DeserializeOwned>(
+    bytes: &mut Vec<u8>,
+    marked: &dyn Fn(Marker<'_>, &[u8]) -> Vec<u8>,
+) {
+    if let Ok(Some(names)) = caught(|| Names::of(&decode::<T>(bytes).ok()?).ok()) {
+        *bytes =
+            marked(Marker { rewrite: rewrite::<T>, is_name: &|name| names.contains(name) }, bytes);
+    }
 }
 
 /// A [`Rewrite`]. The bytes may have been changed on trial, so a panic only means that they are invalid.

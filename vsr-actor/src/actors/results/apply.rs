@@ -32,6 +32,11 @@ impl Cursor {
         let previous = head.history.head();
         head.begin(commit);
         head.result_version = Some(commit.version);
+        if head.writer.version != writer {
+            head.writer.version = writer;
+            head.writer.since = commit.timestamp;
+        }
+
         let actor = ActorId { key: Default::default(), type_name: Default::default() };
         Self { actor, writer, trace: None, previous }
     }
@@ -95,7 +100,11 @@ impl Cursor {
                 head.has_format_6 = true;
                 head.erasures.schedule(head.time);
             }
-            Step::BeginFormat7 => head.sagas = Some(Default::default()),
+            Step::BeginFormat7 => {
+                head.sagas = Some(Default::default());
+                // Until now, replicas have forgotten it at each restart.
+                head.writer.since = head.time;
+            }
             Step::FirstSaga => {
                 head.sagas.get_or_insert_default().types.insert(self.actor.type_name.clone());
             }

@@ -9,7 +9,7 @@ use super::{
     pauses::{Pauses, Strike},
     sagas::SagaTable,
     sorted::SortedMap,
-    versions::Versions,
+    versions::{Versions, Writer},
     waiting::{Cause, Waiting},
 };
 use crate::{
@@ -41,6 +41,7 @@ pub(in crate::actors) struct ResidentState {
     /// `None` before format 7.
     pub(in crate::actors) sagas: Option<SagaTable>,
     pub(in crate::actors) pauses: Pauses,
+    pub(in crate::actors) writer: Writer,
     pub(in crate::actors) erasures: Erasures,
     /// The types that have published or had a feed, and so record their deletions. Each tells whether it had actors before.
     pub(in crate::actors) followed: BTreeMap<SmolStr, Option<bool>>,

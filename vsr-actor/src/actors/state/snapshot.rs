@@ -9,7 +9,7 @@
 //! | 4 | the counts of workflows |
 //! | 5 | the indexes and some times |
 //! | 6 | the erasures and the followed types; its workflows may have format 2 |
-//! | 7 | the hold of sagas, the pauses and the facts about effects; its workflows may have formats 3 and 4 |
+//! | 7 | the hold of sagas, the pauses, the latest writer and the facts about effects; its workflows may have formats 3 and 4 |
 //!
 //! A state is written in format 1 until it has applied a result, so that release 0.1.2 can still
 //! read it. Bincode stores no names, so the order of all values and fields here is the format.
@@ -113,6 +113,7 @@ impl State {
         if let Some(sagas) = &head.sagas {
             put(sagas, to)?;
             put(&head.pauses, to)?;
+            put(&head.writer, to)?;
             let facts = || head.effects.iter().map(|effect| effect.facts);
             put(&List(head.effects.pending.len(), facts), to)?;
         }
@@ -137,6 +138,7 @@ impl State {
         let mut facts = Vec::new();
         if format >= 2 {
             head.result_version = Some(head.version);
+            head.writer.version = head.version;
             additions = take(from)?;
             head.waiting = take(from)?;
             state.parts = take(from)?;
@@ -161,6 +163,7 @@ impl State {
         if format >= 7 {
             head.sagas = Some(take(from)?);
             head.pauses = take(from)?;
+            head.writer = take(from)?;
             facts = take(from)?;
         }
 

@@ -1,6 +1,14 @@
 //! The versions that a binary compares with those of stored values.
 
 use super::indexes::Migration;
+use serde::{Deserialize, Serialize};
+
+/// The version of the binaries that have computed all results since a time. It is stored since format 7.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Writer {
+    pub(in crate::actors) version: u32,
+    pub(in crate::actors) since: u64,
+}
 
 /// The versions that decide how an actor is loaded.
 #[derive(Clone, Copy, Default)]

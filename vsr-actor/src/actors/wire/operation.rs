@@ -23,7 +23,6 @@ use crate::{
         },
         state::fields::Fields,
     },
-    codec::mark_zeros,
     guard::Code,
     util::random::mix,
 };
@@ -77,7 +76,7 @@ impl CheckedCommand {
         let Command::Call { to, .. } = &self.command else { return Ok(self) };
         if caller == Caller::Newer {
             let mut bytes = self.bytes.to_vec();
-            mark_zeros(&mut bytes, find(&to.type_name)?.rewrite_message);
+            (find(&to.type_name)?.mark_message)(&mut bytes);
             self.bytes = bytes.into();
         }
         Ok(Self { caller, ..self })

@@ -47,6 +47,8 @@ pub(super) struct Survey {
     arrived: Option<Result<Outcome, Stopped>>,
     survey_began: Time,
     job_began: Time,
+    /// The last operation that was applied by then.
+    applied_before_job: OpNumber,
     /// The end of a pause.
     pub(super) rests_until: Option<Time>,
 }
@@ -63,6 +65,7 @@ impl Survey {
             arrived: None,
             survey_began: Time(0),
             job_began: Time(0),
+            applied_before_job: OpNumber(0),
             rests_until: None,
         }
     }

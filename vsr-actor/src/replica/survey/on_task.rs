@@ -78,7 +78,9 @@ impl ReplicaTask {
         }
         // A busy task never waits, and so does not poll.
         survey.poll(&mut Context::from_waker(Waker::noop()));
-        survey.take_outcome(machine, now, is_newer && survey.last.is_none());
+        // A version waits for its first survey, which therefore rests only for callers.
+        let is_idle = core.last_applied() == survey.applied_before_job;
+        survey.take_outcome(machine, now, is_newer && survey.last.is_none() && is_idle);
 
         // A replica that has not caught up would miss what an older binary has written meanwhile.
         let is_due =
@@ -88,6 +90,7 @@ impl ReplicaTask {
             if !is_newer && survey.guard.culprits.is_stepwise() {
                 survey.rests_until = Some(now.after(RETRY / 10));
             } else {
+                survey.applied_before_job = core.last_applied();
                 survey.start_job(machine, now);
             }
         }

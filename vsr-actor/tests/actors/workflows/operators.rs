@@ -26,7 +26,7 @@ async fn deleting_the_effect_of_a_step_makes_the_workflow_stuck_until_a_retry() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_step_that_is_set_aside_makes_the_workflow_stuck_until_a_retry() {
+async fn a_step_that_is_set_aside_is_repeated_once_and_then_waits_for_a_retry() {
     let mut group = Group::start(ship).await;
     let flow = group.begin("key", 0).await;
     for _ in 0..5 {
@@ -35,10 +35,23 @@ async fn a_step_that_is_set_aside_makes_the_workflow_stuck_until_a_retry() {
     }
     assert_contains(&group.stuck("key").await, "set aside");
 
+    let repeated = async {
+        while group.world.keys("ship").len() == 5 {
+            sleep(SECOND / 10).await;
+        }
+    };
+    timeout(10 * SECOND, repeated).await.expect("it is repeated without an operator");
+    for _ in 0..5 {
+        sleep(SECOND / 2).await;
+        group.deploy(group.world.effects(ship));
+    }
+    sleep(700 * SECOND).await;
+    assert_contains(&group.stuck("key").await, "set aside");
+
     assert_eq!(group.system.retry_workflow("flow", "key").await, Ok(true));
     assert_eq!(ended(&flow).await, done());
     let keys = group.world.keys("ship");
-    assert_eq!(keys, [keys[0].as_str(); 6]);
+    assert_eq!(keys, [keys[0].as_str(); 11]);
 }
 
 #[tokio::test(start_paused = true)]

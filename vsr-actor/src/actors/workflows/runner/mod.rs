@@ -274,6 +274,19 @@ impl Function for WorkflowFunction {
         Some(bytes_of(control))
     }
 
+    fn postponed(&self, effect: &PendingEffect, reason: &str) -> Option<Bytes> {
+        if effect.name() == TURN || self.at_most_once {
+            return None;
+        }
+
+        let step = effect
+            .effect
+            .decode::<Step>()
+            .ok()
+            .filter(|step| step.is_format_2 && !step.is_repeat)?;
+        Some(bytes_of(Control::StepStuck(step.operation, reason.into())))
+    }
+
     fn parked(&self, effect: &PendingEffect, reason: &str) -> Option<Bytes> {
         parking_message(effect, reason).map(|message| Bytes::from_owner(message.0))
     }
