@@ -77,10 +77,16 @@ impl Marker<'_> {
         let marks = with_stack_for(bytes.len().max(previous.len()), || {
             let value = parse(bytes)?;
             let whole = (self.rewrite)(bytes)?;
-            let settled = self.unmarked_paths(previous);
+
+            // A field that had no mark and has not changed is old, or still set.
+            let previous_value = parse(previous).unwrap_or(ValueRef::Nil);
+            let mut unmarked = fields_of(&previous_value, previous, self.is_name);
+            unmarked.retain(|_, fields| !Mark::Default.is_on(&fields[0].name, previous));
 
             let mut open = Vec::from_iter(fields_of(&value, bytes, self.is_name));
-            open.retain(|(path, _)| !settled.contains(path));
+            open.retain(|(path, fields)| {
+                unmarked.get(path).is_none_or(|before| !have_same_values(before, fields))
+            });
             open.sort_by_key(|(path, _)| path.len());
 
             let mut marks = Vec::new();
@@ -98,14 +104,6 @@ impl Marker<'_> {
             Some(marks)
         });
         with_marks(bytes, marks.unwrap_or_default())
-    }
-
-    /// These fields are old, or were set before.
-    fn unmarked_paths<'b>(&self, bytes: &'b [u8]) -> HashSet<Path<'b>> {
-        let Some(value) = parse(bytes) else { return HashSet::new() };
-        let mut all = fields_of(&value, bytes, self.is_name);
-        all.retain(|_, fields| !Mark::Default.is_on(&fields[0].name, bytes));
-        all.into_keys().collect()
     }
 
     /// Returns whether the type fills in the same values if these fields are missing, or `None` if it requires them.
@@ -129,7 +127,7 @@ impl Marker<'_> {
 
         let value = parse(&filled)?;
         let defaults = fields_of(&value, &filled, self.is_name).remove(path).unwrap_or_default();
-        Some(defaults.iter().map(|field| field.value).eq(fields.iter().map(|field| field.value)))
+        Some(have_same_values(&defaults, fields))
     }
 }
 
@@ -230,6 +228,10 @@ fn parent<'p, 'b>(path: &'p [&'b [u8]]) -> &'p [&'b [u8]] {
 struct Field<'v, 'b> {
     name: Range<usize>,
     value: &'v ValueRef<'b>,
+}
+
+fn have_same_values(some: &[Field<'_, '_>], others: &[Field<'_, '_>]) -> bool {
+    some.iter().map(|field| field.value).eq(others.iter().map(|field| field.value))
 }
 
 fn paths_of(bytes: &[u8]) -> HashSet<Path<'_>> {

@@ -17,6 +17,9 @@ pub(crate) type Rewrite = fn(&[u8]) -> Option<Vec<u8>>;
 /// The most names of one value that are changed on trial. Each trial decodes the whole value.
 pub(super) const TRIALS_MAX: usize = 32;
 
+/// `[[nil], true, ""]`, which a type either refuses or writes back.
+const NONSENSE: [u8; 5] = [0x93, 0x91, 0xc0, 0xc3, 0xa0];
+
 /// A value without parts: its path, in which all elements of a list are `[]`, and its encoding.
 type Leaf = (String, Vec<u8>);
 
@@ -112,6 +115,8 @@ pub(crate) fn changed_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
 /// Returns the path of a variant in `stored` that the type reads as its `#[serde(other)]`. Unlike for an alias or a text
 /// that the type corrects, any other name leads to the same value.
 pub(crate) fn lost_variant(stored: &[u8], rewritten: &[u8], rewrite: Rewrite) -> Option<String> {
+    let reads_alike =
+        |bytes: &[u8]| rewrite(bytes).is_some_and(|again| are_permutations(&again, rewritten));
     let is_ignored = |(_, value): &&Leaf| {
         let Some(ValueRef::String(name)) = parse(value) else { return false };
         let mut places =
@@ -120,7 +125,12 @@ pub(crate) fn lost_variant(stored: &[u8], rewritten: &[u8], rewrite: Rewrite) ->
             let end = start + value.len();
             let mut renamed = stored.to_vec();
             renamed[end - name.as_bytes().len()..end].fill(b'?');
-            rewrite(&renamed).is_some_and(|again| are_permutations(&again, rewritten))
+
+            // An alias of a field with its default may have any name too, but its value is then no longer read.
+            let skips_value = |bytes: &[u8]| {
+                with_nonsense_at(bytes, end).is_some_and(|spoilt| reads_alike(&spoilt))
+            };
+            reads_alike(&renamed) && (skips_value(stored) || !skips_value(&renamed))
         })
     };
     // A variant can also be the key of a map.
@@ -173,6 +183,12 @@ fn changed_leaves(stored: &[u8], rewritten: &[u8]) -> Vec<Leaf> {
     before.sort_unstable();
     before.dedup();
     before
+}
+
+pub(super) fn with_nonsense_at(bytes: &[u8], start: usize) -> Option<Vec<u8>> {
+    let (before, mut after) = bytes.split_at(start);
+    read_value_ref_with_max_depth(&mut after, READ_MAX as usize).ok()?;
+    Some([before, &NONSENSE, after].concat())
 }
 
 pub(super) fn parse(mut bytes: &[u8]) -> Option<ValueRef<'_>> {

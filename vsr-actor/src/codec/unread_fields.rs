@@ -2,14 +2,11 @@
 //! mistake an equal default for an alias.
 
 use super::{
-    lost_fields::{Rewrite, TRIALS_MAX, are_permutations, parse, shown, text_of},
-    nesting::{READ_MAX, with_stack_for},
+    lost_fields::{Rewrite, TRIALS_MAX, are_permutations, parse, shown, text_of, with_nonsense_at},
+    nesting::with_stack_for,
 };
-use rmpv::{ValueRef, decode::read_value_ref_with_max_depth};
+use rmpv::ValueRef;
 use std::collections::BTreeMap;
-
-/// `[[nil], true, ""]`, which a type either refuses or writes back.
-const NONSENSE: [u8; 5] = [0x93, 0x91, 0xc0, 0xc3, 0xa0];
 
 /// Returns the path of such a field, unless it is nil or within one of the `exempt`. `rewritten` is what the type makes of `stored`.
 pub(crate) fn unread_field(
@@ -31,12 +28,6 @@ pub(crate) fn unread_field(
         };
         missing.iter().take(TRIALS_MAX).find(is_unread).map(|(path, _)| shown(path))
     })
-}
-
-fn with_nonsense_at(bytes: &[u8], start: usize) -> Option<Vec<u8>> {
-    let (before, mut after) = bytes.split_at(start);
-    read_value_ref_with_max_depth(&mut after, READ_MAX as usize).ok()?;
-    Some([before, &NONSENSE, after].concat())
 }
 
 /// Returns the offset of one value for each path.

@@ -73,7 +73,7 @@ async fn unset_fields_in_a_large_map_survive_a_rollback() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_set_field_is_refused_after_a_rollback_and_stays() {
+async fn a_set_field_is_refused_after_a_rollback_until_it_is_reset() {
     for (value, field) in set_values() {
         let directory = Directory::new();
         once::<Old, 0>(&directory, false, None).await.unwrap();
@@ -81,8 +81,26 @@ async fn a_set_field_is_refused_after_a_rollback_and_stays() {
 
         let error = once::<Old, 0>(&directory, false, None).await.unwrap_err();
         assert!(error.contains(field), "{error}");
-        assert_eq!(once::<New, 1>(&directory, false, None).await, Ok(value));
+        assert_eq!(once::<New, 1>(&directory, true, None).await, Ok(value));
+
+        once::<New, 1>(&directory, true, Some(New::default())).await.unwrap();
+        assert_eq!(once::<Old, 0>(&directory, false, None).await, Ok(Old::default()));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_field_with_its_default_is_served_while_the_version_is_held() {
+    #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+    struct Renamed {
+        cents: u64,
+        #[serde(default, alias = "tier")]
+        level: Tier,
+        hours: Hours,
+    }
+
+    let directory = Directory::new();
+    once::<New, 1>(&directory, false, None).await.unwrap();
+    assert_eq!(once::<Renamed, 2>(&directory, true, None).await, Ok(Renamed::default()));
 }
 
 /// Passes its message on to a timer, which a [`Cell`] handles after the rollback.

@@ -330,7 +330,8 @@ async fn a_repeat_is_recognised_after_its_message_has_gained_a_field() {
     cell.with_idempotency_key("once").request(Some(Short { cents: 1 })).await.unwrap();
     replica.shutdown().await.unwrap();
 
-    let Deployed { replica: _replica, cell } = deploy::<WithKind, 1>(&directory, false).await;
+    // Under another version, any message would count as a repeat.
+    let Deployed { replica: _replica, cell } = deploy::<WithKind, 0>(&directory, false).await;
     let (keyed, same) =
         (cell.with_idempotency_key("once"), WithKind { cents: 1, kind: Tagged::Nothing });
     assert_eq!(keyed.request(Some(same.clone())).await, Ok(same));

@@ -291,7 +291,7 @@ impl<'a> Engine<'a> {
 
         let mut new_key = None;
         if let Some(idempotency) = idempotency {
-            let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else {
+            let Some(key) = self.check_repeat(to, &idempotency, message, caller, reply)? else {
                 return Ok(());
             };
             new_key = Some(key);

@@ -9,6 +9,7 @@ use crate::{
         handler::{failed::guarded, sites},
         model::{
             ActorId, Encoded, Failure,
+            caller::Caller,
             command::Idempotency,
             limits::{check_idempotency_key, nanoseconds},
             outputs::ReplySlot,
@@ -28,6 +29,7 @@ impl Engine<'_> {
         to: &ActorId,
         Idempotency { key, hash }: &Idempotency,
         message: &[u8],
+        caller: Caller,
         reply: &mut Vec<u8>,
     ) -> Result<Option<(SmolStr, u64)>, Unanswered> {
         check_idempotency_key(key)?;
@@ -55,10 +57,11 @@ impl Engine<'_> {
             self.refusal(failed, to)
         })?;
 
-        // Another version may have had other fields. A refusal would then invite the caller to pay again.
-        let is_of_other_version =
-            first.is_some_and(|first| first.time < self.fork.head.writer.since);
-        let is_repeat = is_repeat.unwrap_or(is_of_other_version);
+        // The same request may have other fields in another version. A refusal would invite its caller to pay again.
+        let writer = self.fork.head.writer;
+        let is_caller_ahead = caller == Caller::Newer && writer.version == self.commit.version;
+        let is_repeat =
+            is_repeat || is_caller_ahead || first.is_some_and(|first| first.time < writer.since);
 
         match first {
             // Format 1 has stored the caller's hash.

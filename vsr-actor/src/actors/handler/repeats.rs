@@ -61,14 +61,14 @@ impl Fingerprint {
     }
 }
 
-/// The usual [`Compare`](crate::actors::model::actor::Compare).
+/// Returns the fingerprint of a message, and whether it repeats the one with the fingerprint `first`.
 pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     bytes: &[u8],
     first: Option<u64>,
-) -> Result<(u64, Option<bool>), Failure> {
+) -> Result<(u64, bool), Failure> {
     let message: M = decode(bytes).map_err(|error| Failure::unencodable::<M>(error.why))?;
     let own = Fingerprint::of(&message, &[])?;
-    let Some(first) = first.map(Fingerprint::unpack) else { return Ok((own.pack(), Some(false))) };
+    let Some(first) = first.map(Fingerprint::unpack) else { return Ok((own.pack(), false)) };
 
     // serde hides a set inside a tagged or flattened enum, but its order changes with each decoding.
     let shuffles =
@@ -77,35 +77,39 @@ pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
         candidate.content == first.content || (candidate.any_order == first.any_order && shuffles())
     };
     if matches(own) || own.names == first.names {
-        return Ok((own.pack(), Some(matches(own))));
+        return Ok((own.pack(), matches(own)));
     }
 
-    let names = Names::of(&message)?;
-    let mut encoded = Vec::new();
-    encode(&message, &mut encoded)?;
-    let without = |field: u64| Fingerprint::of_encoded::<M>(&without_field(&encoded, field));
-
-    // The type may have gained fields since. Empty ones do not count, but a default such as a variant does.
-    let has_default =
-        |field: &u64| without(*field).is_some_and(|reduced| reduced.any_order == own.any_order);
-    let defaults = names.set_fields.iter().copied().filter(has_default);
-    if subsets(defaults).any(|ignored| Fingerprint::of(&message, &ignored).is_ok_and(matches)) {
-        return Ok((own.pack(), Some(true)));
-    }
-
-    let optional = names.fields.iter().copied().filter(|field| without(*field).is_some());
-    let has_only_gained = subsets(optional).any(|gained| {
-        Fingerprint::of(&message, &gained).is_ok_and(|reduced| reduced.names == first.names)
+    // The type has gained fields since. Empty ones do not count, but a default such as a variant does.
+    let defaults = fields_with_defaults(&message, own)?;
+    let is_repeat = (1..1_usize << defaults.len()).any(|subset| {
+        // Each bit of `subset` stands for one field.
+        let chosen = defaults.iter().enumerate().filter(|(index, _)| (subset >> index) & 1 == 1);
+        let ignored: Vec<_> = chosen.map(|(_, field)| *field).collect();
+        Fingerprint::of(&message, &ignored).is_ok_and(matches)
     });
-    Ok((own.pack(), has_only_gained.then_some(false)))
+    Ok((own.pack(), is_repeat))
 }
 
-fn subsets(fields: impl Iterator<Item = u64>) -> impl Iterator<Item = Vec<u64>> {
-    let fields: Vec<_> = fields.take(ADDED_FIELDS_MAX).collect();
-    (1..1_usize << fields.len()).map(move |bits| {
-        let chosen = fields.iter().enumerate().filter(|(index, _)| (bits >> index) & 1 == 1);
-        chosen.map(|(_, field)| *field).collect()
-    })
+/// Returns the checksums of the names of fields that have their default values. Without such a
+/// field, the message still decodes to its `own` fingerprint.
+fn fields_with_defaults<M: Serialize + DeserializeOwned>(
+    message: &M,
+    own: Fingerprint,
+) -> Result<Vec<u64>, Failure> {
+    let mut encoded = Vec::new();
+    encode(message, &mut encoded)?;
+
+    let has_default = |field: &u64| {
+        Fingerprint::of_encoded::<M>(&without_field(&encoded, *field))
+            .is_some_and(|reduced| reduced.any_order == own.any_order)
+    };
+    Ok(Names::of(message)?
+        .set_fields
+        .into_iter()
+        .filter(has_default)
+        .take(ADDED_FIELDS_MAX)
+        .collect())
 }
 
 /// Changes the name with this checksum in an encoded value, so that the type uses the field's default.

@@ -234,6 +234,5 @@ impl fmt::Display for ActorId {
     }
 }
 
-/// Returns the fingerprint of a message, and whether it repeats the one with the given fingerprint. That is unknown
-/// if the first has had fields that this one lacks.
-pub(in crate::actors) type Compare = fn(&[u8], Option<u64>) -> Result<(u64, Option<bool>), Failure>;
+/// Returns the fingerprint of a message, and whether it repeats the one with the given fingerprint.
+pub(in crate::actors) type Compare = fn(&[u8], Option<u64>) -> Result<(u64, bool), Failure>;

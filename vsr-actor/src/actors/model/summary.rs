@@ -41,7 +41,7 @@ pub(in crate::actors) struct Rules<'a> {
 /// The names that occur in a value.
 #[derive(Default)]
 pub(in crate::actors) struct Names {
-    pub(in crate::actors) fields: BTreeSet<u64>,
+    fields: BTreeSet<u64>,
     /// The fields that are not empty.
     pub(in crate::actors) set_fields: BTreeSet<u64>,
     /// The variants that have content.
@@ -143,18 +143,13 @@ impl Parts<'_> {
     }
 
     fn field(&mut self, name: u64, part: Summary) {
-        if self.rules.ignored.contains(&name) {
-            // The names within it have been added already.
-            self.total.names = self.total.names.wrapping_sub(part.names);
-            return;
-        }
         self.total.names = self.total.names.wrapping_add(name as u16);
 
         let is_empty = part.hash == 0 && part.size == 0;
         if let Some(seen) = self.rules.seen {
             seen.borrow_mut().add_field(name, is_empty);
         }
-        if !is_empty {
+        if !is_empty && !self.rules.ignored.contains(&name) {
             self.in_any_order(name, part);
         }
     }

@@ -134,7 +134,7 @@ fn declared_update<W: Workflow>(name: &str) -> Result<DeclaredUpdate, Failure> {
 fn compare_message<W: Workflow>(
     message: &[u8],
     first: Option<u64>,
-) -> Result<(u64, Option<bool>), Failure> {
+) -> Result<(u64, bool), Failure> {
     #[derive(Deserialize)]
     enum Only {
         Update(String, Encoded),

@@ -171,7 +171,7 @@ impl<'a, 'b> JournalWriter<'a, 'b> {
 
         let accepted = if is_new {
             Ok(())
-        } else if is_repeat == Some(true) {
+        } else if is_repeat {
             self.check_sharing(starter)
         } else {
             Err(Failure::WorkflowKeyReused)
