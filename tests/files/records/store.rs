@@ -201,7 +201,7 @@ impl Store {
     }
 
     fn check_undamaged(&self) {
-        let damage = self.records.fault().or(self.records.damage());
+        let damage = self.records.fault().cloned().or(self.records.damage());
         assert!(damage.is_none(), "{damage:?}");
         assert!(!self.records_config.engine_set.is_damaged(NAME));
     }

@@ -171,6 +171,17 @@ pub trait EngineSet: fmt::Debug + RefUnwindSafe + Send + Sync {
         Ok(())
     }
 
+    /// Removes that note.
+    fn forget_erased(&self) {}
+
+    /// Makes the engines in another directory readable here. Opening them in place would change their files.
+    ///
+    /// # Errors
+    /// If they cannot be read, or if this directory cannot be written.
+    fn link_from(&self, _source: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Notes for the next start that an engine is damaged. Without the note, the damage is found again.
     fn mark_damaged(&self, name: u64);
 

@@ -72,6 +72,12 @@ meters! {
     actor_stalled_effect_types: Gauge;
     /// Workflows that work or wait, by the name of their type.
     workflows_running: Gauge by "workflow": &'static str;
+    /// Workflows that have completed while this replica was the primary. A failover can count a few twice, or not at all.
+    workflows_completed_total: Counter by "workflow": &'static str;
+    /// The same for those that have failed.
+    workflows_failed_total: Counter by "workflow": &'static str;
+    /// The same for those that were cancelled.
+    workflows_cancelled_total: Counter by "workflow": &'static str;
     /// Workflows whose code cannot continue their journals.
     workflows_stuck: Gauge by "workflow": &'static str;
     /// Workflows that wait for an operator, because an undo action has failed.

@@ -97,6 +97,7 @@ impl ReplicaTask {
 
     pub(super) fn send(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
         self.report_crashes(to, &message)?;
+        self.report_shortage(to)?;
         let message = self.exchange.outgoing(to, message, self.user.machine.types());
         self.timed("send_vsr", "Message", |task| task.user.send_vsr(to, message))
     }
@@ -107,6 +108,23 @@ impl ReplicaTask {
         } else {
             self.user.send_replies(&mut self.requests.outbox)
         }
+    }
+
+    /// Starts the writes that wait behind the restore of a received snapshot. Returns the sequence number of the one that stores it.
+    pub(super) fn append_ahead(&mut self, snapshot: OpNumber) -> Result<Option<u64>, ReplicaError> {
+        let mut storing = None;
+        for effect in std::mem::take(&mut self.effects) {
+            match effect {
+                Effect::Append(write) if storing.is_none() => {
+                    let has_it =
+                        write.snapshot.as_ref().is_some_and(|stored| stored.op() == snapshot);
+                    storing = has_it.then_some(write.id.sequence);
+                    self.append(write)?;
+                }
+                other => self.effects.push(other),
+            }
+        }
+        Ok(storing)
     }
 
     fn append(&mut self, write: Write) -> Result<(), ReplicaError> {

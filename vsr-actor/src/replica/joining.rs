@@ -263,7 +263,8 @@ impl JoiningReplica {
         };
         let records_config = checkpoints::records_config(engine_set.clone(), &self.config);
         let opened = checkpoints::open(&records_config, restored, persisted).await?;
-        let erased_through = checkpoints::last_erasure(engine_set.clone()).await;
+        let has_log = restored.snapshot.is_some() && restored.log != vsr_core::LogState::Lost;
+        let erased_through = checkpoints::last_erasure(engine_set.clone(), has_log).await;
         if let Some(machine) = self.user.machine.on_disk() {
             machine.disk_status().erased_through = erased_through;
         }

@@ -269,6 +269,7 @@ impl ReplicaTask {
         publisher: &Publisher,
     ) -> Result<(), ReplicaError> {
         let mut pause = RESTORE_RETRY;
+        let mut storing = None;
         loop {
             let restored = self.restore((machine.take(), snapshot.clone())).await;
             let (Err(ReplicaError::Storage(error)), Some(checkpoints)) =
@@ -282,7 +283,16 @@ impl ReplicaTask {
 
             tracing::error!(target: "vsr::actors", error = %ErrorChain(error), "the replica waits for its disk");
             publisher.publish(&self.core.status(), Some(error));
+
+            // The old records take the room, but a restart needs them until the log has the received state.
+            if storing.is_some_and(|sequence| self.writes.is_durable(sequence)) {
+                checkpoints.need_no_records();
+            }
             checkpoints.remove_unneeded().done().await;
+            if storing.is_none() {
+                storing = self.append_ahead(snapshot.op())?;
+            }
+
             if timeout(pause, self.shutdown_requested()).await.is_ok() {
                 return restored;
             }
@@ -524,6 +534,9 @@ impl ReplicaTask {
         let count = inbox.peers.len();
         if count > 0 {
             if user.machine.of_type.can_log_results {
+                if let Some(checkpoints) = &mut self.checkpoints {
+                    checkpoints.note_shortages(&inbox.peers, &self.config, now.monotonic);
+                }
                 self.crash_reports.receive(&mut inbox.peers, &self.config);
             }
             inbox.peers.iter().for_each(|message| telemetry.message(core, message));

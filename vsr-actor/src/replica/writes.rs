@@ -65,6 +65,10 @@ impl Writes {
         })
     }
 
+    pub(crate) fn is_durable(&self, sequence: u64) -> bool {
+        sequence <= self.durable.max(self.persisted.sequence())
+    }
+
     /// How many writes are not known to be durable.
     pub(crate) fn pending(&self) -> u64 {
         self.written.sequence.saturating_sub(self.durable)

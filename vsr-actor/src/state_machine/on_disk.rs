@@ -28,6 +28,7 @@ pub trait OnDisk {
     /// Gives up the changes that a published checkpoint has. Dropping them takes a while.
     fn release(&mut self) -> Option<Box<dyn Send>>;
     fn unsaved(&self) -> Unsaved;
+    fn actor_count(&self) -> u64;
     /// Whether the group can no longer return to a release that does not know rewritten records.
     fn may_rewrite(&self) -> bool;
     /// Identifies the last erasure that the group has begun.
@@ -56,6 +57,8 @@ pub struct DiskStatus {
     pub erased_through: Option<u64>,
     /// Why a rewrite or an erasure makes no progress.
     pub obstacle: Option<String>,
+    /// Whether this is the primary, and too few of the voters that it reaches have room. It then refuses new work.
+    pub is_quorum_short: bool,
 }
 
 impl DiskStatus {
@@ -63,6 +66,10 @@ impl DiskStatus {
     #[must_use]
     pub fn is_nearly_full(&self) -> bool {
         self.free_bytes < self.reserve_bytes
+    }
+
+    pub(crate) fn refuses_new_work(&self) -> bool {
+        self.is_nearly_full() || self.is_quorum_short
     }
 }
 

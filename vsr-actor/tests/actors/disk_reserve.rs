@@ -160,3 +160,49 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
         assert_eq!(system.run("new", [Note(1)]).await, round);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_replica_with_room_refuses_new_work_until_a_second_has_room() {
+    for large in IDS {
+        let mut machines = Machines::new();
+        let mut replicas = Vec::new();
+        for id in IDS {
+            machines.config.disk_reserve_bytes =
+                if id == large { Some(0) } else { UNREACHABLE_RESERVE };
+            replicas.push(machines.start::<Flows>(id).await);
+        }
+        replicas.sort_by_key(|replica| replica.id() != large);
+        let system = ActorSystem::new(replicas[0].client());
+        sleep(30 * SECOND).await;
+
+        let view = replicas[0].status().protocol.view;
+        sleep(60 * SECOND).await;
+        assert_eq!(replicas[0].status().protocol.view, view, "a handover cannot help");
+        assert!(is_refused_for_space(&keyed_call(&system, "new").await.unwrap_err()));
+
+        replicas[1].shutdown().await.unwrap();
+        machines.config.disk_reserve_bytes = Some(0);
+        let _enlarged = machines.start::<Flows>(replicas[1].id()).await;
+        wait_until("it is accepted", async || keyed_call(&system, "new").await == Ok(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_that_adds_data_waits_for_room() {
+    let directory = Directory::new();
+    let group = DiskGroup::start(1, &directory.0, calm()).await;
+    group.system.run("spawner", [timer("later", 60_000, [send("new", [Note(1)])])]).await;
+    group.system.run("expiring", [timer("later", 60_000, [timer("again", 1000, [Delete])])]).await;
+    group.cluster.shutdown().await.unwrap();
+
+    for (reserve, actors, waiting) in [(UNREACHABLE_RESERVE, 1, 1), (Some(0), 2, 0)] {
+        let mut config = calm();
+        config.disk_reserve_bytes = reserve;
+        let group = DiskGroup::start(1, &directory.0, config).await;
+        sleep(100 * SECOND).await;
+
+        let stats = group.system.stats().await.unwrap();
+        assert_eq!((stats.actors["probe"], stats.waiting_actors), (actors, waiting));
+        group.cluster.shutdown().await.unwrap();
+    }
+}

@@ -17,6 +17,8 @@ mod disk_faults;
 #[cfg(feature = "disk")]
 mod disk_group;
 #[cfg(feature = "disk")]
+mod disk_recovery;
+#[cfg(feature = "disk")]
 mod disk_reserve;
 #[cfg(feature = "disk")]
 mod disk_space;
@@ -48,6 +50,8 @@ mod migrations;
 mod released;
 mod restores;
 mod slow;
+#[cfg(all(feature = "disk", target_os = "linux"))]
+mod small_volumes;
 #[cfg(feature = "disk")]
 mod start_warnings;
 mod test_actor;

@@ -5,8 +5,12 @@ use super::{
     generations::{Generations, tree_in, tree_numbers},
 };
 use crate::{Engine, EngineError, EngineSet, Space, lock};
+#[cfg(unix)]
+use std::os::unix::fs::symlink;
+#[cfg(windows)]
+use std::os::windows::fs::symlink_file as symlink;
 use std::{
-    fs::{self, File},
+    fs::{self, File, Metadata},
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
@@ -123,11 +127,38 @@ fn is_open(place: &Path) -> bool {
     }
 }
 
+/// Links the tables, which never change, and copies the small files around them.
+fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let original = entry.path();
+        let copy = to.join(entry.file_name());
+
+        if original.is_dir() {
+            link_tree(&original, &copy)?;
+        } else if !from.ends_with("tables") || symlink(&original, &copy).is_err() {
+            io::copy(&mut File::open(original)?, &mut File::create_new(copy)?)?;
+        }
+    }
+    Ok(())
+}
+
+/// A segment of the log is sparse until it is written.
+fn allocated_bytes(file: &Metadata) -> u64 {
+    #[cfg(unix)]
+    return file.len().min(std::os::unix::fs::MetadataExt::blocks(file) * 512);
+    #[cfg(not(unix))]
+    file.len()
+}
+
 /// Adds up the files down to a depth. Those that vanish meanwhile do not count.
-fn bytes_in(directory: &Path, depth: u8) -> u64 {
+fn bytes_in(directory: &Path, depth: u8, size_of: fn(&Metadata) -> u64) -> u64 {
     let bytes_of = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if metadata.is_file() => metadata.len(),
-        Ok(metadata) if metadata.is_dir() && depth > 0 => bytes_in(&entry.path(), depth - 1),
+        Ok(metadata) if metadata.is_file() => size_of(&metadata),
+        Ok(metadata) if metadata.is_dir() && depth > 0 => {
+            bytes_in(&entry.path(), depth - 1, size_of)
+        }
         _ => 0,
     };
     readable_entries(directory).map(bytes_of).sum()
@@ -173,13 +204,17 @@ impl EngineSet for DirectoryEngineSet {
 
     fn space(&self) -> io::Result<Space> {
         let parent = self.parent();
-        let earlier: u64 = self.left_by_forces()?.iter().map(|path| bytes_in(path, u8::MAX)).sum();
+        let earlier: u64 = self
+            .left_by_forces()?
+            .iter()
+            .map(|path| bytes_in(path, u8::MAX, allocated_bytes))
+            .sum();
         let volume = fs4::statvfs(&self.directory).or_else(|_| fs4::statvfs(parent))?;
-        let engines = bytes_in(&self.directory, u8::MAX);
+        let engines = bytes_in(&self.directory, u8::MAX, Metadata::len);
 
         Ok(Space {
             engines,
-            files: engines + earlier + bytes_in(parent, 0),
+            files: engines + earlier + bytes_in(parent, 0, allocated_bytes),
             free: volume.available_space(),
             volume: volume.total_space(),
         })
@@ -206,6 +241,31 @@ impl EngineSet for DirectoryEngineSet {
         let _open = self.keep_open()?;
         sync_directory(&self.directory)?;
         fs::write(self.directory.join(ERASED), format!("{erasure}\n"))
+    }
+
+    fn forget_erased(&self) {
+        if fs::remove_file(self.directory.join(ERASED)).is_ok() {
+            _ = sync_directory(&self.directory);
+        }
+    }
+
+    fn link_from(&self, source: &Path) -> io::Result<()> {
+        // The first checkpoint needs no engine, and any other reports that its own is missing.
+        if !source.try_exists()? {
+            return Ok(());
+        }
+
+        let source = Self::new(source.canonicalize()?);
+        for name in source.names()? {
+            let _lock = self.create_place(&self.place(name))?;
+            for number in tree_numbers(&source.place(name))? {
+                link_tree(
+                    &tree_in(&source.place(name), number),
+                    &tree_in(&self.place(name), number),
+                )?;
+            }
+        }
+        Ok(())
     }
 
     fn mark_damaged(&self, name: u64) {

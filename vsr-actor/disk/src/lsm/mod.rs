@@ -22,8 +22,11 @@ use std::{
 /// Reads see the newest commit, and compaction keeps no older value. A scan holds on to its files by itself.
 const NEWEST: SeqNo = SeqNo::MAX;
 
-/// A commit waits while this many are not compacted. Each slows down reads, and a manifest holds at most 255.
+/// A commit waits while this many are not compacted, because each slows down reads.
 const RUNS_MAX: usize = 12;
+
+/// The same if the volume has no room for that. Only a commit can store the deletions that make room. A manifest holds at most 255.
+const RUNS_WITHOUT_ROOM_MAX: usize = 240;
 
 /// The number of levels in a tree of `lsm-tree`.
 const LEVELS: usize = 7;
@@ -52,6 +55,8 @@ struct Writer {
     must_reopen: bool,
     /// The expired ranges that were dropped last. Dropping writes a manifest even if it frees nothing.
     dropped: Vec<Range<Bytes>>,
+    /// The free space that was too little for the last merge.
+    insufficient_bytes: Option<u64>,
 }
 
 fn cache_of(bytes: u64) -> Arc<Cache> {
@@ -138,9 +143,32 @@ impl LsmEngine {
 
     /// Removes the files that have only keys before `end`, and ends all scans. Such keys must not be read afterwards.
     fn free_before(&self, end: &[u8]) -> Result<(), EngineError> {
+        // A foreign file must fail the rewrite now. Behind a failed reopening, it would hold up all commits.
+        self.files.prepare()?;
         self.write(|tree, _| tree.drop_range(..end))?;
         // The files would otherwise stay until the next merge.
         self.reopen(&mut lock(&self.writer))
+    }
+
+    /// Runs a merge, unless the last one has found no room and there is hardly more now. Each attempt would fill the volume.
+    fn merge_if_room(
+        &self,
+        merge: fn(&AnyTree) -> lsm_tree::Result<bool>,
+    ) -> Result<bool, EngineError> {
+        let free_bytes = || fs4::available_space(&self.files.directory).unwrap_or(u64::MAX);
+        if lock(&self.writer)
+            .insufficient_bytes
+            .is_some_and(|bytes| free_bytes() <= bytes + bytes / 2)
+        {
+            return Ok(false);
+        }
+
+        let merged = self.write(|tree, _| merge(tree));
+        let is_too_little = |free: &u64| self.file_bytes().is_ok_and(|all| *free < all);
+        let insufficient =
+            matches!(merged, Err(EngineError::Full { .. })).then(free_bytes).filter(is_too_little);
+        lock(&self.writer).insufficient_bytes = insufficient;
+        if insufficient.is_some() { Ok(false) } else { merged }
     }
 
     fn file_bytes(&self) -> Result<u64, EngineError> {
@@ -208,13 +236,9 @@ impl Engine for LsmEngine {
             return Ok(());
         }
 
+        self.merge_if_room(|tree| compact_below(RUNS_MAX, tree).map(|()| true))?;
         self.write(|tree, _| {
-            while tree.l0_run_count() >= RUNS_MAX {
-                // The usual strategy does not promise to choose anything.
-                if !compact_once(tree)? {
-                    tree.major_compact(TABLE_BYTES, NEWEST)?;
-                }
-            }
+            compact_below(RUNS_WITHOUT_ROOM_MAX, tree)?;
 
             let mut ingestion = tree.ingestion()?;
             for (key, value) in &mut changes {
@@ -235,8 +259,9 @@ impl Engine for LsmEngine {
                 tree.drop_range(&*range.start..&*range.end)?;
             }
             writer.dropped.clone_from(&expired.ranges);
-            compact_once(tree)
-        })
+            Ok(())
+        })?;
+        self.merge_if_room(compact_once)
     }
 }
 
@@ -253,6 +278,16 @@ fn end_bound(end: Option<&[u8]>) -> Bound<&[u8]> {
         Some(end) => Bound::Excluded(end),
         None => Bound::Unbounded,
     }
+}
+
+fn compact_below(runs: usize, tree: &AnyTree) -> lsm_tree::Result<()> {
+    while tree.l0_run_count() >= runs {
+        // The usual strategy does not promise to choose anything.
+        if !compact_once(tree)? {
+            tree.major_compact(TABLE_BYTES, NEWEST)?;
+        }
+    }
+    Ok(())
 }
 
 /// Does one step of compaction, and returns whether the tree has changed.

@@ -25,6 +25,9 @@ const RECORD_OVERHEAD: u64 = 64;
 /// Old files are freed whenever the rewrite has passed one part in this many of them. That opens all others again.
 const FREED_SHARE: u64 = 4;
 
+/// Two segments of the log.
+const SPARED_BYTES: u64 = 32 << 20;
+
 impl Generations {
     pub(super) fn rewrite_some(
         &self,
@@ -51,12 +54,26 @@ impl Generations {
 
         // One commit stores the records and the boundary, so that a crash cannot separate them.
         let Batch { records, boundary } = next_batch(old, &layout.boundary, expired, step.bytes)?;
+        if step.is_short_of_space {
+            self.check_room_for(&records)?;
+        }
         let boundary_record = (BOUNDARY_KEY.into(), Some(boundary.clone()));
         layout.new.commit(&mut records.into_iter().chain([boundary_record]))?;
 
         self.set_layout(Layout { boundary, ..Layout::clone(&layout) });
         *passed += step.bytes;
         layout.new.file_bytes().map(Rewritten::Part)
+    }
+
+    /// Copies must not take the last room of the log, or no deletion could be stored. A step that copies little may go further.
+    fn check_room_for(&self, records: &[Change]) -> Result<(), EngineError> {
+        let bytes: u64 =
+            records.iter().flat_map(|(_, value)| value).map(|value| value.len() as u64).sum();
+        let needed = bytes + (5 * bytes).min(SPARED_BYTES);
+        if fs4::available_space(&self.directory).is_ok_and(|free| free < needed) {
+            return Err(EngineError::Full { directory: self.directory.clone() });
+        }
+        Ok(())
     }
 
     /// The new tree has no key yet. So after a failure, it does not matter whether a restart finds it.

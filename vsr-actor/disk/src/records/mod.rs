@@ -89,7 +89,7 @@ pub struct Records {
     flushing: Mutex<()>,
     stall: Mutex<Option<Stall>>,
     fault: OnceLock<Arc<EngineError>>,
-    damage: OnceLock<Arc<EngineError>>,
+    damage: Mutex<Option<Arc<EngineError>>>,
 }
 
 #[derive(Clone, Default)]
@@ -155,7 +155,7 @@ impl Records {
             flushing: Mutex::default(),
             stall: Mutex::default(),
             fault: OnceLock::new(),
-            damage: OnceLock::new(),
+            damage: Mutex::default(),
             config,
         })
     }
@@ -187,13 +187,21 @@ impl Records {
 
     /// Returns damage that compaction or a scan of all records has found, and that no operation has needed so far.
     #[must_use]
-    pub fn damage(&self) -> Option<&Arc<EngineError>> {
-        self.damage.get()
+    pub fn damage(&self) -> Option<Arc<EngineError>> {
+        lock(&self.damage).clone()
     }
 
     /// Notes a read error that does not pass as [`damage`](Self::damage).
     pub fn note_unreadable(&self, error: Arc<EngineError>) {
-        drop(self.damage.set(error));
+        let mut damage = lock(&self.damage);
+        if damage.as_ref().is_none_or(|known| known.may_pass()) {
+            *damage = Some(error);
+        }
+    }
+
+    /// Forgets a read error after a clean scan. A wrong checksum stays, because a scan does not read every block.
+    pub fn note_readable(&self) {
+        lock(&self.damage).take_if(|known| known.may_pass());
     }
 
     /// Makes all further calls fail, and releases the engine once those in progress have returned.

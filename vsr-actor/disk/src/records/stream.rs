@@ -203,6 +203,9 @@ impl<'a> Stream<'a> {
         }
         committed?;
 
+        // The files only change their level now. After the next commit, one merge would write all of them again.
+        while engine.compact(&crate::Expired::default())? {}
+
         let current =
             Current { number: 1, totals: Arc::new(totals), pending: None, engine: Some(engine) };
         Ok(Records::with(config.clone(), name, current))

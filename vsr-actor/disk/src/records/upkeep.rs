@@ -78,7 +78,7 @@ impl Records {
 
         let result = work(&*engine, &expired);
         if let Some(error) = copy_of_damage(&result) {
-            _ = self.damage.set(Arc::new(error));
+            self.note_unreadable(Arc::new(error));
         }
         Some(result)
     }

@@ -251,3 +251,15 @@ fn a_directory_of_format_2_opens_whole_and_finishes_its_rewrite() {
     assert!(!tree(&directory, "tree").exists());
     assert_holds(&*engine, &expected);
 }
+
+#[test]
+fn a_foreign_file_fails_a_rewrite_but_no_commit() {
+    let directory = tempdir().unwrap();
+    let engine = filled(&directory);
+    engine.rewrite(&Expired::default(), SHORT_OF_SPACE).unwrap();
+
+    fs::write(tree(&directory, "tree/tables/notes.txt"), "").unwrap();
+    assert!(engine.rewrite(&Expired::default(), SHORT_OF_SPACE).is_err());
+    store(&*engine, records(KEYS..KEYS + 1));
+    assert!(engine.get(&key(KEYS)).unwrap().is_some());
+}

@@ -63,7 +63,7 @@ pub(super) fn check_call(
     Ok(())
 }
 
-/// Whether a call needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
+/// Whether a call or a timer needs more space, unless it only steers a workflow that was accepted. `old` is the stored actor.
 #[cold]
 pub(super) fn is_new_work(
     head: &ResidentState,
@@ -71,6 +71,7 @@ pub(super) fn is_new_work(
     old: Option<&[u8]>,
     outputs: &Outputs,
     has_new_key: bool,
+    is_timer: bool,
 ) -> bool {
     if outputs.deletes {
         return false;
@@ -81,13 +82,13 @@ pub(super) fn is_new_work(
     }
 
     let adds = |output: &Output| {
-        matches!(
-            output,
-            Output::Send(..) | Output::Effect(..) | Output::Event(_) | Output::SetTimer { .. }
-        )
+        matches!(output, Output::Send(..) | Output::Effect(..) | Output::Event(_))
     };
     let grows = outputs.bytes.len() + usize::from(has_new_key) > ActorRecord::of(old).state.len();
-    grows || outputs.list.iter().any(adds)
+    // A timer that has fired makes room for the next.
+    let timers =
+        outputs.list.iter().filter(|output| matches!(output, Output::SetTimer { .. })).count();
+    grows || timers > usize::from(is_timer) || outputs.list.iter().any(adds)
 }
 
 /// Nothing tells whether a message will have to wait, so it is refused if many like it do.

@@ -4,7 +4,7 @@ use super::engine::Engine;
 use crate::{
     actors::{
         handler::sites,
-        model::{ActorId, command::Command},
+        model::{ActorId, Encoded, command::Command},
         results::Step,
         state::{record::ActorRecord, waiting::Cause},
         workflows,
@@ -31,7 +31,7 @@ impl Engine<'_> {
                 let actor = ActorId { key, type_name: type_name.clone() };
                 Vec::from_iter(self.record(&actor)?.map(|record| (actor, record)))
             }
-            None => self.budget.reading(|| self.committed.actors(type_name, None, DELETED_MAX))?,
+            None => self.next_to_delete(type_name)?,
         };
         let count = letters + actors.len();
 
@@ -49,6 +49,30 @@ impl Engine<'_> {
             }
         }
         Ok(count as u64)
+    }
+
+    /// Continues behind the previous batch, because a scan also reads the deleted actors in its range.
+    fn next_to_delete(
+        &mut self,
+        type_name: &SmolStr,
+    ) -> Result<Vec<(ActorId, Encoded)>, ReadError> {
+        let after = self.fork.deleted_through.remove(type_name);
+        if !self.committed.has_actors(type_name) {
+            return Ok(Vec::new());
+        }
+
+        let batch = self
+            .budget
+            .reading(|| self.committed.actors(type_name, after.as_deref(), DELETED_MAX))?;
+        match batch.last() {
+            Some((last, _)) => {
+                _ = self.fork.deleted_through.insert(type_name.clone(), last.key.clone())
+            }
+            // Others were created meanwhile.
+            None if after.is_some() => return self.next_to_delete(type_name),
+            None => {}
+        }
+        Ok(batch)
     }
 
     /// Discards dead letters of one actor or of a type, and returns their number.

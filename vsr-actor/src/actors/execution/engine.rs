@@ -200,6 +200,9 @@ impl<'a> Engine<'a> {
             guard::pardon_handlers();
         }
         self.emit(&Step::Tick);
+        if !self.committed.is_nearly_full && self.fork.head.waiting.has_line(&Cause::DiskSpace) {
+            self.emit(&Step::HasSpace);
+        }
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
         self.deliver_queued(count, &is_over)?;
@@ -310,7 +313,7 @@ impl<'a> Engine<'a> {
         }
 
         if let Some(waiter) = self.fork.head.waiting.get(to)
-            && matches!(waiter.cause, Cause::Effects(_) | Cause::Pause)
+            && matches!(waiter.cause, Cause::Effects(_) | Cause::Pause | Cause::DiskSpace)
         {
             // The call may have removed the need to wait, as by cancelling a timer.
             self.emit(&Step::Wait(to.into(), Cause::Turn));
@@ -433,10 +436,15 @@ impl<'a> Engine<'a> {
                 return Err(Stopped::Waits(Cause::SagaHold));
             }
             let is_queued = message.timer.is_none();
+            let may_wait = self.committed.is_nearly_full && !is_queued && head.sagas.is_some();
+            if may_wait && is_new_work(head, actor, old, outputs, false, true) {
+                return Err(Stopped::Waits(Cause::DiskSpace));
+            }
             return check_delivery(head, actor, &outputs.list, is_queued);
         }
 
-        if self.committed.is_nearly_full && is_new_work(head, actor, old, outputs, self.has_new_key)
+        if self.committed.is_nearly_full
+            && is_new_work(head, actor, old, outputs, self.has_new_key, false)
         {
             return Err(Stopped::Failed(Failure::overloaded(DISK_RESERVE).into()));
         }
@@ -505,6 +513,7 @@ impl<'a> Engine<'a> {
         }
         if let Some((before, after)) = outputs.status {
             self.emit(&Step::Workflow(before, after));
+            self.fork.catalog.count_end(&actor.type_name, before, after);
         }
         if outputs.is_first_saga {
             self.emit(&Step::FirstSaga);

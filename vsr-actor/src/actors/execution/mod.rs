@@ -31,7 +31,10 @@ use engine::Engine;
 use loader::Loader;
 use overlay::Overlay;
 use smol_str::SmolStr;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use vsr_core::Work;
 use vsr_disk::ReadError;
 
@@ -48,6 +51,8 @@ pub(super) struct SpeculativeState {
     buffers: Buffers,
     /// The types for which a dropped field was logged.
     warned: BTreeSet<SmolStr>,
+    /// For each type, the last key that a deletion of all its actors has reached.
+    deleted_through: BTreeMap<SmolStr, SmolStr>,
     /// Whether its first result has begun an era.
     pub(super) has_era: bool,
     /// When a pass over the actors may continue.
@@ -80,6 +85,7 @@ impl SpeculativeState {
             overlay: Overlay::on(state),
             buffers: Buffers::default(),
             warned: BTreeSet::new(),
+            deleted_through: BTreeMap::new(),
             has_era: false,
             pass_due: 0,
             handled_at_pass: 0,
@@ -116,6 +122,7 @@ impl SpeculativeState {
             overlay: self.overlay.clone(),
             buffers: Buffers::default(),
             warned: BTreeSet::new(),
+            deleted_through: BTreeMap::new(),
             catalog: self.catalog.clone(),
             ..*self
         }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     actors::{
-        model::value::append,
+        model::{value::append, workflow::WorkflowStatus},
         state::{
             ResidentState,
             indexes::{Definitions, Migration, TypeDefinition},
@@ -86,6 +86,20 @@ impl Catalog {
             }
         }
         Definitions { fingerprint: self.fingerprint(active), types }
+    }
+
+    pub(in crate::actors) fn count_end(
+        &self,
+        type_name: &str,
+        before: Option<WorkflowStatus>,
+        after: Option<WorkflowStatus>,
+    ) {
+        let outcomes =
+            [WorkflowStatus::Completed, WorkflowStatus::Failed, WorkflowStatus::Cancelled];
+        let outcome = outcomes.iter().position(|status| Some(*status) == after && before != after);
+        if let Some(outcome) = outcome {
+            self.types[type_name].ends[outcome].fetch_add(1, Relaxed);
+        }
     }
 
     pub(in crate::actors) fn indexes_of(&self, type_name: &str) -> &[DeclaredIndex] {

@@ -150,6 +150,8 @@ pub(in crate::actors) struct Declared {
     pub(in crate::actors) updates: BTreeMap<&'static str, DeclaredUpdate>,
     /// The nanoseconds that its messages have taken at this replica, since the metrics last took them.
     pub(in crate::actors) handler_time: AtomicU64,
+    /// How many of its workflows have completed, failed and been cancelled since the metrics have last read this.
+    pub(in crate::actors) ends: [AtomicU64; 3],
 }
 
 pub(in crate::actors) struct DeclaredIndex {

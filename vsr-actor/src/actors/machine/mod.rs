@@ -19,7 +19,7 @@ use super::{
     model::{Actor, ActorId, Effect, command::Command},
     state::{
         State, effects::EffectStatus, indexes::NEEDS_OPERATOR, record::ActorRecord,
-        versions::Versions,
+        versions::Versions, waiting::Cause,
     },
     wire::{
         operation::{ActorOperation, ActorReply},
@@ -224,7 +224,9 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         fork: |actors| {
             Box::new(SpeculativeState::new(&actors.state, Self::BINARY, &actors.catalog))
         },
-        lend: |actors| Box::new(Committed::of(&actors.state, actors.disk_status.is_nearly_full())),
+        lend: |actors| {
+            Box::new(Committed::of(&actors.state, actors.disk_status.refuses_new_work()))
+        },
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result| {
             actors.listed.take();
@@ -260,6 +262,10 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn next_tick(&self) -> Option<u64> {
+        let head = &self.state.head;
+        if head.waiting.has_line(&Cause::DiskSpace) && !self.disk_status.refuses_new_work() {
+            return Some(head.last_tick + 1);
+        }
         self.state.next_tick(self.catalog.redefines(&self.state.head))
     }
 

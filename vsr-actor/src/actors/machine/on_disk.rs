@@ -87,6 +87,10 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
         self.state.unsaved()
     }
 
+    fn actor_count(&self) -> u64 {
+        self.state.store.totals.actors.values().sum()
+    }
+
     fn may_rewrite(&self) -> bool {
         self.state.head.has_format_6
     }

@@ -141,9 +141,10 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Decides whether unreadable values fail a restore, or are only logged.
     fn check_findings(&self, findings: Findings) -> Result<(), on_disk::Failed> {
         let Some(reason) = findings.reasons.into_iter().next() else { return Ok(()) };
-        // A backup must stay usable for the binary that has written it. One that reads nothing is another program.
-        let reads_some = findings.unreadable < self.state.store.totals.actors.values().sum();
-        if self.state.has_results && VERSION <= self.state.head.version && reads_some {
+        // A backup must stay usable for the binary that has written it. One that knows none of its types is another program.
+        let mut types = self.state.store.totals.actors.keys();
+        let is_own = types.len() == 0 || types.any(|name| (Self::BINARY.find)(name).is_ok());
+        if self.state.has_results && VERSION <= self.state.head.version && is_own {
             tracing::error!(target: "vsr::actors", count = findings.unreadable, "{reason}");
             return Ok(());
         }

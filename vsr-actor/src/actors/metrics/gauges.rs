@@ -66,6 +66,16 @@ impl ActorGauges {
         }
     }
 
+    pub(super) fn add_ends(
+        &mut self,
+        workflow: &'static str,
+        [completed, failed, cancelled]: [u64; 3],
+    ) {
+        self.0.workflows_completed_total.take(workflow, completed);
+        self.0.workflows_failed_total.take(workflow, failed);
+        self.0.workflows_cancelled_total.take(workflow, cancelled);
+    }
+
     pub(super) fn add_handler_time(&mut self, type_name: &'static str, nanoseconds: u64) {
         self.0.actor_handler_nanoseconds_total.take(type_name, nanoseconds);
     }

@@ -75,6 +75,12 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
                 sample.value;
             for (type_name, declared) in &catalog.types {
                 gauges.add_handler_time(type_name, declared.handler_time.swap(0, Relaxed));
+                if stats.workflows.contains_key(*type_name) {
+                    gauges.add_ends(
+                        type_name,
+                        declared.ends.each_ref().map(|count| count.swap(0, Relaxed)),
+                    );
+                }
             }
 
             stats.deliveries_paused |= replica.holds_deliveries();

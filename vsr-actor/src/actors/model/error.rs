@@ -272,7 +272,9 @@ pub(in crate::actors) const DISK_RESERVE: &str = "disk_reserve_bytes";
 
 fn remedy_for(limit: &str) -> &'static str {
     match limit {
-        DISK_RESERVE => "its disk is nearly full, so enlarge that or delete actors, and retry",
+        DISK_RESERVE => {
+            "its disk is nearly full, so enlarge that or delete actors, and retry. A majority of the replicas needs room"
+        }
         _ => "retry later",
     }
 }

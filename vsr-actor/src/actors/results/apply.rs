@@ -7,7 +7,7 @@ use crate::{
         model::{ActorId, Encoded, Failure, Position, limits::nanoseconds, value::decode},
         state::{
             Envelope, Parts, ResidentState, State, events::Event, fields::Fields,
-            idempotency::Stored, keys, record::ActorRecord, store::Timers,
+            idempotency::Stored, keys, record::ActorRecord, store::Timers, waiting::Cause,
         },
         wire::operation::CommandResult,
     },
@@ -89,6 +89,7 @@ impl Cursor {
             }
             Step::Dequeue => _ = head.dequeue(),
             Step::Tick => head.tick(),
+            Step::HasSpace => head.waiting.release(&Cause::DiskSpace),
             Step::Strike(ref strike) => head.strike(strike),
             Step::Command(ref command, message) => {
                 return head.command(command, message, Some(writer));

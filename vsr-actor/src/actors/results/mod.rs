@@ -140,6 +140,8 @@ pub(super) enum Step<'a> {
     Customer(Position, u64),
     /// Counts a hang or a crash.
     Strike(Box<Strike>),
+    /// Ends the wait for disk space.
+    HasSpace,
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

@@ -130,7 +130,7 @@ impl ResidentState {
         self.waiting.next(|cause| match cause {
             Cause::Turn => true,
             Cause::Effects(kind) => !self.effects.is_full(kind, self.limits.effects_max),
-            Cause::DeadLetters | Cause::Pause => false,
+            Cause::DeadLetters | Cause::Pause | Cause::DiskSpace => false,
             Cause::SagaHold => !self.holds_sagas(),
         })
     }

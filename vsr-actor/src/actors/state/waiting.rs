@@ -23,6 +23,8 @@ pub(in crate::actors) enum Cause {
     SagaHold,
     /// The end of a pause. Since format 7.
     Pause,
+    /// Room on the disks for what its timer adds. Since format 7.
+    DiskSpace,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -147,7 +149,7 @@ impl Waiting {
     }
 
     /// Lets the actors that wait for this cause try again.
-    pub(super) fn release(&mut self, cause: &Cause) {
+    pub(in crate::actors) fn release(&mut self, cause: &Cause) {
         let line = self.lines.get(cause).cloned().unwrap_or_default();
         for (_, actor) in line.iter() {
             self.wait(actor.clone(), Cause::Turn);

@@ -15,11 +15,13 @@ fn metrics() -> impl Iterator<Item = &'static Metric> {
     METRICS.iter().chain(TRANSPORT_METRICS).chain(ACTOR_METRICS).chain(ACTOR_PROCESS_METRICS)
 }
 
-/// The gateway has no table of metrics. The tests of the order service read its two from a running server.
+/// The gateway and the server have no table of metrics. The tests of the order service read theirs from a running server.
 fn kind_of(name: &str) -> Option<MetricKind> {
     match name {
         "vsr_gateway_requests_total" => Some(MetricKind::Counter),
-        "vsr_gateway_tokens_stale" => Some(MetricKind::Gauge),
+        "vsr_gateway_tokens_stale" | "vsr_learners" | "vsr_last_backup_timestamp_seconds" => {
+            Some(MetricKind::Gauge)
+        }
         _ => metrics().find(|metric| metric.name == name).map(|metric| metric.kind),
     }
 }

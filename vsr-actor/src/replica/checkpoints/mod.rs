@@ -7,6 +7,7 @@ mod on_task;
 mod opening;
 mod rewriting;
 mod scrub;
+mod shortages;
 mod space;
 mod stall;
 
@@ -18,6 +19,7 @@ use background_job::BackgroundJob;
 use erasing::Erasing;
 use rewriting::Rewriting;
 use scrub::Scrub;
+use shortages::Shortages;
 use space::SpaceWatch;
 use stall::Stall;
 use std::{
@@ -57,8 +59,7 @@ const REWRITE_SHARE: u64 = 32;
 const REWRITE_BYTES_MIN: u64 = 4 << 20;
 const REWRITE_BYTES_MAX: u64 = 32 << 20;
 
-/// A checkpoint follows this often while something waits for one: the deletions on a volume that is nearly full, or a
-/// rewrite whose old files the last checkpoint keeps for a reader that has gone.
+/// A checkpoint follows this often while a rewrite waits, because the last one may keep the old files for a reader that has gone.
 const EAGER_CHECKPOINTS: Duration = Duration::from_secs(10);
 
 fn retry_pause(error: &EngineError) -> Duration {
@@ -92,6 +93,7 @@ pub(super) struct Checkpoints {
     has_reported_damage: bool,
     stall: Stall,
     space: SpaceWatch,
+    shortages: Shortages,
     rewriting: Rewriting,
     erasing: Erasing,
     next_eager_checkpoint: Time,
@@ -115,6 +117,7 @@ impl Checkpoints {
             has_reported_damage: false,
             stall: Stall::new(),
             space: SpaceWatch::new(),
+            shortages: Shortages::default(),
             rewriting: Rewriting::new(),
             erasing: Erasing::new(),
             next_eager_checkpoint: Time(0),
@@ -162,6 +165,11 @@ impl Checkpoints {
             self.erasing.job.finish().await;
         };
         drop(tokio::time::timeout(STOP_WAIT, all).await);
+    }
+
+    /// Gives up the earlier records, because the log now starts with a whole state.
+    pub(super) fn need_no_records(&self) {
+        self.needed.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Removes what a failed restore has written.
@@ -246,9 +254,11 @@ impl Checkpoints {
         let engine_bytes = self.space.take_outcome(status, config);
         self.space.start_job(&self.engine_set, status, time, core.last_applied());
 
-        if (status.is_nearly_full() || self.rewriting.awaits_scans.is_some())
-            && time >= self.next_eager_checkpoint
+        if status.is_nearly_full() && self.space.take_early_checkpoint(machine.actor_count(), time)
         {
+            core.request_snapshot();
+        }
+        if self.rewriting.awaits_scans.is_some() && time >= self.next_eager_checkpoint {
             self.next_eager_checkpoint = time.after(EAGER_CHECKPOINTS);
             core.request_snapshot();
         }
@@ -260,6 +270,19 @@ impl Checkpoints {
         if let Some(bytes) = engine_bytes.filter(|_| is_settled) {
             self.rewriting.consider(records, bytes, machine.disk_status());
         }
+
+        let is_new = !self.rewriting.is_idle()
+            && !self.rewriting.job.is_running()
+            && !records.is_rewriting();
+        if is_new
+            && (self.space.job.is_running()
+                || !self.rewriting.check_room(records, machine.disk_status()))
+        {
+            // The next measurement wakes the task.
+            self.rewriting.job.due.take_if(|due| *due <= time);
+            return;
+        }
+
         let bytes =
             (config.actor_memory_bytes / REWRITE_SHARE).clamp(REWRITE_BYTES_MIN, REWRITE_BYTES_MAX);
         self.rewriting.start_job(records, bytes, machine.disk_status(), core, now);

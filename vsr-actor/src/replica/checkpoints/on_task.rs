@@ -1,17 +1,59 @@
 //! The part of checkpoints that runs on the replica's task.
 
-use super::{CHANGES_SHARE, HAND_OVER_INTERVAL, LAYERS_MAX, checkpoint_of};
+use super::{
+    CHANGES_SHARE, Checkpoints, HAND_OVER_INTERVAL, LAYERS_MAX, checkpoint_of,
+    shortages::{REPORT, Room},
+};
 use crate::{
-    ErrorChain, Frozen, ReplicaError, StorageError,
+    Config, ErrorChain, Frozen, ReplicaError, StorageError,
     replica::{
         background::{Job, Prepare},
         task::ReplicaTask,
     },
 };
-use vsr_core::{BlobError, Now, Time};
+use vsr_core::{BlobError, Message, Now, ReplicaId, Time};
 use vsr_disk::Checkpoint;
 
+/// A report of a shortage holds for this many heartbeat timeouts.
+const REPORT_TIMEOUTS: u32 = 4;
+
+impl Checkpoints {
+    pub(in crate::replica) fn note_shortages(
+        &mut self,
+        messages: &[Message],
+        config: &Config,
+        now: Time,
+    ) {
+        let reports = messages.iter().filter(|message| message.as_crash_report() == Some(REPORT));
+        for report in reports
+            .filter(|report| (report.cluster, report.group) == (config.cluster, config.group))
+        {
+            self.shortages
+                .note_report(report.from, now.after(config.heartbeat_timeout * REPORT_TIMEOUTS));
+        }
+    }
+}
+
 impl ReplicaTask {
+    /// Precedes a message, so that a new primary knows of a shortage before its view begins.
+    #[inline]
+    pub(in crate::replica) fn report_shortage(
+        &mut self,
+        to: ReplicaId,
+    ) -> Result<(), ReplicaError> {
+        if let Some(checkpoints) = &mut self.checkpoints
+            && checkpoints.shortages.is_own
+            && checkpoints.shortages.take_due_report(
+                to,
+                self.clock.now().monotonic,
+                self.config.heartbeat_timeout,
+            )
+        {
+            return self.user.send_vsr(to, self.core.crash_report_message(REPORT.into()));
+        }
+        Ok(())
+    }
+
     /// Freezes the changes for a checkpoint, unless the state needs a whole snapshot.
     pub(in crate::replica) fn begin_checkpoint(&mut self, now: Time) -> Option<Prepare> {
         let (checkpoints, machine) = (self.checkpoints.as_mut()?, self.user.machine.on_disk()?);
@@ -57,8 +99,10 @@ impl ReplicaTask {
                 return Err(StorageError::caused_by(DAMAGED, error.clone()).into());
             }
             checkpoints.scrub.advance(records, time);
-            if let Some(error) = records.damage().filter(|_| !checkpoints.has_reported_damage) {
-                checkpoints.has_reported_damage = true;
+            let damage = records.damage();
+            let was_reported =
+                std::mem::replace(&mut checkpoints.has_reported_damage, damage.is_some());
+            if let Some(error) = damage.filter(|_| !was_reported) {
                 tracing::error!(target: "vsr::actors", %error, "found damage that no call has needed yet: replace this replica's storage");
             }
         }
@@ -84,12 +128,22 @@ impl ReplicaTask {
         let is_stuck = cannot_read
             || is_held && self.background.snapshots.failed.is_some()
             || self.executing.waits_for_disk();
-        let is_short = machine.disk_status().is_nearly_full() && core.status().unready.is_none();
-        let may_hand_over = core.is_primary() && time >= checkpoints.next_hand_over;
-        if may_hand_over && (is_stuck || is_short && checkpoints.space.take_hand_over(time)) {
+
+        checkpoints.shortages.is_own = machine.disk_status().is_nearly_full();
+        let room = checkpoints.shortages.room(core, time, config.heartbeat_timeout);
+        machine.disk_status().is_quorum_short = matches!(room, Room::InNoQuorum);
+
+        let successor = match room {
+            Room::Elsewhere(successor) if core.status().unready.is_none() => Some(successor),
+            _ => is_stuck.then_some(None),
+        };
+        if let Some(successor) = successor
+            && core.is_primary()
+            && time >= checkpoints.next_hand_over
+        {
             checkpoints.next_hand_over = time.after(HAND_OVER_INTERVAL);
             tracing::warn!(target: "vsr::actors", "calls wait for this primary's disk, so it hands over if it can");
-            drop(core.hand_over(now, None, &mut self.effects));
+            drop(core.hand_over(now, successor, &mut self.effects));
         }
         Ok(())
     }

@@ -23,9 +23,15 @@ pub(in crate::replica) async fn open(
     persisted: &Persisted,
 ) -> Result<Option<Arc<Checkpoint>>, StorageError> {
     let Some(snapshot) = restored.snapshot.clone() else { return Ok(None) };
-    let membership = restored.record.as_ref().and_then(|record| record.membership.as_ref());
-    let (records_config, has_peers) =
-        (records_config.clone(), membership.is_some_and(|it| it.members.len() > 1));
+    let records_config = records_config.clone();
+    let has_peers = restored.record.as_ref().is_some_and(|record| {
+        record
+            .membership
+            .iter()
+            .flat_map(|group| &group.members)
+            .any(|voter| voter.id != record.replica)
+    });
+
     let mut job = Job::start(move || {
         let open = || {
             let checkpoint = Checkpoint::open(
@@ -74,9 +80,18 @@ pub(in crate::replica) async fn open(
     }
 }
 
-pub(in crate::replica) async fn last_erasure(engine_set: Arc<dyn EngineSet>) -> Option<u64> {
+/// A replica that has lost its log may fetch entries from before that erasure, and so must repeat it.
+pub(in crate::replica) async fn last_erasure(
+    engine_set: Arc<dyn EngineSet>,
+    has_log: bool,
+) -> Option<u64> {
     engine_set.directory()?;
-    let mut job = Job::start(move || engine_set.erased());
+    let mut job = Job::start(move || {
+        if !has_log {
+            engine_set.forget_erased();
+        }
+        engine_set.erased().filter(|_| has_log)
+    });
     job.done().await;
     job.take().flatten().flatten()
 }

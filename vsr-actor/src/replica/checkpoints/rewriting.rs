@@ -9,7 +9,7 @@ use vsr_disk::{EngineError, Records, RewriteStep, Rewritten};
 /// A rewrite begins when the files exceed the records by half, plus what compaction may leave in its upper levels.
 const SLACK_BYTES: u64 = 384 << 20;
 
-/// On a volume that is nearly full, it is worth it for an eighth, plus this much.
+/// On a volume that is nearly full, it is worth it for this much.
 const SMALL_SLACK_BYTES: u64 = 16 << 20;
 
 /// The replicas take turns of this length, by their wall clocks, because all reach the same size together.
@@ -18,10 +18,15 @@ const TURN: Duration = Duration::from_secs(3);
 /// How often a rewrite checks whether scans still need the old files.
 const SCAN_CHECK: Duration = Duration::from_secs(1);
 
-/// How long it waits for them, on a volume that is nearly full and otherwise. They fail after that.
+/// How long it waits for them, if it would relieve a volume that is nearly full, and otherwise. They fail after that.
 const SHORT_PATIENCE: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(12 * 3600);
 
+/// A rewrite copies up to two tables before it frees one, and the log needs two segments meanwhile.
+const COPIED_BYTES_MAX: u64 = 128 << 20;
+const LOG_BYTES: u64 = 32 << 20;
+
+const NO_ROOM: &str = "the volume has no room for a rewrite: enlarge it, or delete actors";
 const SCANNED: &str = "a backup, a transfer or a scan still reads the old files";
 
 pub(super) struct Rewriting {
@@ -31,6 +36,8 @@ pub(super) struct Rewriting {
     step_began: Time,
     /// Whether the files grow faster than a leisurely rewrite frees them.
     is_urgent: bool,
+    /// Whether the rewrite is worth it for the space alone. An erasure can wait for a backup.
+    frees_space: bool,
     /// By how much the files have exceeded the records at least, since the last rewrite. Another would not free that.
     overhead: u64,
     /// Since when a scan keeps the old files.
@@ -44,6 +51,7 @@ impl Rewriting {
             owed: 0,
             step_began: Time(0),
             is_urgent: false,
+            frees_space: false,
             overhead: 0,
             awaits_scans: None,
         }
@@ -66,8 +74,12 @@ impl Rewriting {
         self.overhead = self.overhead.min(excess).min(live);
 
         let tolerated = if status.is_nearly_full() { 0 } else { live / 2 + SLACK_BYTES };
-        let is_worthwhile = excess > tolerated.max(self.overhead + live / 8 + SMALL_SLACK_BYTES);
+        let gain_min = SMALL_SLACK_BYTES + if status.is_nearly_full() { 0 } else { live / 8 };
+        let is_worthwhile = excess > tolerated.max(self.overhead + gain_min);
         self.is_urgent = excess > 2 * tolerated;
+        // The copies that a rewrite has made are no reason for it.
+        let copied = status.rewritten_bytes.unwrap_or(0);
+        self.frees_space = excess > self.overhead + gain_min + copied;
         if is_worthwhile || records.is_rewriting() {
             self.owed = self.owed.max(1);
         }
@@ -105,6 +117,18 @@ impl Rewriting {
         outcome.is_ok() && self.awaits_scans.is_none()
     }
 
+    /// Returns whether a rewrite may begin. One that frees nothing, as for an erasure, must not fill the volume.
+    pub(super) fn check_room(&self, records: &Records, status: &mut DiskStatus) -> bool {
+        let live = records.totals().map_or(0, |(_, totals)| totals.total().bytes);
+        let fits =
+            !status.is_nearly_full() || status.free_bytes >= live.min(COPIED_BYTES_MAX) + LOG_BYTES;
+        let may_begin = fits || self.frees_space;
+        if !may_begin {
+            status.obstacle = Some(NO_ROOM.into());
+        }
+        may_begin
+    }
+
     pub(super) fn start_job(
         &mut self,
         records: &Arc<Records>,
@@ -128,7 +152,8 @@ impl Rewriting {
             return;
         }
 
-        let patience = if status.is_nearly_full() { SHORT_PATIENCE } else { PATIENCE };
+        let patience =
+            if status.is_nearly_full() && self.frees_space { SHORT_PATIENCE } else { PATIENCE };
         let step = RewriteStep {
             bytes,
             // The rewrite itself must not take the volume below its reserve.

@@ -58,7 +58,10 @@ impl Scrub {
                 let rest = if is_paused() { Duration::ZERO } else { took * REST };
                 (self.scan, self.job.due) = (Some(scan), Some(now.after(rest)));
             }
-            Some(Progress::Done) => self.reset(now),
+            Some(Progress::Done) => {
+                records.note_readable();
+                self.reset(now);
+            }
             Some(Progress::Failed(error)) => {
                 if matches!(*error, EngineError::Io { .. }) {
                     tracing::warn!(target: "vsr::actors", %error, "the scan of the stored actors has failed");
@@ -67,8 +70,12 @@ impl Scrub {
                         records.note_unreadable(error);
                     }
                 }
-                self.job.due =
-                    Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
+                let pause = match records.damage() {
+                    None => RETRY,
+                    Some(damage) if damage.may_pass() => super::DAMAGE_RETRY,
+                    Some(_) => INTERVAL,
+                };
+                self.job.due = Some(now.after(pause));
             }
             None => {}
         }
@@ -103,7 +110,7 @@ mod tests {
     use vsr_disk::{MemoryEngineSet, RecordsConfig};
 
     #[tokio::test]
-    async fn a_block_that_stays_unreadable_is_reported_as_damage() {
+    async fn a_block_that_stays_unreadable_is_reported_as_damage_until_a_clean_scan() {
         let records = Records::new(
             RecordsConfig { engine_set: Arc::new(MemoryEngineSet::default()), cache_bytes: 0 },
             1,
@@ -121,6 +128,13 @@ mod tests {
             scrub.advance(&records, now);
         }
         assert!(records.damage().is_some() && records.fault().is_none());
+
+        let now = scrub.job.due.unwrap();
+        scrub.advance(&records, now);
+        poll_fn(|context| if scrub.job.poll(context) { Poll::Ready(()) } else { Poll::Pending })
+            .await;
+        scrub.advance(&records, now);
+        assert!(records.damage().is_none());
     }
 
     #[tokio::test]

@@ -14,20 +14,20 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 const RESERVE_MIN: u64 = 256 << 20;
 const RESERVE_MAX: u64 = 1536 << 20;
 
-/// The others may be just as full, so the pause between two handovers grows within these bounds.
-const HAND_OVER_PAUSE_MIN: Duration = Duration::from_secs(30);
-const HAND_OVER_PAUSE_MAX: Duration = Duration::from_secs(1800);
+/// While the volume is nearly full, a checkpoint follows within these bounds: the more actors are deleted, the sooner.
+const CHECKPOINT_DELAY_MIN: Duration = Duration::from_secs(10);
+const CHECKPOINT_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 pub(super) struct SpaceWatch {
     pub(super) job: BackgroundJob<io::Result<Space>>,
-    /// When the replica last handed over for lack of space, and how long it then stays the primary at least.
-    handed_over: Option<(Time, Duration)>,
+    /// When the last early checkpoint began, and the most actors that there have been since.
+    early_checkpoint: Option<(Time, u64)>,
     measured: Option<(Time, OpNumber)>,
 }
 
 impl SpaceWatch {
     pub(super) fn new() -> Self {
-        Self { job: BackgroundJob::new(), handed_over: None, measured: None }
+        Self { job: BackgroundJob::new(), early_checkpoint: None, measured: None }
     }
 
     pub(super) fn measure_soon(&mut self) {
@@ -50,16 +50,16 @@ impl SpaceWatch {
         self.measured.map(|_| space.engines)
     }
 
-    /// Returns whether a primary whose volume is nearly full should hand over now.
-    pub(super) fn take_hand_over(&mut self, now: Time) -> bool {
-        let pause = match self.handed_over {
-            Some((time, pause)) if now < time.after(pause) => return false,
-            Some((time, pause)) if now < time.after(2 * HAND_OVER_PAUSE_MAX) => {
-                (2 * pause).min(HAND_OVER_PAUSE_MAX)
+    /// Returns whether a volume that is nearly full should get a checkpoint now. Each takes space too.
+    pub(super) fn take_early_checkpoint(&mut self, actors: u64, now: Time) -> bool {
+        if let Some((last, most)) = &mut self.early_checkpoint {
+            *most = actors.max(*most);
+            let delay = CHECKPOINT_DELAY_MAX.div_f64((*most - actors + 1) as f64);
+            if now < last.after(delay.max(CHECKPOINT_DELAY_MIN)) {
+                return false;
             }
-            _ => HAND_OVER_PAUSE_MIN,
-        };
-        self.handed_over = Some((now, pause));
+        }
+        self.early_checkpoint = Some((now, actors));
         true
     }
 

@@ -102,9 +102,21 @@ async fn found(
         if let Some(state) = state {
             let has_only_changes = is_checkpoint(state)
                 .map_err(|error| StorageError::caused_by("cannot read the snapshot", error))?;
-            // A whole state may not fit into memory, so it passes through an engine in the new directory.
-            let engine_set = if has_only_changes { engine_set } else { scratch.clone() };
-            if let Some((machine, engine_set)) = machine.on_disk().zip(engine_set) {
+            if has_only_changes
+                && let Some(source) = engine_set.as_ref().and_then(|source| source.directory())
+                && let Some(scratch) = &scratch
+            {
+                let failed = |error| {
+                    StorageError::caused_by(
+                        format!("cannot link the actors in {}", source.display()),
+                        error,
+                    )
+                };
+                scratch.link_from(source).map_err(failed)?;
+            }
+
+            // A whole state may not fit into memory, so it passes through an engine in the new directory too.
+            if let Some((machine, engine_set)) = machine.on_disk().zip(scratch.clone()) {
                 machine.attach(records_config(engine_set, &crate::Config::default()), None);
             }
             restore(machine.get_mut(), &types, StateReader::new(state))?;

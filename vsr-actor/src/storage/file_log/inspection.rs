@@ -11,7 +11,11 @@ use super::{
     snapshots::{Snapshots, read_alone},
 };
 use crate::{StorageError, codec::Description};
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 use vsr_core::{
     Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber,
 };
@@ -45,6 +49,12 @@ impl Inspection {
             .filter_map(Entry::decides)
             .filter(|it| Some(it.epoch) > epoch)
             .collect()
+    }
+
+    /// Returns the time of the last operation in the snapshot. After a force or a restore, the data ends there.
+    #[must_use]
+    pub fn snapshot_time(&self) -> Option<SystemTime> {
+        Some(UNIX_EPOCH + Duration::from_nanos(self.restored.snapshot.as_ref()?.header().timestamp))
     }
 
     pub(super) fn into_restored(self) -> Restored {

@@ -1,0 +1,73 @@
+//! Which replicas are short of space. A group stops once its quorum is full, whatever room the primary has.
+
+use std::{collections::BTreeMap, time::Duration};
+use vsr_core::{Replica, ReplicaId, Time, ViewNumber};
+
+/// A replica repeats this while it is short. It travels as a crash report, which earlier releases cannot decode and drop.
+pub(super) const REPORT: &[u8] = b"shortage 1";
+
+#[derive(Default)]
+pub(super) struct Shortages {
+    pub(super) is_own: bool,
+    /// When each other replica gets the next report.
+    due: BTreeMap<ReplicaId, Time>,
+    /// Since when this replica has known of a shortage as the primary of a view.
+    leading: Option<(ViewNumber, Time)>,
+    /// Until when the last report of each holds.
+    reported: BTreeMap<ReplicaId, Time>,
+}
+
+pub(super) enum Room {
+    /// This replica and a reachable quorum have room.
+    Enough,
+    /// Only a quorum without this replica has. Names a successor unless all others will do.
+    Elsewhere(Option<ReplicaId>),
+    InNoQuorum,
+}
+
+impl Shortages {
+    pub(super) fn take_due_report(&mut self, to: ReplicaId, now: Time, interval: Duration) -> bool {
+        let is_due = self.due.get(&to).is_none_or(|due| now >= *due);
+        if is_due {
+            self.due.insert(to, now.after(interval));
+        }
+        is_due
+    }
+
+    pub(super) fn note_report(&mut self, from: ReplicaId, until: Time) {
+        self.reported.insert(from, until);
+    }
+
+    /// Only the primary hears from all replicas.
+    pub(super) fn room(&mut self, core: &Replica, now: Time, heartbeat_timeout: Duration) -> Room {
+        self.reported.retain(|_, until| now < *until);
+        let is_any_short = self.is_own || !self.reported.is_empty();
+        let Some(group) = core.membership().filter(|_| is_any_short && core.is_primary()) else {
+            return Room::Enough;
+        };
+
+        let status = core.status();
+        self.leading.take_if(|(view, _)| *view != status.view);
+        let (_, since) = *self.leading.get_or_insert((status.view, now));
+
+        let has_room = |id: ReplicaId| {
+            if id == status.replica { !self.is_own } else { !self.reported.contains_key(&id) }
+        };
+        let with_room =
+            group.members.iter().map(|voter| voter.id).enumerate().filter(|(_, id)| has_room(*id));
+        let mut reached = with_room
+            .clone()
+            .filter(|(place, id)| *id == status.replica || status.peers >> place & 1 == 1);
+
+        // A new primary has not heard from all voters yet.
+        let is_hopeful = !self.is_own && now < since.after(heartbeat_timeout);
+        let count = if is_hopeful { with_room.count() } else { reached.clone().count() };
+        if count <= group.members.len() / 2 {
+            Room::InNoQuorum
+        } else if self.is_own {
+            Room::Elsewhere(reached.next().map(|(_, id)| id).filter(|_| !self.reported.is_empty()))
+        } else {
+            Room::Enough
+        }
+    }
+}
