@@ -18,6 +18,7 @@ use hyper_util::rt::TokioIo;
 use std::{
     env, io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::OnceLock,
     time::Duration,
 };
 use tokio::{
@@ -31,17 +32,23 @@ use tracing::warn;
 /// Longer than a replica works on a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 
+/// Longer than `/readyz` waits for its replica.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// A client for the admin port of a replica. Flatten it into the flags of a
 /// [command](crate::Server::command) that calls a [route](crate::Server::route).
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]
 pub struct AdminClient {
-    /// The admin port of a replica. Default: the environment variable for --admin of `serve`, or else
+    /// The admin port of a replica, or several with commas, of which a ready one is used. Default: the environment variable for --admin of `serve`, or else
     /// 127.0.0.1:8400.
     #[arg(long, value_name = "HOST:PORT", global = true)]
     pub(crate) admin: Option<String>,
     #[command(flatten)]
     pub(crate) tls: ClientTls,
+    /// All requests of a command go to one replica.
+    #[arg(skip)]
+    chosen: OnceLock<String>,
 }
 
 /// Why a request to an admin port failed.
@@ -99,7 +106,7 @@ impl AdminClient {
         body: String,
     ) -> Result<String, AdminError> {
         self.text(
-            self.address(program)?,
+            self.address(program).await?,
             program.admin_secret().as_deref(),
             Method::POST,
             path,
@@ -108,18 +115,42 @@ impl AdminClient {
         .await
     }
 
-    /// Returns the address from the flag, or else that at which `serve` listens in this environment.
-    pub(crate) fn address(&self, program: &Program) -> Result<String, OptionsError> {
+    pub(crate) fn at(&self, address: String) -> Self {
+        Self { admin: Some(address), tls: self.tls.clone(), chosen: OnceLock::new() }
+    }
+
+    /// Returns the first of the addresses whose replica is ready, or else one that answers at all.
+    pub(crate) async fn address(&self, program: &Program) -> Result<String, OptionsError> {
+        let all = self.addresses(program)?;
+        let mut best = &all[0];
+        if all.len() > 1 && self.chosen.get().is_none() {
+            for address in &all {
+                match timeout(PROBE_TIMEOUT, get(address, &self.tls, None, "/readyz")).await {
+                    Ok(Ok(_)) => {
+                        best = address;
+                        break;
+                    }
+                    Ok(Err(Failure::Refused(_))) => best = address,
+                    _ => {}
+                }
+            }
+        }
+        Ok(self.chosen.get_or_init(|| best.clone()).clone())
+    }
+
+    /// Returns the addresses from the flag, or else that at which `serve` listens in this environment.
+    pub(crate) fn addresses(&self, program: &Program) -> Result<Vec<String>, OptionsError> {
         let variable =
             || Some(reachable(&env::var_os(program.variable("admin"))?.to_string_lossy()));
         let given = self.admin.clone().or_else(variable);
         refuse_empty_variable(program, "admin", given.as_deref())?;
-        Ok(given.unwrap_or_else(|| "127.0.0.1:8400".to_owned()))
+        let list = given.as_deref().unwrap_or("127.0.0.1:8400");
+        Ok(list.split(',').map(|address| address.trim().to_owned()).collect())
     }
 
     /// Reads a page that needs no token.
     pub(crate) async fn read(&self, program: &Program, path: &str) -> Result<String, AdminError> {
-        self.text(self.address(program)?, None, Method::GET, path, String::new()).await
+        self.text(self.address(program).await?, None, Method::GET, path, String::new()).await
     }
 
     async fn text(
@@ -199,7 +230,7 @@ pub(crate) async fn get(
     send(address, tls, secret, Method::GET, path, String::new()).await
 }
 
-async fn send(
+pub(crate) async fn send(
     address: &str,
     tls: &ClientTls,
     secret: Option<&str>,

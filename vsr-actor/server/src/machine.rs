@@ -50,8 +50,13 @@ type OpenGateway = dyn Fn(&Program, GatewaySettings) -> BoxFuture<'static, Resul
     + Send
     + Sync;
 
-/// Takes the replica's id, the number of connections, and the signal to stop.
-type ServeGateway = dyn FnOnce(ActorSystem, ReplicaId, usize, watch::Receiver<bool>) -> BoxFuture<'static, ()>
+/// Takes the only replica of the process with its heartbeat timeout, the number of connections, and the signal to stop.
+type ServeGateway = dyn FnOnce(
+        ActorSystem,
+        Option<(AnyReplica, std::time::Duration)>,
+        usize,
+        watch::Receiver<bool>,
+    ) -> BoxFuture<'static, ()>
     + Send;
 
 /// The application's HTTP gateway, without the types that only the feature `gateway` has.

@@ -17,8 +17,8 @@ const ACTOR_COMMANDS: [&str; 4] = ["actors", "dead-letters", "effects", "workflo
 
 /// Tells the operator what to do about effects after a restore or a force.
 pub(crate) const HELD: &str = "Effects are held after a restore or a force, because the original group may \
-    have run them. Check `effects list`, drop unwanted ones with `effects discard`, \
-    then run `effects resume`.";
+    have run them. Switch that group off, compare with the receivers, and then run `effects resume`. An effect repeats \
+    its idempotency key. Do not discard one that has arrived: its actor would take it for failed.";
 
 /// Reads the numbers of the actors from a replica's own state, which needs no quorum.
 pub(crate) type ReadStats = fn(&AnyReplica) -> BoxFuture<'static, Option<Stats>>;
@@ -168,7 +168,12 @@ impl Program {
 
     /// Adds what every new group needs to the advice of `restore` or `force`.
     pub(crate) fn after_new_group(&self, advice: String) -> String {
-        if self.actors.is_some() { format!("{advice}\n{}", self.message(HELD)) } else { advice }
+        let timers = "Overdue timers fire at the start, except those of sagas. To look first, start with --hold-deliveries, and later without.";
+        if self.actors.is_some() {
+            format!("{advice}\n{}\n{}", self.message(timers), self.message(HELD))
+        } else {
+            advice
+        }
     }
 
     /// Returns the name in the form that starts the names of metrics and, in upper case, of variables.

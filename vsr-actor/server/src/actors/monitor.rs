@@ -139,7 +139,13 @@ pub(super) fn paused_code(stats: &Stats) -> Option<String> {
 fn disk(stats: &Stats) -> Option<String> {
     let advice =
         "This replica's disk is nearly full, so it refuses new work. Enlarge it, or delete actors.";
-    stats.disk.is_nearly_full().then(|| advice.into()).or(never_rewritten(stats))
+    let of_others = "Too few replicas have room on their disks, so new work is refused. Enlarge those, or delete actors.";
+    let shortage = stats
+        .disk
+        .is_nearly_full()
+        .then_some(advice)
+        .or(stats.disk.is_quorum_short.then_some(of_others));
+    shortage.map(Into::into).or(never_rewritten(stats))
 }
 
 fn never_rewritten(stats: &Stats) -> Option<String> {

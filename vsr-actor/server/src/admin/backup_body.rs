@@ -11,13 +11,14 @@ use std::{
     pin::Pin,
     sync::atomic::{AtomicU64, Ordering},
     task::{Context, Poll, ready},
+    time::{Duration, UNIX_EPOCH},
 };
 use tokio::{
     fs::File,
     io::{AsyncRead, ReadBuf},
     task::{JoinHandle, spawn_blocking},
 };
-use vsr_actor::{encoding::on_disk::BackupReader, remove_large_file};
+use vsr_actor::{ReplicaId, encoding::on_disk::BackupReader, remove_large_file};
 
 /// The size of a chunk.
 const PART_BYTES: usize = 256 << 10;
@@ -25,12 +26,29 @@ const PART_BYTES: usize = 256 << 10;
 /// The next start removes files with this prefix, in case a crash left one behind.
 const PREFIX: &str = "stage-backup-";
 
+/// How long the receiver may read nothing, as while it uploads a part.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+const LAST_BACKUP: &str = "vsr_last_backup_timestamp_seconds";
+
+pub(super) fn note_backup(replica: ReplicaId) {
+    tracing::info!("a backup was taken");
+    metrics::describe_gauge!(
+        LAST_BACKUP,
+        "When the last backup was taken from this process, in seconds since the Unix epoch."
+    );
+    metrics::gauge!(LAST_BACKUP, "replica" => replica.0.to_string())
+        .set(UNIX_EPOCH.elapsed().unwrap_or_default());
+}
+
 /// A response body with a backup.
 #[derive(Debug)]
 pub(super) struct BackupBody {
     source: Source,
     left: u64,
     timer: IdleTimer,
+    /// Unless the receiver will confirm the backup, it counts for this replica once it is sent.
+    pub(super) counts_for: Option<ReplicaId>,
 }
 
 #[derive(Debug)]
@@ -81,6 +99,7 @@ impl BackupBody {
                 left: reader.left(),
                 source: Source::Checkpoint(read_ahead(reader)),
                 timer,
+                counts_for: None,
             });
         }
         let open = async {
@@ -90,7 +109,7 @@ impl BackupBody {
         };
         let failed = |error| format!("cannot read {}: {error}", path.display());
         let (file, left) = open.await.map_err(failed)?;
-        Ok(Self { source: Source::File(file, path), left, timer })
+        Ok(Self { source: Source::File(file, path), left, timer, counts_for: None })
     }
 }
 
@@ -127,7 +146,10 @@ impl Body for BackupBody {
             return Poll::Ready(None);
         }
         this.left -= part.len() as u64;
-        this.timer.renew();
+        this.timer.renew_for(PAUSE_MAX);
+        if let Some(replica) = this.counts_for.filter(|_| this.left == 0) {
+            note_backup(replica);
+        }
         Poll::Ready(Some(Ok(Frame::data(part))))
     }
 

@@ -9,7 +9,10 @@ use crate::{
     program::TOKEN_VARIABLE,
 };
 use hyper::{Request, StatusCode, header::AUTHORIZATION};
-use std::net::IpAddr;
+use std::{
+    net::IpAddr,
+    sync::{Arc, Mutex, PoisonError},
+};
 use tokio::time::sleep_until;
 
 /// The default admits programs on this machine, and pages that this port has served.
@@ -23,7 +26,7 @@ pub(super) struct Guard {
 /// The secret that requests must present.
 #[derive(Debug)]
 struct Credential {
-    secret: Password,
+    secret: Arc<Mutex<Password>>,
     /// Whether it is a token for this port, and not the password of another one.
     is_token: bool,
     /// The answer to a request without it.
@@ -36,18 +39,22 @@ impl Guard {
             let advice = format!(
                 "a token is needed: set {TOKEN_VARIABLE} to the contents of --admin-token-file"
             );
-            Credential { secret, is_token: true, advice }
+            Credential { secret: Arc::new(Mutex::new(secret)), is_token: true, advice }
         });
         let password = options.admin_password.clone().map(|secret| {
             let variable = program.password_variable.unwrap_or(TOKEN_VARIABLE);
             let advice = format!("a password is needed: set {variable} to the client password");
-            Credential { secret, is_token: false, advice }
+            Credential { secret: Arc::new(Mutex::new(secret)), is_token: false, advice }
         });
         Self {
             key: token.or(password),
             has_tls: options.tls.is_some(),
             throttle: AuthThrottle::default(),
         }
+    }
+
+    pub(super) fn token(&self) -> Option<Arc<Mutex<Password>>> {
+        self.key.as_ref().filter(|key| key.is_token).map(|key| key.secret.clone())
     }
 
     /// Returns the status and the text of the refusal, if the request is not allowed.
@@ -99,7 +106,7 @@ impl Guard {
     ) -> Result<(), (StatusCode, String)> {
         let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(()) };
         let Some(guess) = guess else { return Err((StatusCode::UNAUTHORIZED, advice.clone())) };
-        let is_right = secret.is(guess);
+        let is_right = secret.lock().unwrap_or_else(PoisonError::into_inner).is(guess);
         let Ok(turn) = self.throttle.attempt(from, b"", guess, is_right) else {
             let text = "too many wrong passwords or tokens came from this address: try again later";
             return Err((StatusCode::TOO_MANY_REQUESTS, text.into()));
@@ -132,7 +139,7 @@ mod tests {
                 .header("sec-fetch-site", site)
                 .header(AUTHORIZATION, "Bearer right");
             let key = Credential {
-                secret: "right".to_owned().into(),
+                secret: Arc::new(Mutex::new("right".to_owned().into())),
                 is_token: true,
                 advice: String::new(),
             };
@@ -157,8 +164,11 @@ mod tests {
         for (has_tls, is_token, is_allowed) in
             [(false, false, false), (false, true, false), (true, false, false), (true, true, true)]
         {
-            let key =
-                Credential { secret: "right".to_owned().into(), is_token, advice: String::new() };
+            let key = Credential {
+                secret: Arc::new(Mutex::new("right".to_owned().into())),
+                is_token,
+                advice: String::new(),
+            };
             let guard = Guard { key: Some(key), has_tls, ..Guard::default() };
             let refusal = guard.check(&request, &caller).await.err().map(|(status, _)| status);
             assert_eq!(

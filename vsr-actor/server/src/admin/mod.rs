@@ -12,12 +12,13 @@ use crate::{
     Options,
     group::Group,
     http::{
-        self, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody, Site, TEXT, full_response,
-        response,
+        self, BACKUP_STORED, CONFIRMED_BACKUP, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody,
+        Site, TEXT, full_response, response,
     },
     live::{self, Live},
     machine::App,
     members::{MemberChange, MembersError, Roster},
+    settings::SecretFile,
     tls::Tls,
     versions::Versions,
 };
@@ -30,7 +31,7 @@ use hyper::{
     header::{ALLOW, HeaderValue},
 };
 use std::{future::pending, sync::Arc, time::Duration};
-use tokio::{net::TcpListener, time::sleep};
+use tokio::{net::TcpListener, task::JoinSet, time::sleep};
 use vsr_actor::observe::prometheus::Metrics;
 
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
@@ -60,6 +61,7 @@ pub(crate) struct Admin {
     metrics: Option<Metrics>,
     guard: Guard,
     tls: Option<Tls>,
+    secret_files: Vec<SecretFile>,
 }
 
 type Refusal = (StatusCode, String);
@@ -79,11 +81,27 @@ impl Admin {
         metrics: Option<Metrics>,
     ) -> Self {
         let (guard, tls) = (Guard::new(&app.program, options), options.tls.clone());
-        Self { app, state: Some(state), live, metrics, guard, tls }
+        Self {
+            app,
+            state: Some(state),
+            live,
+            metrics,
+            guard,
+            tls,
+            secret_files: options.secret_files.clone(),
+        }
     }
 
     pub(crate) fn of_dev(app: Arc<App>, live: Live, metrics: Option<Metrics>) -> Self {
-        Self { app, state: None, live, metrics, guard: Guard::default(), tls: None }
+        Self {
+            app,
+            state: None,
+            live,
+            metrics,
+            guard: Guard::default(),
+            tls: None,
+            secret_files: Vec::new(),
+        }
     }
 
     /// Serves the admin port until dropped.
@@ -93,7 +111,13 @@ impl Admin {
 
     /// Serves the admin port until `stop` completes, and closes all connections.
     pub(crate) async fn serve_until(self, listener: TcpListener, stop: impl Future<Output = ()>) {
-        let (tls, admin) = (self.tls.clone(), Arc::new(self));
+        let mut reloads = JoinSet::new();
+        for file in &self.secret_files {
+            reloads.spawn(file.clone().watch(self.guard.token()));
+        }
+
+        let tls = self.tls.clone();
+        let admin = Arc::new(self);
         let site = Site::new(move |request, caller| {
             let admin = admin.clone();
             async move {
@@ -112,7 +136,9 @@ impl Admin {
         let path = request.uri().path();
         let pages = &PAGES[..if self.state.is_some() { PAGES.len() } else { 4 }];
         let is_route = self.app.routes.iter().any(|(route, _)| *route == path);
-        let is_action = is_route || path == "/members" || path == "/do" && self.state.is_none();
+        let is_action = is_route
+            || path == "/members"
+            || path == if self.state.is_some() { BACKUP_STORED } else { "/do" };
         // hyper omits the body of a response to HEAD.
         let allowed = match (request.method(), pages.contains(&path), is_action) {
             (&Method::GET | &Method::HEAD, true, _) => return self.page(&request, caller).await,
@@ -167,11 +193,11 @@ impl Admin {
             ("/status", Some(state)) => ok(JSON, format!("{:#}\n", state.report().await)),
             // A HEAD request must not cost a copy of the state.
             ("/backup", _) if request.method() == Method::HEAD => ok(BINARY, String::new()),
-            ("/backup", Some(state)) => response(
-                StatusCode::OK,
-                BINARY,
-                state.copy(caller.timer).await.map_err(unavailable)?,
-            ),
+            ("/backup", Some(state)) => {
+                let mut body = state.copy(caller.timer).await.map_err(unavailable)?;
+                body.counts_for = (request.uri() != CONFIRMED_BACKUP).then_some(state.id);
+                response(StatusCode::OK, BINARY, body)
+            }
             _ => live::page(),
         })
     }
@@ -214,6 +240,11 @@ impl Admin {
         if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
             return Ok(outcome(route(&self.app, &self.roster()?.replica, text).await));
         }
+        if let (BACKUP_STORED, Some(state)) = (path, &self.state) {
+            backup_body::note_backup(state.id);
+            return Ok(outcome(Ok(String::new())));
+        }
+
         let order = match parse_activation(&text) {
             Some(version) => version.map(Order::Activate),
             None => text.parse().map(Order::Change),

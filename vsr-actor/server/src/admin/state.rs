@@ -43,7 +43,7 @@ pub(crate) struct ProcessState {
     program: Program,
     /// What `/readyz` adds while the replica waits to be admitted.
     admission: Option<String>,
-    id: ReplicaId,
+    pub(super) id: ReplicaId,
     cluster: ClusterId,
     peers: Vec<Peer>,
     data: PathBuf,

@@ -3,6 +3,7 @@
 use super::BackupError;
 use crate::{
     admin_client::{self, AdminResponse, Failure},
+    http::{BACKUP_STORED, CONFIRMED_BACKUP},
     progress,
     tls::ClientTls,
 };
@@ -34,7 +35,7 @@ impl Download {
     ) -> Result<Self, BackupError> {
         let spinner = progress::spinner("the replica is copying its state");
         let asked = tokio::select! {
-            asked = admin_client::get(address, tls, secret, "/backup") => asked,
+            asked = admin_client::get(address, tls, secret, CONFIRMED_BACKUP) => asked,
             () = silence(address, tls) => return Err(timed_out(address)),
         };
         drop(spinner);
@@ -65,6 +66,13 @@ impl Download {
         self.progress.inc(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64));
         Ok(bytes)
     }
+}
+
+/// Tells the replica's metrics that the backup is stored. If that fails, an alert fires needlessly at worst.
+pub(super) async fn confirm(address: &str, tls: &ClientTls, secret: Option<&str>) {
+    let request =
+        admin_client::send(address, tls, secret, hyper::Method::POST, BACKUP_STORED, String::new());
+    _ = timeout(SILENCE_MAX, request).await;
 }
 
 fn timed_out(address: &str) -> BackupError {

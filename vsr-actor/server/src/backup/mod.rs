@@ -129,6 +129,7 @@ pub(crate) async fn fetch_with(
             Box::pin(File::options().write(true).open(to).await.map_err(failed)?)
         };
         let bytes = stream(Download::start(address, tls, password).await?, output, to).await?;
+        download::confirm(address, tls, password).await;
         return Ok(format!("{bytes} bytes were sent; check the stored copy with `verify`"));
     }
     if to.symlink_metadata().is_ok() {
@@ -143,6 +144,7 @@ pub(crate) async fn fetch_with(
         .await
         .map_err(|error| failed(error.into()))??;
     part.publish(to)?;
+    download::confirm(address, tls, password).await;
     Ok(describe(to, &found))
 }
 

@@ -186,8 +186,8 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
     process::run(&program, Level::WARN, async {
         let spinner = progress::spinner("waiting for the group");
         let (mut failures, mut of_a_backup) = (Vec::new(), None);
-        for address in client.address(&program)?.split(',') {
-            let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
+        for address in client.addresses(&program)? {
+            let client = client.at(address);
             let answer = match &action {
                 MembersAction::List => client.read(&program, "/members").await,
                 MembersAction::Change(change) => {
@@ -238,7 +238,7 @@ struct TopCommand {
 }
 
 async fn top(app: Arc<App>, TopCommand { client, once }: TopCommand) -> Outcome {
-    let address = client.address(&app.program)?;
+    let address = client.address(&app.program).await?;
     let mut stop = StopSignal::new()?;
     tokio::select! {
         ended = top::run(&address, &client.tls, once) => Ok(ended?),
@@ -260,10 +260,25 @@ struct BackupCommand {
 }
 
 async fn backup(app: Arc<App>, BackupCommand { to, client }: BackupCommand) -> Outcome {
-    let (address, secret) = (client.address(&app.program)?, app.program.admin_secret());
+    let address = client.address(&app.program).await?;
+    let secret = app.program.admin_secret();
     let mut stop = StopSignal::new()?;
+    let mut others = client.addresses(&app.program)?;
+    others.retain(|other| *other != address && !backup::is_stream(&to));
+
+    // A replica with damaged records is ready, but gives no backup. A pipe cannot start over.
+    let fetch = async {
+        let mut fetched = backup::fetch_with(&address, &client.tls, secret.as_deref(), &to).await;
+        for other in &others {
+            let Err(error) = &fetched else { break };
+            tracing::warn!("{error}; trying {other}");
+            fetched = backup::fetch_with(other, &client.tls, secret.as_deref(), &to).await;
+        }
+        fetched
+    };
+
     let summary = tokio::select! {
-        fetched = backup::fetch_with(&address, &client.tls, secret.as_deref(), &to) => fetched?,
+        fetched = fetch => fetched?,
         // Dropping the future removes the partial file.
         _ = stop.received() => return Err("interrupted by a signal: there is no backup".into()),
     };

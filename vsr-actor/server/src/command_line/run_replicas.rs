@@ -16,7 +16,7 @@ use crate::{
 use clap::{ArgMatches, Args, parser::ValueSource};
 use std::sync::Arc;
 use tokio::sync::watch;
-use vsr_actor::{ReplicaId, observe::prometheus};
+use vsr_actor::observe::prometheus;
 
 /// Runs a group of three replicas in this process, for development.
 #[derive(Args)]
@@ -90,7 +90,7 @@ async fn dev(mut app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> 
         hints = format!("HTTP API:   {}://{}/openapi.json\n{warning}\n", port.scheme, port.address);
         tokio::spawn((port.serve)(
             system_of(dev.cluster.clone()),
-            ReplicaId(0),
+            None,
             port.connections,
             gateway_runs.subscribe(),
         ));

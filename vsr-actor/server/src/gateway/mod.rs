@@ -4,6 +4,7 @@ mod connections;
 mod origins;
 mod runtime;
 mod tokens;
+mod unready;
 
 use crate::{
     Program, ServeError, Server,
@@ -20,7 +21,7 @@ use tokens::Tokens;
 use tokio::{net::TcpListener, task::JoinSet};
 use tracing::warn;
 use vsr_actor::{
-    Cluster,
+    Cluster, ReplicaId,
     actors::{ActorSystem, ActorTypes, Actors},
 };
 use vsr_gateway::Gateway;
@@ -95,16 +96,21 @@ async fn open(
         scheme: if tls.is_some() { "https" } else { "http" },
         connections: settings.http_connections.map_or(CONNECTIONS_MAX, usize::from),
         runtime: runtime.handle.clone(),
-        serve: Box::new(move |system, id, places, stop| {
-            let mut reloads = JoinSet::new();
+        serve: Box::new(move |system, replica, places, stop| {
+            let id = replica.as_ref().map_or(ReplicaId(0), |(replica, _)| replica.id());
+            let mut watchers = JoinSet::new();
             if let Some(tokens) = &tokens {
-                reloads.spawn(tokens.clone().keep_reloaded(id));
+                watchers.spawn(tokens.clone().keep_reloaded(id));
             }
             if let Some(tls) = &tls {
-                reloads.spawn(tls.clone().keep_renewed(format!("{}_http", program.prefix()), id));
+                watchers.spawn(tls.clone().keep_renewed(format!("{}_http", program.prefix()), id));
             }
 
-            let router = router(gateway, system, tokens, origins, is_open_to_all);
+            let mut router = router(gateway, system, tokens, &origins, is_open_to_all);
+            if let Some((replica, heartbeat_timeout)) = replica {
+                router = unready::refusing(router, replica, heartbeat_timeout, &mut watchers);
+            }
+            let router = origins::with_cors(router, origins);
             Box::pin(async move {
                 _ = runtime
                     .handle
@@ -113,7 +119,7 @@ async fn open(
 
                 // The future owns both, so that they also end if it is dropped.
                 drop(runtime);
-                drop(reloads);
+                drop(watchers);
             })
         }),
     })
@@ -149,15 +155,14 @@ fn router(
     gateway: Gateway,
     system: ActorSystem,
     tokens: Option<Arc<Tokens>>,
-    origins: Vec<HeaderValue>,
+    origins: &[HeaderValue],
     is_open_to_all: bool,
 ) -> Router {
-    let router = match tokens {
+    match tokens {
         Some(tokens) => gateway.router(system, move |access| ready(tokens.authorize(&access))),
         None => {
             let anonymous = gateway.router(system, |_| ready(Ok(String::new())));
-            origins::guarded(anonymous, origins.clone(), is_open_to_all)
+            origins::guarded(anonymous, origins.to_vec(), is_open_to_all)
         }
-    };
-    origins::with_cors(router, origins)
+    }
 }

@@ -39,6 +39,10 @@ use tracing::debug;
 /// The header of a refusal after which a command should not try other replicas.
 pub(crate) const FINAL: &str = "vsr-final";
 
+/// Asks for a backup that counts only once its receiver has confirmed it at [`BACKUP_STORED`].
+pub(crate) const CONFIRMED_BACKUP: &str = "/backup?confirms";
+pub(crate) const BACKUP_STORED: &str = "/backup/stored";
+
 /// The maximum number of concurrent connections. Further ones take the places of those that are idle.
 const CONNECTIONS_MAX: usize = 64;
 /// The time allowed for a request and its response, or between two chunks of a streamed response.
@@ -104,7 +108,11 @@ impl IdleTimer {
     }
 
     pub(crate) fn renew(&self) {
-        *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + self.lasts;
+        self.renew_for(self.lasts);
+    }
+
+    pub(crate) fn renew_for(&self, time: Duration) {
+        *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + time;
     }
 
     /// Waits until the timer expires.

@@ -119,8 +119,9 @@ async fn force(app: &App, log: &FileLog) -> Result<String, OfflineError> {
     let _spinner = progress::spinner("applying the log");
     let record = app.machine.force(log).await?;
     Ok(app.program.after_new_group(format!(
-        "{} is now a group of one{}. Start it as before, and let other replicas join it.",
+        "{} is now a group of one{}. Start it as before, and let other replicas join it.\n{}",
         record.replica,
-        with_history(&record)
+        with_history(&record),
+        super::inspect::end_of_data(log)
     )))
 }

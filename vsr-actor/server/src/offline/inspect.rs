@@ -74,3 +74,14 @@ fn list(membership: &Membership, members: &[Member]) -> String {
         };
     members.iter().map(one).collect::<Vec<_>>().join(", ")
 }
+
+/// Says from when on the operator of a new group must reconcile.
+pub(super) fn end_of_data(log: &FileLog) -> String {
+    let time = read(log).ok().and_then(|found| found.snapshot_time());
+    let time = time.map_or("an unknown time".into(), |time| {
+        humantime::format_rfc3339_seconds(time).to_string()
+    });
+    format!(
+        "The data ends at {time}. Reconcile all that happened since with the systems around it."
+    )
+}

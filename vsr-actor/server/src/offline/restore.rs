@@ -53,9 +53,11 @@ pub(super) async fn restore_from(
         if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
     let start =
         app.program.serve_line(&format!("--id {} --peer {peer} --data '{shown}'{flag}", id.0));
+    let end = super::inspect::end_of_data(&log);
     let join = app.program.message("--join");
     Ok(app.program.after_new_group(format!(
         "The new group is {cluster}{history}.\n\
+         - {end}\n\
          - Restore on this machine only. The other replicas start on empty directories, with {join}.\n\
          - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
          Start it with `{start}`, and with other ports if the default ones are in use.",

@@ -3,8 +3,10 @@
 
 mod log_queue;
 mod logging;
+mod memory;
 mod signal;
 
+pub use memory::available_memory;
 pub use signal::StopSignal;
 pub use tracing::Level;
 

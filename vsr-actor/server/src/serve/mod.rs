@@ -176,7 +176,8 @@ pub(crate) async fn start_with_gateway(
     let Some(gateway) = app.gateway.clone() else {
         return start(app, options, metrics).await;
     };
-    let (port, id) = ((gateway.open)(&app.program, settings).await?, options.id);
+    let port = (gateway.open)(&app.program, settings).await?;
+    let heartbeat_timeout = options.config.heartbeat_timeout;
     let clients = options.client_connections.map_or(app.port_config.connections_max, usize::from);
     let [clients, places] =
         sockets::shared_places([clients, port.connections + port.spare_connections]);
@@ -187,7 +188,8 @@ pub(crate) async fn start_with_gateway(
     let system = (gateway.of_replica)(&process.roster.replica);
     _ = process.state.gateway.set(port.runtime);
     process.addresses.push((port.scheme, port.address));
-    process.ports.spawn((port.serve)(system, id, places, process.stop_ports.subscribe()));
+    let replica = Some((process.roster.replica.clone(), heartbeat_timeout));
+    process.ports.spawn((port.serve)(system, replica, places, process.stop_ports.subscribe()));
     Ok(process)
 }
 

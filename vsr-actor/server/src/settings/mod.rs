@@ -12,6 +12,7 @@ mod options;
 pub(crate) mod paths;
 mod peers;
 mod redact;
+mod secret_file;
 pub(crate) mod secrets;
 mod service_links;
 mod upgrades;
@@ -26,6 +27,7 @@ pub use loading::refuse_empty_variable;
 pub use options::Options;
 pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
+pub(crate) use secret_file::SecretFile;
 pub use secrets::{parse_password, read_password};
 pub(crate) use upgrades::{ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn};
 

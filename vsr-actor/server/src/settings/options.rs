@@ -1,6 +1,6 @@
 //! Validates the settings of a replica, and fills in their defaults.
 
-use super::{OptionsError, Peer, Settings, StoredWhen, cluster_of, host_name, secrets};
+use super::{OptionsError, Peer, SecretFile, Settings, StoredWhen, cluster_of, host_name, secrets};
 use crate::{auth::Password, sockets::check_address, tls::Tls};
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 use vsr_actor::{ClientSecurity, Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
@@ -51,12 +51,14 @@ pub struct Options {
     pub admin_password: Option<Password>,
     /// How replicas authenticate each other.
     pub peer_security: Option<PeerSecurity>,
+    pub(crate) secret_files: Vec<SecretFile>,
 }
 
 impl Settings {
     /// Validates the settings, and applies them to the application's `config`.
     pub(crate) fn options(self, mut config: Config) -> Result<Options, OptionsError> {
         let missing = |name| OptionsError::Missing { name };
+        let secret_files = SecretFile::all_of(&self);
         let admin_token =
             self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
@@ -134,6 +136,7 @@ impl Settings {
             admin_token,
             admin_password: None,
             peer_security,
+            secret_files,
             peers,
         })
     }

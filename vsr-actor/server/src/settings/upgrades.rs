@@ -76,7 +76,7 @@ pub(crate) struct ActorSettings {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
     handler_timeout: Option<Duration>,
-    /// The memory for the caches and the latest changes of the actors, in MiB. Default: 512.
+    /// The memory for the caches and the latest changes of the actors, in MiB. Default: 512, or a third of a lower limit of the container.
     #[arg(long, value_name = "N")]
     actor_memory_mib: Option<NonZeroU32>,
     /// The free disk space below which actors refuse new work, in MiB. Default: from 256 to 1536, by their size.
@@ -102,14 +102,29 @@ impl Layer for ActorSettings {
     }
 }
 
+/// A replica needs three times its budget.
+fn memory_budget(flag_mib: Option<NonZeroU32>, usual: u64, available: Option<u64>) -> u64 {
+    let fitting = available.map_or(u64::MAX, |bytes| bytes / 3);
+    let budget = flag_mib.map_or(usual.min(fitting), |mib| u64::from(mib.get()) << 20);
+    if budget > fitting {
+        tracing::warn!(
+            "this process may run out of memory: raise its limit, or lower --actor-memory-mib to {}",
+            fitting >> 20
+        );
+    }
+    budget
+}
+
 impl Overrides for ActorSettings {
     fn apply(self, config: &mut Config) {
         self.version.apply(config);
         config.hold_deliveries = self.hold_deliveries.unwrap_or(config.hold_deliveries);
         config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
-        config.actor_memory_bytes = self
-            .actor_memory_mib
-            .map_or(config.actor_memory_bytes, |mib| u64::from(mib.get()) << 20);
+        config.actor_memory_bytes = memory_budget(
+            self.actor_memory_mib,
+            config.actor_memory_bytes,
+            crate::process::available_memory(),
+        );
         config.disk_reserve_bytes =
             self.disk_reserve_mib.map(|mib| u64::from(mib) << 20).or(config.disk_reserve_bytes);
     }
@@ -190,5 +205,12 @@ mod tests {
         assert_eq!(fields("handler-timeout = '1s'", lower), (true, false, 1));
         let memory = |upper| applied::<ActorSettings>(upper, "", config.clone()).actor_memory_bytes;
         assert_eq!([memory(""), memory("actor-memory-mib = 64")], [512 << 20, 64 << 20]);
+    }
+
+    #[test]
+    fn only_the_flag_takes_more_than_a_third_of_the_memory() {
+        let budgets = [None, Some(3000), Some(300)].map(|limit| memory_budget(None, 512, limit));
+        assert_eq!(budgets, [512, 512, 100]);
+        assert_eq!(memory_budget(NonZeroU32::new(1), 512, Some(300)), 1 << 20);
     }
 }

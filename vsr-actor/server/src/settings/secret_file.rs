@@ -1,0 +1,90 @@
+//! Notices that the file of a token or a shared secret has changed while the replica runs.
+
+use super::{Settings, parse_password};
+use crate::auth::Password;
+use std::{
+    fmt, fs,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tracing::{error, info};
+use vsr_actor::pki::{Reloaded, keep_reloading};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    AdminToken,
+    Peers,
+    Clients,
+}
+
+#[derive(Clone)]
+pub(crate) struct SecretFile {
+    kind: Kind,
+    path: PathBuf,
+    in_use: Vec<u8>,
+}
+
+impl SecretFile {
+    /// Leaves out a pipe, which can be read only once.
+    pub(super) fn all_of(flags: &Settings) -> Vec<Self> {
+        let read = |(kind, path): (Kind, &Option<PathBuf>)| {
+            let path = path.clone().filter(|path| path.is_file())?;
+            Some(Self { kind, in_use: fs::read(&path).ok()?, path })
+        };
+        let files = [
+            (Kind::AdminToken, &flags.admin_token_file),
+            (Kind::Peers, &flags.peer_secret_file),
+            (Kind::Clients, &flags.client_secret_file),
+        ];
+        files.into_iter().filter_map(read).collect()
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn watch(self, admin_token: Option<Arc<Mutex<Password>>>) {
+        let path = self.path.display().to_string();
+        let report = |reloaded: Reloaded| {
+            if reloaded.is_renewed {
+                info!("the admin port has reloaded its token");
+            }
+            if let Some(reason) = reloaded.new_reason {
+                error!("the earlier secret in {path} stays valid: {reason}");
+            }
+        };
+
+        let file = Arc::new(Mutex::new(self));
+        let reload = move || {
+            file.lock().unwrap_or_else(PoisonError::into_inner).reload(admin_token.as_deref())
+        };
+        keep_reloading(INTERVAL, reload, report).await;
+    }
+
+    fn reload(&mut self, admin_token: Option<&Mutex<Password>>) -> Result<bool, String> {
+        let content = fs::read(&self.path).map_err(|error| error.to_string())?;
+        if content.trim_ascii() == self.in_use.trim_ascii() {
+            return Ok(false);
+        }
+
+        // Both ends of a connection must change a shared secret at once.
+        match (self.kind, admin_token) {
+            (Kind::Peers, _) => Err("to change it, stop all replicas and then start them".into()),
+            (Kind::Clients, _) => {
+                Err("to change it, restart the replicas and their clients".into())
+            }
+            (Kind::AdminToken, None) => Ok(false),
+            (Kind::AdminToken, Some(token)) => {
+                *token.lock().unwrap_or_else(PoisonError::into_inner) = parse_password(&content)?;
+                self.in_use = content;
+                Ok(true)
+            }
+        }
+    }
+}
+
+impl fmt::Debug for SecretFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SecretFile").field(&self.path).finish()
+    }
+}
