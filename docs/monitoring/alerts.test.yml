@@ -497,3 +497,43 @@ tests:
         eval_time: 38m
         exp_samples:
           - { labels: '{alertname="VsrWorkflowLoss", workflow="order"}', value: 1 }
+
+  - name: a restored group has one voter, and later three and a standby, while its orders begin to fail
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x100 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x100 }
+      - { series: 'vsr_voters{job="shop", instance="a", replica="0", group="0"}', values: 1x40 3x59 }
+      - { series: 'vsr_learners{job="shop", instance="a", replica="0"}', values: 1x100 }
+      - { series: 'vsr_workflows_completed_total{job="shop", instance="a", replica="0", workflow="order"}', values: 0+9x70 630x29 }
+      - { series: 'vsr_workflows_failed_total{job="shop", instance="a", replica="0", workflow="order"}', values: 0+2x100 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="VsrLearnerWaits"}', value: 1 }
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 95m
+        exp_samples:
+          - { labels: '{alertname="VsrWorkflowsFail"}', value: 1 }
+
+  - name: a server restarts after the only backup, which was taken after an hour
+    interval: 4m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", replica="0", group="0"}', values: 1x420 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", replica="0", cluster="1"}', values: 1x420 }
+      - { series: 'vsr_last_backup_timestamp_seconds{job="shop", instance="a", replica="0"}', values: _x15 3600x3 stale }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 26h30m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 27h30m
+        exp_samples:
+          - { labels: '{alertname="VsrBackupOld"}', value: 1 }

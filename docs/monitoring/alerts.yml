@@ -48,6 +48,41 @@ groups:
           summary: The next failure can stop group {{ $labels.group }}
           description: A voter is down, or two voters cannot reach each other. VSR.MEMBERS and /status name them.
 
+      # A group of three voters may keep one learner at another site.
+      - alert: VsrLearnerWaits
+        expr: max by (job, cluster) (((vsr_learners > 0 and on (job, instance) vsr_voters < 3) or vsr_learners > 1) * on (job, instance) group_left (cluster) vsr:instance_cluster)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has learners that were not promoted
+          description: A learner does not vote, so the group survives fewer failures than it seems. Run `members promote`.
+
+      # A restarted server has forgotten its last backup, so Prometheus remembers it.
+      - record: vsr:last_backup
+        expr: max by (job, cluster) (vsr_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) vsr:instance_cluster)
+
+      # A new cluster has the same time for its first backup.
+      - alert: VsrBackupOld
+        expr: >
+          group by (job, cluster) (vsr:instance_cluster)
+          and group by (job, cluster) (last_over_time(vsr:instance_cluster[1d] offset 26h))
+          unless time() - max_over_time(vsr:last_backup[26h]) < 26 * 3600
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has had no backup for 26 hours
+          description: Read the output of the backup job. A disaster would lose everything since the last backup.
+
+      - alert: VsrWorkflowsFail
+        expr: >
+          sum by (job, cluster, workflow) (increase(vsr_workflows_failed_total[15m]) * on (job, instance) group_left (cluster) vsr:instance_cluster) >= 10
+          > sum by (job, cluster, workflow) (increase(vsr_workflows_completed_total[15m]) * on (job, instance) group_left (cluster) vsr:instance_cluster)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Most workflows of the type {{ $labels.workflow }} fail
+          description: The command `workflows list --status failed` names them, and `workflows show` has the error of each.
+
       - alert: VsrLinkMissing
         expr: max by (job, cluster, group, link) (vsr_link_missing * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 2m
@@ -222,7 +257,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: An effect {{ $labels.effect }} of group {{ $labels.group }} has had no result for {{ $value | humanizeDuration }}
-          description: Its receiver may be down or too slow, or the type is held. The command `effects list --failing` shows the errors.
+          description: Its receiver may be down or too slow, or the type is held. The command `effects list --failing` shows the errors. If only the primary cannot reach the receiver, run `members lead`.
 
       - alert: VsrActorLimitNear
         expr: max by (job, cluster, group, limit) ((vsr_actor_limit_usage and ignoring (limit) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0.8

@@ -85,7 +85,7 @@ fn an_empty_variable_is_named_unless_a_flag_overrides_it() {
 
 #[test]
 fn the_manifest_keeps_a_majority_through_a_drain_and_the_loss_of_a_node() {
-    let page = include_str!("../../docs/operations.md");
+    let page = include_str!("../../examples/orders/deploy/kubernetes/servers.yaml");
     for text in ["kind: PodDisruptionBudget", "maxUnavailable: 1", "podAntiAffinity:"] {
         assert!(page.contains(text), "{text}");
     }
@@ -100,7 +100,6 @@ fn restore_announces_nothing_if_the_backup_is_missing() {
     assert!(!site.directory.join("d").exists());
 }
 
-/// Follows the steps for a StatefulSet in docs/operations.md.
 #[test]
 fn a_group_grows_and_is_restored_and_returns_to_one_command_line() {
     let (site, fourth) = (Site::new(TALLY), Ports::free());

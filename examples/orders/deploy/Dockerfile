@@ -7,11 +7,13 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     cargo build --locked --profile dist -p orders --bin orders && cp target/dist/orders /usr/local/bin/
 
 FROM debian:bookworm-slim
-# curl is for the health check, and openssl for make-tokens.
-RUN apt-get update && apt-get install -y --no-install-recommends curl openssl && rm -rf /var/lib/apt/lists/*
+# The CAs are for the provider, curl is for the health check, and openssl makes the secrets.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl openssl && rm -rf /var/lib/apt/lists/*
 # A new volume takes the owner and the mode of its directory in the image.
-RUN useradd --uid 10001 --user-group orders && install -d -o orders -g orders -m 700 /etc/orders /var/lib/orders
-COPY --from=build /usr/local/bin/orders /source/examples/orders/deploy/make-tokens /usr/local/bin/
+RUN useradd --uid 10001 --user-group orders && install -d -o orders -g orders -m 700 /etc/orders /var/lib/orders /var/backups/orders
+COPY --from=build /usr/local/bin/orders /usr/local/bin/
+COPY examples/orders/deploy/make-tokens examples/orders/deploy/make-certificate examples/orders/deploy/back-up /usr/local/bin/
+COPY examples/orders/deploy/server.toml /usr/local/share/orders/
 
 USER 10001
 WORKDIR /etc/orders

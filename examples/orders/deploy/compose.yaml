@@ -1,11 +1,4 @@
-# Three strict servers with tokens, and the mock provider. The gateways are at ports 8081 to 8083, as nginx.conf expects.
-#
-#   docker compose up --build --wait
-#   export TOKEN=$(docker compose exec -T orders-0 cat secrets/staff.token)
-#   export VSR_ADMIN_TOKEN=$(docker compose exec -T orders-0 cat secrets/admin.token)
-#   docker compose exec -e VSR_ADMIN_TOKEN orders-0 orders workflows list order
-#
-# `docker compose down` keeps the data and the tokens, unless you add `--volumes`.
+# Three servers on one machine, an hourly backup and the mock provider. See docs/deployment.md.
 name: orders
 
 x-program: &program
@@ -13,9 +6,14 @@ x-program: &program
     context: ../../..
     dockerfile: examples/orders/deploy/Dockerfile
   init: true
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  mem_limit: 512m
 
 x-server: &server
   <<: *program
+  mem_limit: 2g
   restart: unless-stopped
   stop_grace_period: 30s
   depends_on:
@@ -23,27 +21,27 @@ x-server: &server
       condition: service_completed_successfully
     provider:
       condition: service_started
-  # The admin port and the client port stay on each container's loopback.
+  # Override these in the file `.env`.
   environment:
-    ORDERS_PEER: 0=orders-0:7400,1=orders-1:7400,2=orders-2:7400
-    ORDERS_LISTEN: 0.0.0.0:7400
-    ORDERS_PEER_SECRET_FILE: secrets/peer.secret
-    ORDERS_DATA: /var/lib/orders/data
-    ORDERS_PROVIDER_URL: http://provider:3200
-    ORDERS_HTTP_LISTEN: 0.0.0.0:8080
-    ORDERS_HTTP_STRICT: "true"
-    ORDERS_HTTP_TOKENS: secrets/tokens.toml
-    ORDERS_ADMIN_TOKEN_FILE: secrets/admin.token
+    ORDERS_CONFIG: /usr/local/share/orders/server.toml
+    ORDERS_PEER: ${ORDERS_PEER:-0=orders-0:7400,1=orders-1:7400,2=orders-2:7400}
+    ORDERS_AUTO_REPLACE: ${ORDERS_AUTO_REPLACE:-true}
+    ORDERS_PROVIDER_URL: ${ORDERS_PROVIDER_URL:-http://provider:3200}
+    # Set it to true once the group has formed. Otherwise three empty volumes found an empty shop.
+    ORDERS_NO_NEW_GROUP: ${ORDERS_NO_NEW_GROUP:-false}
+    # Only after a restore, which prints it.
+    ORDERS_CLUSTER_ID:
   healthcheck:
-    test: [CMD, curl, -fs, "127.0.0.1:8400/readyz"]
+    test: [CMD, curl, -fs, --cacert, secrets/ca.crt, "https://localhost:8400/readyz"]
     interval: 5s
     start_period: 60s
 
 services:
-  # The tokens are made in a volume, because the servers' user could not read private files of the host's user.
+  # The secrets are made in a volume, because the servers' user could not read private files of the host's user.
+  # Each start renews the certificate.
   tokens:
     <<: *program
-    entrypoint: [sh, -c, "test -f secrets/tokens.toml || make-tokens"]
+    entrypoint: [sh, -ec, "test -f secrets/tokens.toml || make-tokens; make-certificate orders-0 orders-1 orders-2"]
     volumes: ["secrets:/etc/orders"]
 
   provider:
@@ -51,27 +49,40 @@ services:
     restart: unless-stopped
     command: mock --listen 0.0.0.0:3200
 
-  # Add TLS before you publish a gateway at another address, because requests carry tokens.
   orders-0:
     <<: *server
     command: serve --id 0
-    ports: ["127.0.0.1:8081:8080"]
+    ports: ["127.0.0.1:8081:8080", "127.0.0.1:8400:8400"]
     volumes: ["secrets:/etc/orders:ro", "data-0:/var/lib/orders"]
 
   orders-1:
     <<: *server
     command: serve --id 1
-    ports: ["127.0.0.1:8082:8080"]
+    ports: ["127.0.0.1:8082:8080", "127.0.0.1:8401:8400"]
     volumes: ["secrets:/etc/orders:ro", "data-1:/var/lib/orders"]
 
   orders-2:
     <<: *server
     command: serve --id 2
-    ports: ["127.0.0.1:8083:8080"]
+    ports: ["127.0.0.1:8083:8080", "127.0.0.1:8402:8400"]
     volumes: ["secrets:/etc/orders:ro", "data-2:/var/lib/orders"]
+
+  # A failure ends the container, and its restart tries again.
+  backup:
+    <<: *program
+    restart: unless-stopped
+    depends_on:
+      orders-0:
+        condition: service_healthy
+    entrypoint: [sh, -ec, "while :; do back-up /var/backups/orders; sleep 3600; done"]
+    environment:
+      ORDERS_ADMIN: orders-2:8400,orders-1:8400,orders-0:8400
+    volumes: ["secrets:/etc/orders:ro", "backups:/var/backups/orders"]
 
 volumes:
   secrets:
   data-0:
   data-1:
   data-2:
+  # Put it on another machine's disk, or copy its files there. `docker compose down --volumes` deletes it too.
+  backups:

@@ -35,7 +35,7 @@ pub fn server<const VERSION: u32>(code: fn(Provider) -> Effects) -> Server<Actor
             Some(url) => url,
             None => mock::spawn_for_dev(program)?,
         };
-        Ok(code(Provider::new(&url)))
+        Ok(code(Provider::at(&url)?))
     };
 
     Server::with_effects_from("orders", effects)

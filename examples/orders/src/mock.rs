@@ -13,6 +13,7 @@ use std::{
     net::SocketAddr,
     process::ExitCode,
     sync::{Arc, Mutex},
+    time::SystemTime,
 };
 use vsr_server::{
     Program,
@@ -32,10 +33,16 @@ struct Body {
     cents: u64,
 }
 
-type Shared = State<Arc<Mutex<Ledger>>>;
+#[derive(Default)]
+struct Books {
+    ledger: Ledger,
+    last_requests: BTreeMap<String, SystemTime>,
+}
+
+type Shared = State<Arc<Mutex<Books>>>;
 
 async fn receive(
-    ledger: Shared,
+    books: Shared,
     Path(path): Path<String>,
     headers: HeaderMap,
     Json(body): Json<Body>,
@@ -47,7 +54,10 @@ async fn receive(
         return StatusCode::PAYMENT_REQUIRED;
     }
 
-    let Ledger(orders) = &mut *ledger.lock().expect("no handler panics");
+    let Books { ledger: Ledger(orders), last_requests } =
+        &mut *books.lock().expect("no handler panics");
+    last_requests.insert(body.order.clone(), SystemTime::now());
+
     let is_flaky = path == "charges" && orders.len() % 3 == 0;
     let requests = orders.entry(body.order).or_default().entry(path).or_default();
     let is_new = requests.insert(key.into(), body.cents).is_none();
@@ -56,8 +66,16 @@ async fn receive(
     if is_new && is_flaky { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::OK }
 }
 
-async fn show(ledger: Shared) -> Json<Ledger> {
-    Json(ledger.lock().expect("no handler panics").clone())
+async fn show(books: Shared) -> Json<Ledger> {
+    Json(books.lock().expect("no handler panics").ledger.clone())
+}
+
+/// Lists the orders that have had a request since a time, one in each line, as a provider's export would.
+async fn orders_since(books: Shared, Path(time): Path<String>) -> Result<String, StatusCode> {
+    let since = humantime::parse_rfc3339(&time).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let books = books.lock().expect("no handler panics");
+    let recent = books.last_requests.iter().filter(|(_, last)| **last >= since);
+    Ok(recent.flat_map(|(order, _)| [order, "\n"]).collect())
 }
 
 /// Serves the mock in a task, and returns its URL.
@@ -68,6 +86,7 @@ pub fn spawn(address: SocketAddr) -> Result<String, Box<dyn Error + Send + Sync>
     let routes = Router::new()
         .route("/{path}", post(receive))
         .route("/", get(show))
+        .route("/orders-since/{time}", get(orders_since))
         .with_state(Arc::default());
     tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(url)

@@ -1,24 +1,64 @@
 //! The client of the payment provider and the carrier.
 
 use crate::domain::Rejection;
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, StatusCode, Uri};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::TokioExecutor,
 };
 use serde_json::{Value, json};
+use tokio_rustls::rustls::{
+    ClientConfig, RootCertStore,
+    crypto::{CryptoProvider, ring},
+};
 use vsr_actor::actors::{Attempt, EffectError, Retry};
 
 /// Its methods take `self`, because the future of a step must own all that it uses. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Provider {
-    client: Client<HttpConnector, String>,
+    client: Client<HttpsConnector<HttpConnector>, String>,
     url: String,
 }
 
 impl Provider {
+    /// Creates a client that trusts no certificate, and so is only for `http://`.
     pub fn new(url: &str) -> Self {
-        let client = Client::builder(TokioExecutor::new()).build_http();
+        let tls = ClientConfig::builder_with_provider(cryptography().into())
+            .with_safe_default_protocol_versions()
+            .expect("ring supports them")
+            .with_root_certificates(RootCertStore::empty())
+            .with_no_client_auth();
+        Self::over(
+            HttpsConnectorBuilder::new()
+                .with_tls_config(tls)
+                .https_or_http()
+                .enable_http1()
+                .build(),
+            url,
+        )
+    }
+
+    /// Checks the URL. For `https://`, it trusts the system's CAs, or those in the file that `SSL_CERT_FILE` names.
+    pub fn at(url: &str) -> Result<Self, String> {
+        match url.parse::<Uri>().unwrap_or_default().scheme_str() {
+            Some("http") => Ok(Self::new(url)),
+            Some("https") => {
+                let tls =
+                    HttpsConnectorBuilder::new().with_provider_and_native_roots(cryptography());
+                let tls = tls.map_err(|error| {
+                    format!(
+                        "--provider-url needs CAs, so install them or set SSL_CERT_FILE: {error}"
+                    )
+                })?;
+                Ok(Self::over(tls.https_only().enable_http1().build(), url))
+            }
+            _ => Err("--provider-url must be a URL that starts with https:// or http://".into()),
+        }
+    }
+
+    fn over(connector: HttpsConnector<HttpConnector>, url: &str) -> Self {
+        let client = Client::builder(TokioExecutor::new()).build(connector);
         Self { client, url: url.trim_end_matches('/').into() }
     }
 
@@ -73,6 +113,11 @@ impl Provider {
 
         Ok(self.client.request(request).await?.status())
     }
+}
+
+#[allow(deprecated, reason = "ring has no post-quantum algorithms, but the server uses it anyway")]
+fn cryptography() -> CryptoProvider {
+    ring::default_provider()
 }
 
 fn body(attempt: &Attempt, cents: u64) -> Value {

@@ -21,7 +21,11 @@ mod operator;
 #[cfg(unix)]
 mod outage;
 #[cfg(unix)]
+mod ports;
+#[cfg(unix)]
 mod questions;
+#[cfg(unix)]
+mod recovery;
 #[cfg(unix)]
 mod released;
 #[cfg(unix)]

@@ -48,18 +48,26 @@ impl Shop {
         [1, 2, 3, 4].map(|index| self.first_port + 4 * id + index)
     }
 
+    pub(crate) fn provider_url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.first_port)
+    }
+
     pub(crate) fn spawn(&self, binary: &str, line: &str) -> Process {
-        let line = format!("ORDERS_PROVIDER_URL=http://127.0.0.1:{} {line}", self.first_port);
+        let line = format!("ORDERS_PROVIDER_URL={} {line}", self.provider_url());
         Process::spawn(&mut command(binary, &line, &self.directory), &self.directory)
     }
 
     /// `before` has variables, and `serve` follows it. With a shorter heartbeat timeout, a busy machine causes one view
     /// change after another.
     pub(crate) fn start(&self, binary: &str, id: u16, before: &str) -> Process {
-        let peers: String = (0..self.servers)
+        self.start_among(self.servers, binary, id, before)
+    }
+
+    pub(crate) fn start_among(&self, servers: u16, binary: &str, id: u16, before: &str) -> Process {
+        let peers: String = (0..servers)
             .map(|id| format!(" --peer {id}=127.0.0.1:{}", self.ports(id)[0]))
             .collect();
-        let ([_, clients, admin, http], is_group) = (self.ports(id), self.servers > 1);
+        let ([_, clients, admin, http], is_group) = (self.ports(id), servers > 1);
         let line = format!(
             "ORDERS_AUTO_REPLACE={is_group} ORDERS_HTTP_LISTEN=127.0.0.1:{http} {before}
              serve --id {id} --data data-{id} {peers} --clients 127.0.0.1:{clients}

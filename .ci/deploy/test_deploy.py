@@ -1,0 +1,242 @@
+"""Takes each deployment through an order and a backup. Run it with `check`."""
+
+import json
+import os
+import re
+import shutil
+import ssl
+import threading
+import unittest
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from cluster import Pod, get, start_control_plane
+from sandbox import HOSTS, REPOSITORY, Container, Site, commands_under, instruction, make_network, make_root, run, until
+
+SERVERS = HOSTS[:3]
+
+
+def setUpModule() -> None:
+    os.umask(0o022)
+    os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
+    make_network()
+
+
+class Provider(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+
+
+def call(caller: Container, host: str, path: str, body: object = None) -> str:
+    token = caller.run("cat", "secrets/staff.token").strip()
+    flags = ["--json", json.dumps(body), "-H", "Idempotency-Key: 1"] if body else []
+    url = f"https://{host}:8080/{path}"
+    return caller.run("curl", "-sS", "--fail-with-body", "--cacert", "secrets/ca.crt", "--oauth2-bearer", token, *flags, url)
+
+
+def ship_order(caller: Container, host: str) -> None:
+    until(lambda: call(caller, host, "product/add?key=pen", {"count": 9, "cents": 250}))
+    until(lambda: call(caller, host, "order/start?key=17", {"customer": "ada", "product": "pen", "count": 2}))
+    await_receipt(caller, host)
+
+
+def await_receipt(caller: Container, host: str) -> None:
+    until(lambda: '"cents":500' in call(caller, host, "order/result?key=17"))
+
+
+def assert_backup(job: Container) -> None:
+    until(lambda: "digest" in job.run("sh", "-c", "orders verify /var/backups/orders/*.backup"))
+
+
+def read_settings(file: Path) -> dict[str, str]:
+    return dict(re.findall(r"^(\w+)=(.*)", file.read_text(), re.MULTILINE))
+
+
+def replace_in(file: Path, pattern: str, text: str) -> None:
+    changed, count = re.subn(pattern, text, file.read_text())
+    assert count, f"{file} has no {pattern}"
+    file.write_text(changed)
+
+
+class Deployment(unittest.TestCase):
+    def serve_provider(self, site: Site, roots: list[Path]) -> None:
+        """Serves https://provider.example, under a CA that these machines trust."""
+        run(site.files / "make-certificate", "provider.example", cwd=site.directory)
+        for root in roots:
+            shutil.copyfile(site.directory / "secrets/ca.crt", root / "etc/ssl/certs/ca-certificates.crt")
+
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(site.directory / "secrets/tls.crt", site.directory / "secrets/tls.key")
+        server = ThreadingHTTPServer(("10.77.0.1", 443), Provider)
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+
+
+class Kubernetes(Deployment):
+    def test_kubernetes(self) -> None:
+        with Site() as self.site:
+            self.image = self.site.make_image()
+            self.serve_provider(self.site, [self.image])
+            start_control_plane(self.site)
+            with self.assertRaisesRegex(AssertionError, "violates PodSecurity"):
+                run("kubectl", "run", "unrestricted", "--image=orders")
+
+            self.site.shell(commands_under("deployment.md", "Kubernetes")[0])
+            pods = self.start_servers()
+            for pod in pods:
+                pod.await_probe("readinessProbe")
+            ship_order(pods[0].container, "orders-1.orders")
+
+            # The job's first address is down.
+            self.site.kill("orders-2")
+            pods[1].await_probe("readinessProbe")
+            run("kubectl", "create", "job", "backup", "--from=cronjob/orders-backup")
+            until(lambda: self.run_job("backup"))
+
+            self.restore()
+            self.force()
+
+    def start_servers(self, count: int = 3) -> list[Pod]:
+        pods = [Pod(self.site, self.image, f"statefulset.kubernetes.io/pod-name={name}") for name in SERVERS[:count]]
+        for pod in pods:
+            if pod.container.name not in self.site.processes:
+                self.site.start(pod.container.name, pod.container.wrap(pod.command))
+        for pod in pods:
+            pod.await_probe("livenessProbe")
+        return pods
+
+    def stop_servers(self) -> None:
+        until(lambda: not get("pods", "-l", "app=orders")["items"])
+        for name in self.site.processes.keys() & SERVERS:
+            self.site.kill(name)
+
+    def run_job(self, name: str) -> str:
+        job = Pod(self.site, self.image, f"job-name={name}")
+        return job.container.run(*job.command)
+
+    def restore(self) -> None:
+        self.site.shell(commands_under("deployment.md", "Restore")[0])
+        self.stop_servers()
+        [cluster] = re.findall(r"new group is cluster-(\d+)", self.run_job("orders-restore"))
+
+        settings = self.site.files / "kubernetes/settings.yaml"
+        replace_in(settings, '"1"', f'"{cluster}"')
+        replace_in(settings, '"false"', '"true"')
+        self.site.shell(commands_under("deployment.md", "Restore")[1])
+        self.start_servers(1)[0].await_probe("readinessProbe")
+
+        self.site.shell("kubectl apply -k kubernetes")
+        self.admit_the_others()
+
+    def force(self) -> None:
+        self.site.shell("kubectl scale statefulset orders --replicas=0")
+        self.stop_servers()
+        self.site.shell("kubectl delete pvc data-orders-1 data-orders-2")
+
+        job = self.site.files / "kubernetes/restore/job.yaml"
+        replace_in(job, "orders restore .*", re.findall("`(orders force .*)`", (REPOSITORY / "docs/deployment.md").read_text())[0])
+        replace_in(job, "orders-restore", "orders-force")
+        run("kubectl", "apply", "-f", job)
+        self.assertIn("is now a group of one", self.run_job("orders-force"))
+
+        self.site.shell("kubectl scale statefulset orders --replicas=3")
+        self.admit_the_others()
+
+    def admit_the_others(self) -> None:
+        pods = self.start_servers()
+        first = pods[0].container
+        first.environment |= {"PEER_1": "orders-1.orders:7400", "PEER_2": "orders-2.orders:7400"}
+        script = commands_under("recovery.md", "Restore a backup")[1].replace("\n", " --cacert secrets/ca.crt\n")
+        until(lambda: first.run("sh", "-ec", script))
+
+        for pod in pods:
+            pod.await_probe("readinessProbe")
+        await_receipt(first, "orders-2.orders")
+
+
+class Compose(Deployment):
+    def test_compose(self) -> None:
+        with Site() as self.site:
+            self.image = self.site.make_image()
+            services = json.loads(self.site.shell("docker-compose config --format json"))["services"]
+            containers = {name: self.container(name, service) for name, service in services.items()}
+
+            def start(name: str) -> None:
+                entrypoint = services[name]["entrypoint"] or json.loads(instruction("ENTRYPOINT"))
+                self.site.start(name, containers[name].wrap(entrypoint + (services[name]["command"] or [])))
+
+            def is_healthy(name: str) -> str:
+                return containers[name].run(*services[name]["healthcheck"]["test"][1:])
+
+            containers["tokens"].run(*services["tokens"]["entrypoint"])
+            for name in ["provider", *SERVERS]:
+                start(name)
+            until(lambda: all(map(is_healthy, SERVERS)))
+            ship_order(containers["backup"], "orders-1")
+            start("backup")
+            assert_backup(containers["backup"])
+
+            self.site.kill("orders-2")
+            shutil.rmtree(self.site.directory / "volume-data-2/data")
+            start("orders-2")
+            await_receipt(containers["backup"], "orders-2")
+
+    def container(self, name: str, service: Any) -> Container:
+        mounts = []
+        for volume in service.get("volumes", []):
+            path = self.site.directory / f"volume-{volume['source']}"
+            # A new volume starts as a copy of its directory in the image.
+            if not path.exists():
+                run("cp", "-a", f"{self.image}{volume['target']}", path)
+            mounts.append((path, volume["target"], volume.get("read_only", False)))
+
+        environment = {key: value for key, value in service.get("environment", {}).items() if value is not None}
+        return Container(name, self.image, int(instruction("USER")), [], instruction("WORKDIR"), environment, mounts)
+
+
+class Systemd(Deployment):
+    def test_systemd(self) -> None:
+        with Site() as site:
+            site.shell("./make-tokens; ./make-certificate orders-0 orders-1 orders-2")
+            shutil.copy(os.environ["ORDERS"], site.files / "orders")
+            roots = [self.install(site, number) for number in range(3)]
+            self.serve_provider(site, roots)
+
+            for root in roots:
+                server, command = self.unit(root, "orders")
+                site.start(root.name, server.wrap(command))
+            job, command = self.unit(roots[0], "orders-backup")
+            ship_order(job, "orders-1")
+
+            job.run("touch", "/var/backups/orders/orders-20200101T000000Z.backup")
+            job.run("KEEP=1", *command)
+            assert_backup(job)
+
+    def install(self, site: Site, number: int) -> Path:
+        root = site.directory / SERVERS[number]
+        make_root(root)
+        replace_in(site.files / "systemd/orders.env", "ORDERS_ID=.*", f"ORDERS_ID={number}")
+
+        machine = Container(root.name, root, 0, directory="/mnt", mounts=[(site.files, "/mnt", True)])
+        machine.run("sh", "-ec", commands_under("deployment.md", "systemd")[0])
+        # A misspelt setting is only a warning.
+        self.assertEqual(machine.run("sh", "-c", "systemd-analyze verify /etc/systemd/system/orders* 2>&1"), "")
+        return root
+
+    def unit(self, root: Path, name: str) -> tuple[Container, list[str]]:
+        unit = read_settings(root / f"etc/systemd/system/{name}.service")
+        machine = Container(root.name, root, 0)
+        user, group = (int(machine.run("id", flag, unit["User"])) for flag in ["-u", "-g"])
+        self.assertNotEqual(user, 0)
+
+        environment = dict(re.findall(r"(\w+)=(\S*)", unit.get("Environment", "")))
+        if "EnvironmentFile" in unit:
+            environment |= read_settings(root / unit["EnvironmentFile"][1:])
+        writable = unit.get("ReadWritePaths") or f"/var/lib/{unit['StateDirectory']}"
+        mounts = [(root / writable[1:], writable, False)]
+        return Container(root.name, root, user, [group], unit["WorkingDirectory"], environment, mounts), unit["ExecStart"].split()

@@ -1,0 +1,3 @@
+resources: [settings.yaml, servers.yaml, backups.yaml]
+# Name the image that you have pushed, here and in restore/job.yaml.
+images: [{ name: orders, newName: orders, newTag: local }]

@@ -1,0 +1,74 @@
+# Callers use this Service, which has only the ready pods.
+apiVersion: v1
+kind: Service
+metadata: { name: orders-api }
+spec:
+  selector: { app: orders }
+  ports: [{ name: https, port: 443, targetPort: gateway }]
+---
+# The replicas must find each other before they are ready.
+apiVersion: v1
+kind: Service
+metadata: { name: orders }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: orders }
+  ports: [{ name: peers, port: 7400 }, { name: admin, port: 8400 }]
+---
+# Draining nodes never takes the majority down.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: orders }
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: orders } }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: orders }
+spec:
+  serviceName: orders
+  replicas: 3
+  podManagementPolicy: Parallel # the group forms only when all three run
+  selector: { matchLabels: { app: orders } }
+  template:
+    metadata: { labels: { app: orders } }
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001 # a new volume belongs to root
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity: # one replica per node; remove this to try it on a single node
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: orders } } }
+      containers:
+        - name: orders
+          image: orders:local
+          args: [serve, --config=/usr/local/share/orders/server.toml, --id-from-hostname]
+          envFrom: [{ configMapRef: { name: orders } }]
+          env: # for commands in the pod
+            - { name: VSR_ADMIN_TOKEN, valueFrom: { secretKeyRef: { name: orders, key: admin.token } } }
+          ports: [{ name: gateway, containerPort: 8080 }, { name: admin, containerPort: 8400 }]
+          resources: # a CPU limit would delay heartbeats
+            requests: { cpu: "1", memory: 2Gi }
+            limits: { memory: 2Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          livenessProbe: { httpGet: { scheme: HTTPS, path: /healthz, port: 8400 }, timeoutSeconds: 5 }
+          readinessProbe: { httpGet: { scheme: HTTPS, path: /readyz, port: 8400 }, timeoutSeconds: 3, periodSeconds: 2 }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/orders }
+            - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
+      volumes: [{ name: secrets, secret: { secretName: orders, defaultMode: 0440 } }]
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 10Gi } } }
