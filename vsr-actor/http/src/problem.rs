@@ -151,7 +151,7 @@ impl From<ActorError> for Problem {
             | ActorError::Request(RequestError::TooLarge { .. }) => {
                 (StatusCode::PAYLOAD_TOO_LARGE, "too-large")
             }
-            ActorError::Failed(KeyReused | WorkflowKeyReused) => {
+            ActorError::Failed(KeyReused | KeyOfOtherVersion | WorkflowKeyReused) => {
                 (StatusCode::UNPROCESSABLE_ENTITY, "key-reused")
             }
             ActorError::Request(RequestError::ReadPanicked { .. }) => {

@@ -330,17 +330,16 @@ async fn a_repeat_is_recognised_after_its_message_has_gained_a_field() {
     cell.with_idempotency_key("once").request(Some(Short { cents: 1 })).await.unwrap();
     replica.shutdown().await.unwrap();
 
-    // Under another version, any message would count as a repeat.
-    let Deployed { replica: _replica, cell } = deploy::<WithKind, 0>(&directory, false).await;
+    let Deployed { replica: _replica, cell } = deploy::<WithKind, 1>(&directory, false).await;
     let (keyed, same) =
         (cell.with_idempotency_key("once"), WithKind { cents: 1, kind: Tagged::Nothing });
     assert_eq!(keyed.request(Some(same.clone())).await, Ok(same));
     let other = WithKind { cents: 1, kind: Tagged::Roles { roles: [1].into() } };
-    assert_eq!(keyed.request(Some(other)).await, Err(Failure::KeyReused.into()));
+    assert_eq!(keyed.request(Some(other)).await, Err(Failure::KeyOfOtherVersion.into()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeat_is_recognised_after_its_message_has_lost_a_field() {
+async fn a_repeat_whose_message_has_lost_a_field_is_not_reported_as_not_executed() {
     let directory = Directory::new();
     let Deployed { replica, cell } = deploy::<Long, 0>(&directory, false).await;
     cell.with_idempotency_key("old").request(Some(long(1))).await.unwrap();
@@ -349,9 +348,10 @@ async fn a_repeat_is_recognised_after_its_message_has_lost_a_field() {
 
     let Deployed { replica: _replica, cell } = deploy::<Short, 1>(&directory, false).await;
     let same = Short { cents: 1 };
+    let error = cell.with_idempotency_key("old").request(Some(same.clone())).await.unwrap_err();
     assert_eq!(
-        cell.with_idempotency_key("old").request(Some(same.clone())).await,
-        Ok(same.clone())
+        (error.outcome(), error),
+        (vsr_actor::Outcome::Unknown, Failure::KeyOfOtherVersion.into())
     );
 
     let keyed = cell.with_idempotency_key("new");

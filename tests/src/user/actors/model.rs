@@ -11,7 +11,7 @@ use crate::checkers::Violation;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use vsr_actor::actors::{
     ActorId, Encoded, Failure, Position, Stats,
-    inject::{Emitted, Handling, Input, Source, View},
+    inject::{Emitted, Handling, Input, Source, View, without_missed_rounds},
 };
 
 /// Returns a violation of a property unless a condition holds.
@@ -471,7 +471,9 @@ impl Model {
         for ((id, (from, to), message), found) in
             ledger.dead_letters.iter_mut().zip(view.dead_letters())
         {
-            let is_same = (&*from, &*to, &*message) == (&found.from, &found.to, &found.message);
+            let is_same = (&*from, &*to) == (&found.from, &found.to)
+                && (*message == found.message
+                    || message[..] == *without_missed_rounds(&found.message));
             require!(
                 is_same,
                 "delivery",
@@ -479,6 +481,7 @@ impl Model {
                 found.id
             );
             *id = found.id;
+            message.clone_from(&found.message);
         }
         let pending = ledger.effects.iter().filter(|(_, it)| it.finished_at.is_none());
         let is_same = view

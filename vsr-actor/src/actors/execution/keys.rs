@@ -57,17 +57,18 @@ impl Engine<'_> {
             self.refusal(failed, to)
         })?;
 
-        // The same request may have other fields in another version. A refusal would invite its caller to pay again.
+        // The same request may have other fields in another version. `KeyReused` would invite its caller to pay again.
         let writer = self.fork.head.writer;
         let is_caller_ahead = caller == Caller::Newer && writer.version == self.commit.version;
-        let is_repeat =
-            is_repeat || is_caller_ahead || first.is_some_and(|first| first.time < writer.since);
 
         match first {
             // Format 1 has stored the caller's hash.
             Some(first) if is_repeat || first.hash == *hash => {
                 reply.extend_from_slice(&first.reply);
                 Ok(None)
+            }
+            Some(first) if is_caller_ahead || first.time < writer.since => {
+                Err(Failure::KeyOfOtherVersion.into())
             }
             Some(_) => Err(Failure::KeyReused.into()),
             None => {

@@ -25,3 +25,14 @@ pub use journal::{Emitted, Handling, Source, observed};
 pub(super) use journal::{announces_deletion, answers, delivers, handled, may_panic, migrated};
 pub use tasks::{Answer, Feed, Job, Query, Runner, Watcher};
 pub use twin::Twin;
+
+/// Returns the message of a dead letter without the count of rounds that a late timer adds.
+#[must_use]
+pub fn without_missed_rounds(message: &[u8]) -> &[u8] {
+    use crate::actors::model::ask::AskHeader;
+
+    match AskHeader::split(message) {
+        (Some(AskHeader::MissedRounds(_)), value) => value,
+        _ => message,
+    }
+}

@@ -25,6 +25,7 @@ impl ActorError {
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {
+            Self::Failed(Failure::KeyOfOtherVersion) => Outcome::Unknown,
             Self::Failed(_) => Outcome::NotExecuted,
             Self::Request(error) => error.outcome(),
             Self::Unreadable(_) => Outcome::Unknown,
@@ -265,6 +266,13 @@ pub enum Failure {
         /// Names the message, the actor type and perhaps the actor.
         code: String,
     },
+    /// The idempotency key belongs to a message that was handled. That differs from this one, but may be the same request in the types
+    /// of another version. So the [outcome](ActorError::outcome) is unknown, and a retry does not change that.
+    #[error(
+        "another version has handled a message with this idempotency key, which may be this request: do not send it \
+         again, but read the actor to find out"
+    )]
+    KeyOfOtherVersion,
 }
 
 /// The limit that a volume has reached when it is nearly full.
