@@ -18,8 +18,13 @@ jobs:
           # The upgrade tests build the earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      # The check of the deployment installs Kubernetes with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /tmp/micromamba
+          init-shell: none
       # The tests of full disks and power cuts mount loop devices.
-      - run: .ci/in-container .ci/release --privileged --volume /dev:/dev
+      - run: .ci/in-container .ci/release --privileged --volume /dev:/dev --volume /tmp/micromamba:/usr/local/bin/micromamba
 
   compose:
     runs-on: ubuntu-24.04
@@ -35,10 +40,11 @@ jobs:
       - name: Ship an order while one server is down
         run: |
           token=$(docker compose exec -T orders-0 cat secrets/staff.token)
-          call() { curl --fail --silent --show-error --retry 5 --oauth2-bearer "$token" "$@"; }
-          call '127.0.0.1:8081/product/add?key=pen' --json '{"count": 10, "cents": 250}' -H 'Idempotency-Key: 1'
+          docker compose exec -T orders-0 cat secrets/ca.crt >ca.crt
+          call() { curl --cacert ca.crt --fail --silent --show-error --retry 5 --oauth2-bearer "$token" "$@"; }
+          call 'https://localhost:8081/product/add?key=pen' --json '{"count": 10, "cents": 250}' -H 'Idempotency-Key: 1'
           docker compose kill orders-0
-          call '127.0.0.1:8082/order/start?key=1' --json '{"customer": "ada", "product": "pen", "count": 3}'
-          call '127.0.0.1:8083/order/result?key=1' | grep 750
+          call 'https://localhost:8082/order/start?key=1' --json '{"customer": "ada", "product": "pen", "count": 3}'
+          call 'https://localhost:8083/order/result?key=1' | grep 750
       - if: failure()
         run: docker compose logs
