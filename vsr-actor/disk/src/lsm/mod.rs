@@ -168,7 +168,7 @@ impl LsmEngine {
         let insufficient =
             matches!(merged, Err(EngineError::Full { .. })).then(free_bytes).filter(is_too_little);
         lock(&self.writer).insufficient_bytes = insufficient;
-        if insufficient.is_some() { Ok(false) } else { merged }
+        merged
     }
 
     fn file_bytes(&self) -> Result<u64, EngineError> {
@@ -236,7 +236,11 @@ impl Engine for LsmEngine {
             return Ok(());
         }
 
-        self.merge_if_room(|tree| compact_below(RUNS_MAX, tree).map(|()| true))?;
+        let merged = self.merge_if_room(|tree| compact_below(RUNS_MAX, tree).map(|()| true));
+        if lock(&self.writer).insufficient_bytes.is_none() {
+            merged?;
+        }
+
         self.write(|tree, _| {
             compact_below(RUNS_WITHOUT_ROOM_MAX, tree)?;
 
