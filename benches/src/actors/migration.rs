@@ -125,7 +125,8 @@ async fn second_release(
         Ok(())
     };
     let trial = rate_during("during the trial", &Depositor(system.clone()), tried).await?;
-    finding("after the trial", &replicas.health()?);
+    let [first, second, third] = replicas.samples()?.map(|sample| sample.peak_mib.round());
+    finding("after the trial", &format!("peaks of {first}, {second} and {third} MiB"));
 
     let view = local.status().protocol.view;
     let migrated = async {
