@@ -29,7 +29,7 @@ pub(crate) const REFUSAL_TIME: Duration = Duration::from_secs(600);
 /// The most crashes that it takes to find a culprit.
 const CRASHES_PER_CULPRIT: usize = 5;
 
-/// An index runs on the handlers' thread. It may time out this often in the time of so many timeouts, which is under 5 %.
+/// An index runs on the handlers' thread. Nine hangs within 240 times the timeout take under 5 % of that thread's time.
 const INDEX_TIMEOUTS_MAX: usize = 9;
 const INDEX_WINDOW: u32 = 240;
 
