@@ -1,4 +1,4 @@
-//! Checks `docs/vsr-kv.md` and the flags of each command against the command table.
+//! Checks `vsr-kv/README.md` and the flags of each command against the command table.
 
 use super::{
     Command, Handler, Step, TABLE,
@@ -59,17 +59,17 @@ fn rows() -> String {
 
 #[test]
 fn the_page_has_every_command_as_the_table_says() {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/vsr-kv.md");
-    let page = fs::read_to_string(&path).expect("docs/vsr-kv.md");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("README.md");
+    let page = fs::read_to_string(&path).expect("vsr-kv/README.md");
     let (before, rest) = page.split_once(BEGIN).expect("a mark before the rows");
     let (_, after) = rest.split_once(END).expect("a mark behind the rows");
     let wanted = format!("{before}{BEGIN}\n{}\n{END}{after}", rows());
     if env::var_os("UPDATE_EXPECT").is_some() {
-        fs::write(&path, &wanted).expect("docs/vsr-kv.md can be written");
+        fs::write(&path, &wanted).expect("vsr-kv/README.md can be written");
     } else {
         assert!(
             page == wanted,
-            "docs/vsr-kv.md is out of date: run this test with UPDATE_EXPECT=1"
+            "vsr-kv/README.md is out of date: run this test with UPDATE_EXPECT=1"
         );
     }
 }

@@ -3,33 +3,27 @@
 use super::peer::Peer;
 use std::{net::Ipv4Addr, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
-use vsr_actor::{Handle, InProcessNetwork, ReplicaBuilder, ReplicaId};
+use vsr_actor::{ReplicaBuilder, ReplicaId};
 use vsr_kv::{
     group::{Front, Member},
     server::{Settings, serve},
     store::Store,
 };
-use vsr_test_support::Disk;
+use vsr_test_support::{Disk, ReplicaNetwork};
 
 #[tokio::test]
 async fn with_full_disks_no_write_is_acknowledged_and_reads_continue() {
     let ids = [0, 1, 2].map(ReplicaId);
-    let (network, mut tasks) = (InProcessNetwork::default(), JoinSet::new());
-    let (mut replicas, mut disks): (Vec<Handle<Store>>, Vec<Disk>) = Default::default();
-    for id in ids {
-        let ((transport, mut arrivals), disk) = (network.connect(id, 1024), Disk::default());
-        let builder = ReplicaBuilder::new(id, ids, Store::default())
-            .transport(transport)
-            .storage(disk.clone());
-        let replica = builder.start().await.expect("a valid configuration");
-        disks.push(disk);
-        replicas.push(replica.clone());
-        tasks.spawn(async move {
-            while let Some(message) = arrivals.recv().await {
-                replica.deliver(message);
-            }
-        });
+    let mut network = ReplicaNetwork::default();
+    let disks = ids.map(|_| Disk::default());
+
+    let mut replicas = Vec::new();
+    for (id, disk) in ids.into_iter().zip(&disks) {
+        let builder = ReplicaBuilder::new(id, ids, Store::default()).storage(disk.clone());
+        replicas.push(network.start(id, builder).await);
     }
+
+    let mut tasks = JoinSet::new();
     let (stop, stopped) = watch::channel(false);
     let mut ports = Vec::new();
     for (id, replica) in ids.into_iter().zip(&replicas) {

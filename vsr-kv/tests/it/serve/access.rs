@@ -3,7 +3,7 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, Replica},
+    process::{KvGroup, Replica},
 };
 use std::{
     fs,
@@ -15,7 +15,7 @@ use std::{
 };
 use vsr_test_support::{certificates::with_authority, free_ports, until_some};
 
-fn start(group: &Group) -> Replica {
+fn start(group: &KvGroup) -> Replica {
     let replica = group.start(0);
     replica.await_ready();
     replica
@@ -27,7 +27,7 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn other_users_can_read_neither_the_log_nor_a_backup() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let replica = start(&group);
     replica.set("card", "4111");
     let backup = group.directory.join("backup");
@@ -54,7 +54,7 @@ fn other_users_can_read_neither_the_log_nor_a_backup() {
 
 #[test]
 fn a_backup_is_refused_through_a_proxy() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let replica = start(&group);
     let get = |version: &str, header: &str| {
         let mut stream = TcpStream::connect(replica.admin).expect("it listens");
@@ -82,7 +82,7 @@ fn a_backup_is_refused_through_a_proxy() {
 
 #[test]
 fn sighup_does_not_end_the_process() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let replica = start(&group);
     replica.signal(&["HUP"]);
     until_some(|| replica.log().contains("SIGHUP is ignored").then_some(()), || replica.log());
@@ -107,7 +107,7 @@ fn an_empty_password_is_refused() {
 
 #[test]
 fn backup_and_top_present_a_client_certificate() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let write = |name: &str, text: String| {
         let path = group.directory.join(name);
         fs::write(&path, text).expect("writable");

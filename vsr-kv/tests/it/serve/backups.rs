@@ -2,14 +2,14 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, Replica},
+    process::{KvGroup, Replica},
 };
 use std::{fs, process::Command};
 use vsr_test_support::free_ports;
 
 #[test]
 fn a_running_group_is_saved_and_another_begins_with_it() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let replicas = group.start_all();
     for number in 0..100 {
         replicas[0].set(&format!("key-{number}"), &"value".repeat(1000));

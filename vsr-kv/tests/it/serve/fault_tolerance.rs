@@ -3,7 +3,7 @@
 use super::{
     lost_majority::told,
     members::order,
-    process::{Group, Replica},
+    process::{KvGroup, Replica},
 };
 use serde_json::{Value, json};
 use std::net::TcpListener;
@@ -37,7 +37,7 @@ fn await_report(replica: &Replica, status: &Value, members: &str, metrics: &[&st
 
 #[test]
 fn a_missing_link_between_backups_is_named_until_it_is_healed() {
-    let mut group = Group::new();
+    let mut group = KvGroup::new();
     let right = group.peers.clone();
     // R1 and R2 look for each other at a port that never answers.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -1,6 +1,6 @@
 //! `vsr-kv force` proceeds only if no replica of the group can still serve.
 
-use super::{lost_majority::told, process::Group};
+use super::{lost_majority::told, process::KvGroup};
 use std::{fs, net::TcpListener};
 use vsr_actor::{
     Cluster, FileLog, ReplicaId, Verdict,
@@ -9,7 +9,7 @@ use vsr_actor::{
 use vsr_kv::store::{Operation, Store};
 use vsr_test_support::free_ports;
 
-impl Group {
+impl KvGroup {
     fn force(&self, id: usize, more: &[&str]) -> (bool, String) {
         let data = self.data(id).display().to_string();
         let peers: Vec<&str> = self.peers.iter().flat_map(|peer| ["--peer", peer]).collect();
@@ -27,7 +27,7 @@ impl Group {
 
 #[test]
 fn a_serving_group_stops_force_although_it_is_a_minority_of_the_old_record() {
-    let mut group = Group::new();
+    let mut group = KvGroup::new();
     group.peers.extend((3..5).map(|id| format!("{id}=127.0.0.1:{}", free_ports(1))));
     group.form_and_stop(&[]);
     let (done, text) = group.force(0, &[]);
@@ -47,7 +47,7 @@ fn a_serving_group_stops_force_although_it_is_a_minority_of_the_old_record() {
 
 #[test]
 fn wiped_replicas_do_not_stop_force() {
-    let group = Group::new();
+    let group = KvGroup::new();
     group.form_and_stop(&[]);
     let _wiped = [1, 2].map(|id| {
         fs::remove_dir_all(group.data(id)).expect("it exists");
@@ -60,7 +60,7 @@ fn wiped_replicas_do_not_stop_force() {
 
 #[test]
 fn a_process_that_does_not_identify_itself_stops_force() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let secret = group.directory.join("secret").display().to_string();
     fs::write(&secret, "s".repeat(64)).expect("writable");
     group.form_and_stop(&["--peer-secret-file".to_owned(), secret.clone()]);
@@ -80,13 +80,13 @@ fn a_process_that_does_not_identify_itself_stops_force() {
 #[tokio::test]
 async fn an_address_that_is_only_in_the_log_is_asked() {
     // R1 has moved to an address at which a replica of the cluster serves.
-    let moved = Group::alone();
+    let moved = KvGroup::alone();
     let serving = moved.start_with(0, &["--cluster-id".to_owned(), "7".to_owned()]);
     serving.await_ready();
     let address = moved.peers[0].split_once('=').expect("an id").1;
 
     // The primary has the change in its log, and never learns that it is committed.
-    let (group, mut config) = (Group::new(), vsr_actor::Config::default());
+    let (group, mut config) = (KvGroup::new(), vsr_actor::Config::default());
     config.cluster = ClusterId(7);
     let cluster =
         Cluster::builder(3, Store::default).config(config).data_dir(group.directory.join(""));

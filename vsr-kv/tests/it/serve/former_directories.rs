@@ -2,7 +2,7 @@
 
 use super::{
     members::remove,
-    process::{Group, Replica},
+    process::{KvGroup, Replica},
 };
 use std::{fs, path::Path, process::Command};
 use vsr_test_support::until_some;
@@ -17,7 +17,7 @@ const VALUES: [(&str, &str); 6] = [
     ("t2", "two"),
 ];
 
-fn unpack(name: &str, group: &Group) {
+fn unpack(name: &str, group: &KvGroup) {
     let archive =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/{name}.tar.gz"));
     let unpacked = Command::new("tar")
@@ -65,7 +65,7 @@ fn directories_of_format_3_start_with_their_old_flags() {
         let are_free =
             || ports.iter().all(|port| vsr_test_support::probe_port(*port).is_ok()).then_some(());
         until_some(are_free, || format!("another program uses one of {addresses:?}"));
-        let group = Group::new();
+        let group = KvGroup::new();
         unpack(name, &group);
         let replicas = [0, 1, 2].map(|id| {
             let flags = match id {
@@ -87,7 +87,7 @@ fn directories_of_format_3_start_with_their_old_flags() {
 
 #[test]
 fn a_backup_of_format_3_is_restored_whole() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     group.restore(0);
     assert_keys_of_format_3(&group.start(0), 255);
 }
@@ -95,7 +95,7 @@ fn a_backup_of_format_3_is_restored_whole() {
 #[test]
 fn directories_of_format_2_open_and_their_members_change() {
     for (name, keys) in [("fresh", 8), ("snapshot", 259), ("torn", 139)] {
-        let group = Group::new();
+        let group = KvGroup::new();
         unpack(name, &group);
         let start = |id: usize| {
             fs::rename(group.directory.join(format!("d{id}")), group.data(id))

@@ -1,6 +1,6 @@
 //! What `vsr-kv` gets from the server kit: `members`, `--auto-replace` and the client port.
 
-use super::process::{Group, Replica};
+use super::process::{KvGroup, Replica};
 use std::{fs, process::Command};
 use vsr_actor::{ClientSecurity, RemoteClient};
 use vsr_kv::store::{Operation, Reply, Store};
@@ -8,7 +8,7 @@ use vsr_test_support::{free_ports, until_some};
 
 #[test]
 fn a_lost_disk_is_replaced_automatically_and_members_needs_the_password() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let flags = ["--auto-replace", "--requirepass", "secret"].map(str::to_owned);
     // The banner of a first start comes only once all have started.
     let start = |id| group.start_with(id, &flags);
@@ -37,7 +37,7 @@ fn a_lost_disk_is_replaced_automatically_and_members_needs_the_password() {
 
 #[tokio::test]
 async fn a_remote_client_sees_the_keys_of_the_redis_port() {
-    let (group, address) = (Group::alone(), format!("127.0.0.1:{}", free_ports(1)));
+    let (group, address) = (KvGroup::alone(), format!("127.0.0.1:{}", free_ports(1)));
     let replica = group.start_with(0, &["--clients".to_owned(), address.clone()]);
     replica.set("a", "1");
     let client = RemoteClient::<Store>::connect([address], ClientSecurity::none())
@@ -48,7 +48,7 @@ async fn a_remote_client_sees_the_keys_of_the_redis_port() {
 
 #[test]
 fn the_redis_port_and_the_client_port_share_the_limit_of_open_files() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let mut arguments = group.arguments(0);
     arguments.extend(["--data".to_owned(), group.data(0).display().to_string()]);
     arguments

@@ -2,7 +2,7 @@
 
 use super::{
     members::order,
-    process::{Group, Replica},
+    process::{KvGroup, Replica},
 };
 use std::process::{Command, Stdio};
 use vsr_test_support::until_some;
@@ -19,7 +19,7 @@ pub(super) fn told(arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn the_last_replica_is_forced_to_be_a_group() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas = group.start_all();
     replicas[0].set("a", "1");
     let data = group.data(0).display().to_string();

@@ -1,6 +1,6 @@
 //! `--maxmemory` in a group whose replicas have different limits.
 
-use super::process::{Group, Replica};
+use super::process::{KvGroup, Replica};
 use std::fs;
 use vsr_test_support::until_some;
 
@@ -12,7 +12,7 @@ fn await_metric(replica: &Replica, name: &str, value: u64) {
 
 #[test]
 fn each_replica_applies_its_own_limit_and_all_keep_the_same_data() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let file = group.directory.join("settings.toml").display().to_string();
     fs::write(&file, "maxmemory = '1kb'").expect("writable");
     let flags = [

@@ -1,10 +1,10 @@
 //! Members are added, removed and replaced while three processes serve clients.
 
-use super::process::{Group, Replica, refused};
+use super::process::{KvGroup, Replica, refused};
 use std::fs;
 use vsr_test_support::{free_ports, until_some};
 
-impl Group {
+impl KvGroup {
     /// One that is to join, at a port of its own.
     pub(super) fn join(&self, id: usize, port: u16, through: &str) -> Replica {
         Replica::start(&self.joining(id, port, through), &self.directory.join(format!("log-{id}")))
@@ -52,7 +52,7 @@ pub(super) fn remove(id: usize, member: &Replica, others: &[&Replica]) {
 
 #[test]
 fn a_lost_disk_is_replaced_and_members_come_and_go() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas = group.start_all();
     replicas[1].set("a", "1");
     let (first, own) = (address(&group.peers[0]), address(&group.peers[2]));
@@ -106,7 +106,7 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
 /// with it.
 #[test]
 fn a_founder_that_lost_its_disk_does_not_begin_a_second_group() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let own = group.peers[0].split_once('=').expect("an id").1.to_owned();
     let first = group.start(0);
     first.set("a", "1");
@@ -146,7 +146,7 @@ fn await_addresses(replica: &Replica, wanted: &[String]) {
 /// Gives two of three seats to joiners at new addresses with `VSR.REPLACE` alone, and then stops the third
 /// replica.
 fn replace_both_backups(new_ids: [usize; 2]) {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut founders = group.start_all();
     let first = founders.remove(0);
     order(&[&first, &founders[0], &founders[1]], "VSR.LEAD 0");
@@ -178,7 +178,7 @@ fn new_disks_at_new_addresses_find_each_other() {
 
 #[test]
 fn an_address_is_refused_unless_the_replica_answers_there() {
-    let (group, other) = (Group::alone(), Group::alone());
+    let (group, other) = (KvGroup::alone(), KvGroup::alone());
     let (first, namesake) = (group.start(0), other.start(0));
     [&first, &namesake].into_iter().for_each(Replica::await_ready);
     let refused = first.say(&format!("VSR.MOVE 0 {}", address(&other.peers[0]))).remove(0);
@@ -193,7 +193,7 @@ fn an_address_is_refused_unless_the_replica_answers_there() {
 
 #[test]
 fn a_group_that_was_forced_before_its_first_change_stores_the_founders_address() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let replicas = group.start_all();
     replicas[0].set("a", "1");
     replicas.into_iter().for_each(Replica::kill);

@@ -15,7 +15,7 @@ mod security;
 mod starts;
 
 use lost_majority::told;
-use process::{Group, Replica, refused};
+use process::{KvGroup, Replica, refused};
 use std::{
     fs,
     io::{BufRead, BufReader, Write},
@@ -25,7 +25,7 @@ use vsr_test_support::until_some;
 
 /// Nothing that the others have not done yet is asked of them: settings of another group, on a directory of
 /// this one.
-fn refuse(group: &Group, arguments: &[String], data: usize) -> (Option<i32>, String) {
+fn refuse(group: &KvGroup, arguments: &[String], data: usize) -> (Option<i32>, String) {
     let mut arguments = arguments.to_vec();
     arguments.extend(["--data".to_owned(), group.data(data).display().to_string()]);
     refused(&arguments, &group.directory.join("refused"))
@@ -39,7 +39,7 @@ fn leader(replicas: &[Option<Replica>]) -> usize {
 
 #[test]
 fn three_processes_survive_kills_and_orderly_ends() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas: Vec<_> = group.start_all().into_iter().map(Some).collect();
     // A backup takes writes, too.
     replicas[1].as_ref().expect("it runs").set("a", "1");
@@ -68,7 +68,7 @@ fn three_processes_survive_kills_and_orderly_ends() {
 
 #[test]
 fn top_shows_what_any_replica_knows_of_the_others() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas = group.start_all();
     replicas[0].set("a", "1");
     replicas.pop().expect("three").kill();
@@ -100,7 +100,7 @@ fn top_shows_what_any_replica_knows_of_the_others() {
 
 #[test]
 fn a_second_signal_makes_the_process_exit_immediately() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas = group.start_all();
     let last = replicas.pop().expect("three");
     replicas.into_iter().for_each(Replica::kill);
@@ -117,7 +117,7 @@ fn a_second_signal_makes_the_process_exit_immediately() {
 
 #[test]
 fn a_directory_of_another_replica_or_cluster_or_one_that_was_emptied_is_refused() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let mut replicas = group.start_all();
     assert_eq!(replicas.pop().expect("three").terminate(), Some(0));
     let mut arguments = group.arguments(0);
@@ -163,7 +163,7 @@ fn a_directory_of_another_replica_or_cluster_or_one_that_was_emptied_is_refused(
 
 #[test]
 fn the_admin_port_answers_and_settings_come_from_a_file() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let settings = group.directory.join("settings.toml");
     let peers = group.peers.iter().map(|peer| format!("\"{peer}\"")).collect::<Vec<_>>().join(", ");
     let text = format!(
@@ -216,7 +216,7 @@ fn the_admin_port_answers_and_settings_come_from_a_file() {
 #[cfg(unix)]
 #[test]
 fn clients_beyond_the_limit_of_open_files_are_refused() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let mut arguments = group.arguments(0);
     arguments.extend(["--data".to_owned(), group.data(0).display().to_string()]);
     let replica = Replica::start_with_files(100, &arguments, &group.directory.join("log-0"));

@@ -2,7 +2,7 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, refused},
+    process::{KvGroup, refused},
 };
 use std::{
     fs,
@@ -18,7 +18,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_vsr-kv");
 pub(super) const BACKUP: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/backup-ba03735.bin");
 
-impl Group {
+impl KvGroup {
     /// Restores [`BACKUP`] as one replica. Returns the output.
     pub(super) fn restore(&self, id: usize) -> String {
         let data = self.data(id).display().to_string();
@@ -53,7 +53,7 @@ fn run_with_input(directory: &Path, arguments: &[&str], input: &[u8]) -> Output 
 #[cfg(unix)]
 #[test]
 fn a_backup_goes_through_pipes() {
-    let (group, restored) = (Group::alone(), Group::alone());
+    let (group, restored) = (KvGroup::alone(), KvGroup::alone());
     let replica = group.start(0);
     replica.set("a", "1");
     let (admin, here) = (replica.admin.to_string(), restored.directory.join(""));
@@ -71,7 +71,7 @@ fn a_backup_goes_through_pipes() {
 
 #[test]
 fn a_backup_leaves_other_files_alone() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let replica = group.start(0);
     replica.await_ready();
     let here = group.directory.join("backups");
@@ -89,7 +89,7 @@ fn a_backup_leaves_other_files_alone() {
 #[cfg(unix)]
 #[test]
 fn a_killed_restore_stops_serve_until_it_is_repeated() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let data = group.data(0).display().to_string();
     // It waits for a backup that never comes.
     let arguments = ["restore", "--from", "-", "--data", &data, "--peer", &group.peers[0]];
@@ -114,7 +114,7 @@ fn a_killed_restore_stops_serve_until_it_is_repeated() {
 fn read_only_backups_and_directories_can_be_read() {
     use std::os::unix::{fs::MetadataExt as _, process::CommandExt as _};
     const NOBODY: u32 = 65_534;
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let here = group.directory.join("");
     let chmod = |arguments: &[&str]| {
         assert!(

@@ -3,21 +3,32 @@
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::{SocketAddr, TcpStream},
-    path::{Path, PathBuf},
+    ops::Deref,
+    path::Path,
     process::{Command, Stdio},
 };
-use vsr_test_support::{Directory, PATIENCE, Process, free_ports, http, until_some};
+use vsr_test_support::{PATIENCE, Process, ProcessGroup, http, until_some};
 
 /// Three replicas and their directories.
-pub(super) struct Group {
-    pub(super) directory: Directory,
+pub(super) struct KvGroup {
+    group: ProcessGroup,
+    /// The values of `--peer`, which some tests change.
     pub(super) peers: Vec<String>,
 }
 
-impl Group {
+impl Deref for KvGroup {
+    type Target = ProcessGroup;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
+}
+
+impl KvGroup {
     pub(super) fn new() -> Self {
-        let peers = (0..3).map(|id| format!("{id}=127.0.0.1:{}", free_ports(1))).collect();
-        Self { directory: Directory::default(), peers }
+        let group = ProcessGroup::new(3);
+        let peers = (0..3).map(|id| format!("{id}={}", group.ports[id].peer_address())).collect();
+        Self { group, peers }
     }
 
     /// A group that has only R0.
@@ -25,10 +36,6 @@ impl Group {
         let mut group = Self::new();
         group.peers.truncate(1);
         group
-    }
-
-    pub(super) fn data(&self, id: usize) -> PathBuf {
-        self.directory.join(format!("data-{id}"))
     }
 
     /// The arguments of a replica, but for its data.

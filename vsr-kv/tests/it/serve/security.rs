@@ -2,7 +2,7 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, refused},
+    process::{KvGroup, refused},
     refuse,
 };
 use std::fs;
@@ -10,7 +10,7 @@ use vsr_test_support::until_some;
 
 #[test]
 fn a_group_gets_its_secret_in_two_rounds_of_restarts_and_does_not_forget_it() {
-    let group = Group::new();
+    let group = KvGroup::new();
     let secret = group.directory.join("secret");
     fs::write(&secret, "0cc175b9c0f1b6a831c399e269772661\n").expect("there is room");
     let with_secret = ["--peer-secret-file".to_owned(), secret.display().to_string()];

@@ -2,7 +2,7 @@
 
 use super::{
     members::order,
-    process::{Group, Replica, refused},
+    process::{KvGroup, Replica, refused},
 };
 use std::fs;
 use vsr_test_support::{free_ports, until_some};
@@ -13,7 +13,7 @@ fn address(peer: &str) -> &str {
 
 #[test]
 fn no_new_group_refuses_only_an_empty_directory() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let file = group.directory.join("settings.toml").display().to_string();
     fs::write(&file, "no-new-group = true").expect("writable");
     for setting in [&["--no-new-group"][..], &["--config", &file]] {
@@ -41,7 +41,7 @@ fn no_new_group_refuses_only_an_empty_directory() {
 
 #[test]
 fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
-    let mut group = Group::new();
+    let mut group = KvGroup::new();
     let text = group.restore(0);
     assert!(text.contains("with history "), "{text}");
     let cluster = text
@@ -68,7 +68,7 @@ fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
 
 #[test]
 fn cluster_id_is_not_advised_where_it_cannot_help() {
-    let (mut group, other) = (Group::new(), Group::alone());
+    let (mut group, other) = (KvGroup::new(), KvGroup::alone());
     let three = group.peers.clone();
     group.peers.truncate(1);
     let (first, wrong) = (group.start(0), other.start(0));
@@ -101,7 +101,7 @@ fn cluster_id_is_not_advised_where_it_cannot_help() {
 
 #[test]
 fn probes_are_answered_while_join_waits() {
-    let group = Group::alone();
+    let group = KvGroup::alone();
     let (admin, listen) = (format!("127.0.0.1:{}", free_ports(1)), free_ports(1));
     let mut arguments = group.joining(1, listen, address(&group.peers[0]));
     let flag = arguments.iter().position(|it| it == "--admin").expect("it has one");
