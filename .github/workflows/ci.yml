@@ -22,7 +22,19 @@ jobs:
           # The upgrade test builds an earlier release.
           fetch-depth: 0
           persist-credentials: false
-      - run: .ci/in-container .ci/run
+      # .ci/tool downloads its programs with it, which is faster than building them.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /tmp/micromamba
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: target
+          # .ci/in-container names the version of Rust.
+          key: run-${{ hashFiles('.ci/in-container', 'Cargo.toml', '**/Cargo.lock', '.ci/python', '.ci/gateway') }}
+      - run: .ci/in-container .ci/run --volume /tmp/micromamba:/usr/local/bin/micromamba
+      - name: Keep only the dependencies and tools for the cache
+        run: .ci/in-container .ci/trim
 
   minimal-rust:
     runs-on: ubuntu-24.04
@@ -36,6 +48,7 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
           rustup default "$version"
+      - uses: Swatinem/rust-cache@v2
       - run: cargo check --workspace --all-features --locked
 
   macos:
@@ -45,6 +58,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: Swatinem/rust-cache@v2
       # Not the whole workspace, because some tests need Linux.
       - run: >-
           cargo check --all-features --locked

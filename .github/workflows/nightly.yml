@@ -26,6 +26,18 @@ jobs:
       # The tests of full disks and power cuts mount loop devices.
       - run: .ci/in-container .ci/release --privileged --volume /dev:/dev --volume /tmp/micromamba:/usr/local/bin/micromamba
 
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/dependencies advisories
+
   compose:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
