@@ -48,14 +48,18 @@ impl Alone {
     #[must_use]
     pub fn with_states(state: impl Fn(OpNumber) -> State + 'static) -> Self {
         let mut config = Config::new(ReplicaId(3), vec![ReplicaId(3)]);
-        (config.cluster, config.group, config.seed) = (ClusterId(1), GroupId(2), 7);
+        config.cluster = ClusterId(1);
+        config.group = GroupId(2);
+        config.seed = 7;
         config.limits.snapshot_interval_ops = SNAPSHOT_EVERY;
         config.limits.log_keep_ops = 2;
+
         let mut effects = Vec::new();
         let replica = Replica::start(Now::default(), config, Restored::default(), &mut effects);
         let replica = replica.expect("the configuration is valid");
         let mut alone =
             Self { replica, effects, writes: Vec::new(), requests: 0, state: Arc::new(state) };
+
         alone.settle();
         alone.take(Origin::Register { client: ClientId(7) }, Bytes::new());
         alone
@@ -94,6 +98,7 @@ impl Alone {
             if self.effects.is_empty() {
                 return;
             }
+
             for effect in mem::take(&mut self.effects) {
                 match effect {
                     Effect::Append(write) => {

@@ -54,7 +54,8 @@ impl Change {
     /// `place` is its address, and may be empty if the transport needs none. The replica must have asked to
     /// join. A replica that is already a member keeps its role.
     pub fn learner(self, id: ReplicaId, place: impl Into<Place>) -> Self {
-        let (place, added) = (place.into(), self.with(Step::Learner(id)));
+        let place = place.into();
+        let added = self.with(Step::Learner(id));
         if place == Place::default() { added } else { added.at(id, place) }
     }
 
@@ -111,11 +112,12 @@ impl Change {
     /// [`apply`](Self::apply) at the time of the proposal, and says which storages were meant.
     #[must_use]
     pub fn holds_in(&self, intended: &Membership, actual: &Membership) -> bool {
-        let has_its_seat = |id: &ReplicaId| match intended.everybody().find(|it| it.id == *id) {
-            Some(voter) if intended.members.contains(&voter) => actual.members.contains(&voter),
-            Some(learner) => actual.lists(learner),
-            None => actual.everybody().all(|it| it.id != *id),
-        };
+        let has_its_seat =
+            |id: &ReplicaId| match intended.everybody().find(|member| member.id == *id) {
+                Some(voter) if intended.members.contains(&voter) => actual.members.contains(&voter),
+                Some(learner) => actual.lists(learner),
+                None => actual.everybody().all(|member| member.id != *id),
+            };
         self.steps.iter().all(|step| match step {
             Step::Learner(id) | Step::Voter(id) | Step::Without(id) => has_its_seat(id),
             Step::InsteadOf(old, new) => has_its_seat(old) && has_its_seat(new),
@@ -131,14 +133,22 @@ impl Change {
     /// Returns an error if the change cannot be applied to these members.
     pub fn apply(&self, now: &Membership, outside: &[Outsider]) -> Result<Membership, ChangeError> {
         let mut next = now.clone();
-        let newcomer = |id: ReplicaId, not: Option<Incarnation>| {
-            let asks = |it: &&Outsider| it.member.id == id && Some(it.member.incarnation) != not;
-            outside.iter().find(asks).map(|it| it.member).ok_or(ChangeError::NotHeard { id })
+        let newcomer = |id: ReplicaId, excluded: Option<Incarnation>| {
+            let asks = |outsider: &&Outsider| {
+                outsider.member.id == id && Some(outsider.member.incarnation) != excluded
+            };
+            outside
+                .iter()
+                .find(asks)
+                .map(|outsider| outsider.member)
+                .ok_or(ChangeError::NotHeard { id })
         };
         // A replica that lost its storage asks again with a new incarnation, which replaces the old one.
         let alive = |known: Member| newcomer(known.id, Some(known.incarnation)).unwrap_or(known);
+
         for step in &self.steps {
-            let find = |list: &[Member], id: ReplicaId| list.iter().position(|it| it.id == id);
+            let find =
+                |list: &[Member], id: ReplicaId| list.iter().position(|member| member.id == id);
             match step {
                 Step::Learner(id) if find(&next.members, *id).is_some() => {}
                 Step::Learner(id) => match find(&next.learners, *id) {
@@ -152,13 +162,14 @@ impl Change {
                     next.members.push(learner.map_or_else(|| newcomer(*id, None), Ok)?);
                 }
                 Step::Without(id) => {
-                    next.members.retain(|it| it.id != *id);
-                    next.learners.retain(|it| it.id != *id);
+                    next.members.retain(|member| member.id != *id);
+                    next.learners.retain(|member| member.id != *id);
                 }
                 Step::InsteadOf(old, new) => {
-                    let seat = next.everybody().find(|it| it.id == *old);
+                    let seat = next.everybody().find(|member| member.id == *old);
                     let Some(seat) = seat else {
-                        if next.members.iter().any(|it| it.id == *new) {
+                        // An earlier attempt has already made this replacement.
+                        if next.members.iter().any(|member| member.id == *new) {
                             continue;
                         }
                         return Err(ChangeError::NotAMember { id: *old });
@@ -166,15 +177,20 @@ impl Change {
                     if old != new && find(&next.members, *new).is_some() {
                         return Err(ChangeError::VotesAlready { id: *new });
                     }
+
+                    // The replacement takes the same position, which keeps the order of the
+                    // primaries.
                     let learner = find(&next.learners, *new).filter(|_| old != new);
                     let learner = learner.map(|place| alive(next.learners.remove(place)));
-                    let own = (old == new).then_some(seat.incarnation);
-                    let taker = learner.map_or_else(|| newcomer(*new, own), Ok)?;
+                    let replaced = (old == new).then_some(seat.incarnation);
+                    let replacement = learner.map_or_else(|| newcomer(*new, replaced), Ok)?;
                     let seats = next.members.iter_mut().chain(&mut next.learners);
-                    seats.filter(|it| **it == seat).for_each(|it| *it = taker);
+                    seats
+                        .filter(|member| **member == seat)
+                        .for_each(|member| *member = replacement);
                 }
                 Step::At(id, place) => {
-                    next.places.retain(|(of, _)| of != id);
+                    next.places.retain(|(owner, _)| owner != id);
                     if *place != Place::default() {
                         next.places.push((*id, place.clone()));
                     }
@@ -182,9 +198,11 @@ impl Change {
                 Step::Version(version) => next.version = next.version.max(*version),
             }
         }
-        let listed: Vec<ReplicaId> = next.everybody().map(|it| it.id).collect();
-        next.places.retain(|(of, _)| listed.contains(of));
-        next.places.sort_by_key(|(of, _)| *of);
+
+        let listed: Vec<ReplicaId> = next.everybody().map(|member| member.id).collect();
+        next.places.retain(|(owner, _)| listed.contains(owner));
+        next.places.sort_by_key(|(owner, _)| *owner);
+
         match (next.members.len(), listed.len()) {
             (0, _) => Err(ChangeError::Nobody),
             (_, members @ 64..) => Err(ChangeError::TooMany { members }),
@@ -198,7 +216,7 @@ impl Change {
 #[non_exhaustive]
 pub enum ChangeError {
     /// Only the primary can change the members.
-    #[error("this replica is not the primary{}", primary.map_or_else(String::new, |it| format!(": ask {it}")))]
+    #[error("this replica is not the primary{}", primary.map_or_else(String::new, |id| format!(": ask {id}")))]
     NotPrimary {
         /// The primary, if known.
         primary: Option<ReplicaId>,
@@ -358,39 +376,53 @@ mod tests {
     fn a_learner_that_lost_its_storage_is_added_in_its_new_life() {
         let now = Membership { learners: vec![member(3, 1)], ..now() };
         let next = now.change().learner(ReplicaId(3), "").apply(&now, &[outside(3, 2)]);
-        assert_eq!(next.map(|it| it.learners), Ok(vec![member(3, 2)]));
+        assert_eq!(next.map(|membership| membership.learners), Ok(vec![member(3, 2)]));
+
         let next = now.change().learner(ReplicaId(3), "").apply(&now, &[]);
         assert_eq!(next, Ok(now.clone()), "it is one already");
+
         let next = now.change().voter(ReplicaId(3)).apply(&now, &[outside(3, 2)]);
-        assert_eq!(next.map(|it| it.members[3]), Ok(member(3, 2)));
+        assert_eq!(next.map(|membership| membership.members[3]), Ok(member(3, 2)));
     }
 
     #[test]
     fn a_replacement_takes_the_position_of_the_replaced_member() {
-        let (now, waits) = (now(), [outside(3, 1), outside(1, 2)]);
+        let now = now();
+        let waits = [outside(3, 1), outside(1, 2)];
         let next = now.change().instead_of(ReplicaId(1), ReplicaId(3)).apply(&now, &waits);
-        assert_eq!(next.map(|it| it.members), Ok(vec![member(0, 1), member(3, 1), member(2, 1)]));
+        assert_eq!(
+            next.map(|membership| membership.members),
+            Ok(vec![member(0, 1), member(3, 1), member(2, 1)])
+        );
+
         let next = now.change().instead_of(ReplicaId(1), ReplicaId(1)).apply(&now, &waits);
-        assert_eq!(next.map(|it| it.members), Ok(vec![member(0, 1), member(1, 2), member(2, 1)]));
+        assert_eq!(
+            next.map(|membership| membership.members),
+            Ok(vec![member(0, 1), member(1, 2), member(2, 1)])
+        );
+
         let next = now.change().instead_of(ReplicaId(2), ReplicaId(2)).apply(&now, &waits);
         assert_eq!(
             next,
             Err(ChangeError::NotHeard { id: ReplicaId(2) }),
             "that is its own storage"
         );
+
         let next = now.change().instead_of(ReplicaId(2), ReplicaId(1)).apply(&now, &waits);
         assert_eq!(
             next,
             Err(ChangeError::VotesAlready { id: ReplicaId(1) }),
             "nobody has two seats"
         );
+
         let next = now.change().instead_of(ReplicaId(7), ReplicaId(3)).apply(&now, &waits);
         assert_eq!(next, Err(ChangeError::NotAMember { id: ReplicaId(7) }));
     }
 
     #[test]
     fn a_change_holds_only_where_it_was_made() {
-        let (now, waits) = (now(), [outside(3, 1), outside(1, 2)]);
+        let now = now();
+        let waits = [outside(3, 1), outside(1, 2)];
         let [one, two, three] = [1, 2, 3].map(ReplicaId);
         let changes = [
             now.change().learner(three, ""),
@@ -399,6 +431,7 @@ mod tests {
             now.change().at(one, "db-1:7400"),
             now.change().version(2),
         ];
+
         let results = changes.each_ref().map(|change| change.apply(&now, &waits).expect("it fits"));
         for (change, intended) in changes.iter().zip(&results) {
             for actual in &results {
@@ -409,6 +442,7 @@ mod tests {
                 );
             }
         }
+
         let promotion = now.change().voter(three);
         let promoted = promotion.apply(&now, &waits).expect("it fits");
         assert!(changes[0].holds_in(&results[0], &promoted), "a learner may get a vote afterwards");
@@ -421,6 +455,7 @@ mod tests {
         let change =
             now.change().learner(ReplicaId(1), "").voter(ReplicaId(0)).without(ReplicaId(9));
         assert_eq!(change.apply(&now, &[]), Ok(now.clone()));
+
         let done = now.change().instead_of(ReplicaId(9), ReplicaId(1)).apply(&now, &[]);
         assert_eq!(done, Ok(now));
     }
@@ -434,11 +469,15 @@ mod tests {
             (with.learners.len(), with.place(ReplicaId(3))),
             (1, Some(&"10.0.0.4:7400".into()))
         );
+
         let votes = with.change().voter(ReplicaId(3)).apply(&with, &[]).expect("it is a learner");
         assert_eq!((votes.learners.len(), votes.members.last()), (0, Some(&member(3, 5))));
+
         let left = votes.change().without(ReplicaId(3)).apply(&votes, &[]).expect("three are left");
         assert_eq!(left, now);
-        let change = [0, 1, 2].into_iter().fold(now.change(), |it, id| it.without(ReplicaId(id)));
+
+        let change =
+            [0, 1, 2].into_iter().fold(now.change(), |change, id| change.without(ReplicaId(id)));
         assert_eq!(change.apply(&now, &[]), Err(ChangeError::Nobody));
     }
 }

@@ -78,17 +78,21 @@ impl Config {
             group: GroupId(0),
             replica,
             members,
+
             joins: false,
             version: 0,
             holds_version: false,
             can_log_results: false,
             digested_reply_bytes: usize::MAX,
+
             heartbeat_interval: Duration::from_millis(100),
             heartbeat_timeout: Duration::from_millis(500),
             idle_heartbeat_interval: None,
             probes_links: false,
+
             limits: Limits::default(),
             replicated: ReplicatedLimits::default(),
+
             seed: 0,
             identity_seed: None,
             #[cfg(feature = "inject")]
@@ -103,18 +107,20 @@ impl Config {
     /// # Errors
     /// Returns the first violated constraint, with the offending values.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let n = self.members.len();
-        if n == 0 || n > 63 {
-            return Err(ConfigError::MemberCount { members: n });
+        let members = self.members.len();
+        if members == 0 || members > 63 {
+            return Err(ConfigError::MemberCount { members });
         }
-        for (i, member) in self.members.iter().enumerate() {
-            if self.members[..i].contains(member) {
+        for (index, member) in self.members.iter().enumerate() {
+            if self.members[..index].contains(member) {
                 return Err(ConfigError::MemberTwice { member: *member });
             }
         }
+
         if !self.members.contains(&self.replica) && !self.joins {
             return Err(ConfigError::NotAMember { replica: self.replica });
         }
+
         if self.heartbeat_interval.is_zero()
             || self.heartbeat_timeout < self.heartbeat_interval.saturating_mul(2)
             || self.heartbeat_timeout > HEARTBEAT_TIMEOUT_MAX
@@ -124,6 +130,7 @@ impl Config {
                 heartbeat_timeout: self.heartbeat_timeout,
             });
         }
+
         let longest = self.heartbeat_interval.saturating_mul(1 << PACE_MAX);
         if let Some(idle) = self.idle_heartbeat_interval
             && !(self.heartbeat_interval..=longest).contains(&idle)
@@ -133,6 +140,7 @@ impl Config {
                 heartbeat_interval: self.heartbeat_interval,
             });
         }
+
         self.limits.validate()?;
         self.replicated.validate()
     }
@@ -235,12 +243,15 @@ impl Default for Limits {
             entry_bytes_max: 256 << 10,
             operation_bytes_max: 4 << 20,
             frame_bytes_max: 32 << 20,
+
             queue_ops_max: 16_384,
             queue_bytes_max: 16 << 20,
             forward_ops_max: 4096,
             forward_bytes_max: 8 << 20,
+
             reads_max: 16_384,
             turn_ops_max: 4096,
+
             snapshot_interval_ops: 131_072,
             snapshot_interval_bytes: 64 << 20,
             log_keep_ops: 16_384,
@@ -248,6 +259,7 @@ impl Default for Limits {
             absent_keep_bytes: 256 << 20,
             log_ops_max: 4 << 20,
             log_bytes_max: 512 << 20,
+
             transfer_bytes_max: 1 << 20,
             snapshot_bytes_max: 16 << 30,
             retransmit_bytes_max: 1 << 20,
@@ -257,8 +269,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the `absent_keep_bytes` that applies. A program that has chosen how much of its log stays keeps
-    /// no more than that, unless it has chosen this limit too.
+    /// Returns the `absent_keep_bytes` that applies. If `log_keep_ops` or `log_keep_bytes` is
+    /// configured, nothing more is kept unless this limit is configured too.
     pub(crate) fn absent_bytes(&self) -> u64 {
         let usual = Self::default();
         let has_own_tail =
@@ -292,6 +304,7 @@ impl Limits {
         if let Some((limit, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero { limit });
         }
+
         at_most(
             "entry_ops_max",
             self.entry_ops_max as u64,
@@ -310,6 +323,7 @@ impl Limits {
             "pipeline_bytes_max",
             self.pipeline_bytes_max as u64,
         )?;
+
         let log_ops = self.log_keep_ops.saturating_add(self.snapshot_interval_ops);
         at_most(
             "log_keep_ops and snapshot_interval_ops",
@@ -324,7 +338,9 @@ impl Limits {
             "log_bytes_max",
             self.log_bytes_max,
         )?;
-        // A do-view-change holds the bytes of the pipeline and, for each operation, a head.
+
+        // A `DoViewChange` holds the bytes of the pipeline, and a head for each operation (rule
+        // P3).
         let frame = self.frame_bytes_max as u64;
         let heads = self.pipeline_ops_max.saturating_mul(HEAD_BYTES);
         let pipeline = heads.saturating_add(self.pipeline_bytes_max as u64);
@@ -334,6 +350,7 @@ impl Limits {
             "frame_bytes_max",
             frame,
         )?;
+
         at_most(
             "transfer_bytes_max",
             self.transfer_bytes_max as u64,

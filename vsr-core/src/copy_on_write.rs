@@ -100,8 +100,10 @@ mod tests {
         let place = own.as_ptr();
         let given = own.share();
         assert_eq!((own.as_ptr(), given.as_ptr()), (place, place));
+
         own.change().push(4);
         assert_eq!((&*own, &*given, given.as_ptr()), (&vec![1, 2, 3, 4], &vec![1, 2, 3], place));
+
         let place = own.as_ptr();
         drop(own.share());
         own.change()[0] = 7;

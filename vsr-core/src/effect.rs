@@ -118,8 +118,8 @@ mod tests {
     use super::*;
     use crate::input::Input;
 
-    /// They are moved from buffer to buffer in every turn. Up to 128 bytes that is a few instructions, above
-    /// it a call; so what is large and rare is boxed.
+    /// These values move between buffers in every turn. Up to 128 bytes that takes a few
+    /// instructions, and above it a call. So large, rare variants are boxed.
     #[test]
     fn messages_inputs_and_effects_are_at_most_128_bytes() {
         assert!(

@@ -55,7 +55,8 @@ impl Entry {
         parent: Hash,
         run: Run,
     ) -> Self {
-        let (hash, proven) = (Hash::default(), Proven(run.is_well_formed()));
+        let hash = Hash::default();
+        let proven = Proven(run.is_well_formed());
         let mut link = Link { first, view, timestamp, parent, hash, run, proven };
         link.hash = link.compute_hash();
         Self(Arc::new(link))
@@ -219,14 +220,17 @@ impl Link {
         for head in self.run.heads() {
             fields.put(&head_fields(head));
         }
+
         for (place, trace) in self.run.traces() {
             let mut trace_fields = [0u8; 32];
-            (trace_fields[0], trace_fields[1]) = (4, trace.flags());
+            trace_fields[0] = 4;
+            trace_fields[1] = trace.flags();
             trace_fields[4..8].copy_from_slice(&place.to_le_bytes());
             trace_fields[8..24].copy_from_slice(&trace.trace_id().to_le_bytes());
             trace_fields[24..32].copy_from_slice(&trace.span_id().to_le_bytes());
             fields.put(&trace_fields);
         }
+
         Hash(fields.finish(self.run.body()))
     }
 }
@@ -247,7 +251,7 @@ fn head_fields(head: &Head) -> [u8; 44] {
             fields[32..40].copy_from_slice(&checksum.to_le_bytes());
         }
         Origin::Tick => fields[0] = 3,
-        // 4 begins a trace.
+        // The tag 4 marks a trace context.
         Origin::Change => fields[0] = 5,
     }
     fields[40..].copy_from_slice(&head.end.to_le_bytes());
@@ -291,6 +295,7 @@ impl FieldHasher {
             rest.copy_from_slice(body);
             return xxh3_128(&self.bytes[..self.len + body.len()]);
         }
+
         self.flush();
         let hasher = self.hasher.get_or_insert_with(Xxh3::new);
         hasher.update(body);
@@ -312,7 +317,7 @@ mod tests {
         Entry::new(OpNumber(3), ViewNumber(1), 7, Hash(5), run.finish())
     }
 
-    /// The hash is part of the format: the same bytes in the same order, however they are fed.
+    /// The hash is part of the format, so it must depend only on the bytes and their order.
     #[test]
     fn the_hash_does_not_depend_on_how_its_input_is_chunked() {
         for (ops, bytes) in
@@ -336,6 +341,7 @@ mod tests {
         assert!(own.is_intact());
         own.attach(Bytes::from_static(b"sixteen bytes!!!"));
         assert!(!own.is_intact(), "another body");
+
         let mut bytes = alloc::vec::Vec::new();
         entry(2, 8).encode(&mut bytes);
         assert!(Entry::decode(&mut bytes.clone().into()).is_ok_and(|decoded| decoded.is_intact()));

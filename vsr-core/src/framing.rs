@@ -43,14 +43,17 @@ impl Entry {
         let mut length = take(bytes, 4)?;
         let heads = take(bytes, length.get_u32_le().into())?;
         let mut entry: Self = decode_value(&heads)?;
+
         if entry.run().is_empty() {
             return Err(DecodeError::Malformed("an entry without operations".to_string()));
         }
+        // `Entry::last` would overflow.
         if entry.first().0.checked_add(entry.len() as u64).is_none() {
             return Err(DecodeError::Malformed(
                 "the op-numbers of an entry exceed 64 bits".to_string(),
             ));
         }
+
         entry.attach(take(bytes, entry.trailing_len() as u64)?);
         Ok(entry)
     }
@@ -87,6 +90,7 @@ impl Message {
         if self.is_loaded() {
             return self.encode_loaded(out);
         }
+
         let mut message = self.clone();
         if message.load().is_err()
             && let Some(piece) = message.body.piece_mut()
@@ -102,6 +106,7 @@ impl Message {
         out.extend_from_slice(&[0; HEADER_BYTES]);
         let meta_len = put_value(out, self);
         self.body.each_payload(&mut |_, payload| out.extend_from_slice(payload));
+
         let (header, rest) = out[start..].split_at_mut(HEADER_BYTES);
         header[0] = self.format();
         header[1..5].copy_from_slice(&meta_len.to_le_bytes());
@@ -109,17 +114,20 @@ impl Message {
     }
 
     fn format(&self) -> u8 {
+        // Use the lowest version that can express the message, so that older releases can read it.
         if let Body::Bootstrap(body) = &self.body
-            && body.membership.as_ref().is_some_and(|it| it.history().is_some())
+            && body.membership.as_ref().is_some_and(|membership| membership.history().is_some())
         {
             return FORMAT_VERSION_OF_HISTORIES;
         }
+
         let has_boundary = |suffix: &Suffix| suffix.entries.iter().any(Entry::is_boundary);
         let is_later = self.epoch > EpochNumber(0)
             || match &self.body {
-                Body::Bootstrap(body) => {
-                    body.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0))
-                }
+                Body::Bootstrap(body) => body
+                    .membership
+                    .as_ref()
+                    .is_some_and(|membership| membership.epoch > EpochNumber(0)),
                 Body::Prepare { entry, .. } => entry.is_boundary(),
                 Body::DoViewChange(body) => has_boundary(&body.suffix),
                 Body::StartView(body) => has_boundary(&body.suffix),
@@ -148,15 +156,18 @@ impl Message {
         if frame.len() < HEADER_BYTES {
             return Err(DecodeError::Short { missing: (HEADER_BYTES - frame.len()) as u64 });
         }
+
         let version = frame.get_u8();
         if !(FORMAT_VERSION..=FORMAT_VERSION_OF_HISTORIES).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
+
         let meta_len = frame.get_u32_le();
         let sum = frame.get_u64_le();
         if sum != checksum(&frame) {
             return Err(DecodeError::Damaged);
         }
+
         let meta = take(&mut frame, meta_len.into())?;
         let mut message: Self = decode_value(&meta)?;
         message.body.attach_payloads(&mut |len| take(&mut frame, len))?;
@@ -167,7 +178,6 @@ impl Message {
     }
 }
 
-/// Estimates the encoded size of `operations` operations with `bytes` bytes of payload in total.
 impl Suffix {
     /// Returns about how many bytes the entries add to a message.
     pub(crate) fn size_hint(&self) -> u64 {
@@ -175,6 +185,7 @@ impl Suffix {
     }
 }
 
+/// Estimates the encoded size of `operations` operations with `bytes` bytes of payload in total.
 pub(crate) fn size_hint(operations: usize, bytes: usize) -> usize {
     128 + 48 * operations + bytes
 }
@@ -201,6 +212,7 @@ impl Body {
                 Part::Snapshot(piece) => visit(0, piece.bytes.here()),
                 Part::Entries(suffix) => suffix.each_payload(visit),
             },
+
             Self::Bootstrap(_)
             | Self::PrepareOk { .. }
             | Self::Commit { .. }
@@ -227,6 +239,7 @@ impl Body {
                 Part::Snapshot(piece) => piece.bytes.attach(take(piece.bytes.len())?),
                 Part::Entries(suffix) => suffix.attach_payloads(take)?,
             },
+
             Self::Bootstrap(_)
             | Self::PrepareOk { .. }
             | Self::Commit { .. }

@@ -56,7 +56,9 @@ impl<'a> Consecutive<'a> {
         let Origin::Request { session, request: first, .. } = heads.first()?.origin else {
             return None;
         };
-        let (mut count, mut highest_ack) = (0, RequestNumber(0));
+
+        let mut count = 0;
+        let mut highest_ack = RequestNumber(0);
         for (head, expected) in heads.iter().zip(first.0..=u64::MAX) {
             match head.origin {
                 Origin::Request { session: of, request, acked_below, .. }
@@ -68,6 +70,7 @@ impl<'a> Consecutive<'a> {
                 _ => break,
             }
         }
+
         Some(Self { session, first, acked_below: highest_ack, heads: &heads[..count] })
     }
 
@@ -94,7 +97,8 @@ mod tests {
     use alloc::vec::Vec;
 
     fn head(slot: u32, request: u64, acked_below: u64) -> Head {
-        let (session, checksum) = (SessionId { slot, number: OpNumber(9) }, !request);
+        let session = SessionId { slot, number: OpNumber(9) };
+        let checksum = !request;
         let [request, acked_below] = [request, acked_below].map(RequestNumber);
         Head { origin: Origin::Request { session, request, acked_below, checksum }, end: 0 }
     }

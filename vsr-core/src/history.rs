@@ -41,7 +41,7 @@ impl History {
 
     /// A history that replaces a founded group, which is identified by the incarnations of its members.
     pub(crate) fn after_founded(id: u64, members: impl Iterator<Item = Incarnation>) -> Self {
-        Self::with_ancestors(id, members.map(|it| tag(it.0)))
+        Self::with_ancestors(id, members.map(|incarnation| tag(incarnation.0)))
     }
 
     fn with_ancestors(id: u64, tags: impl Iterator<Item = u32>) -> Self {
@@ -99,11 +99,13 @@ impl<'de> Deserialize<'de> for History {
             return Deserialize::deserialize(deserializer)
                 .map(|(id, ancestors)| Self { id, ancestors });
         }
-        let (text, mut history) = (String::deserialize(deserializer)?, Self::new(0));
+        let text = String::deserialize(deserializer)?;
+        let mut history = Self::new(0);
+
         for (index, word) in history.id.iter_mut().chain(&mut history.ancestors).enumerate() {
             let digits =
                 text.get(index * 8..index * 8 + 8).filter(|_| text.len() == (2 + ANCESTORS) * 8);
-            let parsed = digits.and_then(|it| u32::from_str_radix(it, 16).ok());
+            let parsed = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
             *word =
                 parsed.ok_or_else(|| D::Error::custom("a history has 56 hexadecimal digits"))?;
         }

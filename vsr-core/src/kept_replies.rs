@@ -49,10 +49,12 @@ impl KeptReplies {
     /// The inverse of [`list`](Self::list). Returns `None` if `list` could not have produced the input.
     pub(crate) fn from_list(list: &[Kept]) -> Option<Self> {
         let mut kept = Self::default();
-        kept.begin(list.iter().map(|it| it.checksum));
-        let size = |it: &Kept| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 };
+        kept.begin(list.iter().map(|request| request.checksum));
+        let size =
+            |request: &Kept| if let Stored::Here(reply) = &request.reply { reply.len() } else { 0 };
         let bytes = u32::try_from(list.iter().map(size).sum::<usize>()).ok()?;
         kept.bytes.reserve_exact(bytes as usize);
+
         for (index, Kept { reply, .. }) in list.iter().enumerate() {
             match reply {
                 Stored::Pending => {}
@@ -75,7 +77,8 @@ impl KeptReplies {
         } else if is_gone {
             Stored::Gone
         } else {
-            let (start, end) = (self.bytes_before(index), self.bytes_before(index + 1));
+            let start = self.bytes_before(index);
+            let end = self.bytes_before(index + 1);
             // Copying slices is much faster than iterating over bytes, and a snapshot copies every reply.
             let (front, back) = self.bytes.as_slices();
             let in_front = &front[start.min(front.len())..end.min(front.len())];
@@ -128,6 +131,7 @@ impl KeptReplies {
     fn forget(&mut self, count: usize) {
         let answered = count.min(self.answered);
         let bytes = self.bytes_before(answered);
+
         self.requests.drain(..count);
         self.bytes.drain(..bytes);
         self.answered -= answered;
@@ -157,6 +161,7 @@ impl KeptReplies {
         if self.bytes.len() + replies.len() > bytes_max {
             return false;
         }
+
         let start = self.end();
         for (request, end) in self.requests.range_mut(self.answered..).zip(ends) {
             request.end = start.wrapping_add(*end as u32);
@@ -179,7 +184,8 @@ impl KeptReplies {
     fn answer(&mut self, is_gone: bool) {
         let end = self.end();
         let request = &mut self.requests[self.answered];
-        (request.end, request.is_gone) = (end, is_gone);
+        request.end = end;
+        request.is_gone = is_gone;
         self.answered += 1;
     }
 
@@ -219,13 +225,14 @@ mod tests {
 
     fn bytes(list: &[Kept]) -> usize {
         list.iter()
-            .map(|it| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 })
+            .map(|kept| if let Stored::Here(reply) = &kept.reply { reply.len() } else { 0 })
             .sum()
     }
 
     /// [`KeptReplies::store`] for a plain list.
     fn store(list: &mut Vec<Kept>, reply: &[u8], bytes_max: usize) {
-        let first = list.iter_mut().find(|it| it.reply == Stored::Pending).expect("one is pending");
+        let first =
+            list.iter_mut().find(|kept| kept.reply == Stored::Pending).expect("one is pending");
         first.reply = if reply.len() > bytes_max {
             Stored::Gone
         } else {
@@ -238,14 +245,16 @@ mod tests {
 
     #[test]
     fn kept_replies_behave_like_a_plain_list_and_stay_within_the_memory_limit() {
-        let (hasher, mut at_once) = (Xxh3Builder::new(), 0);
+        let hasher = Xxh3Builder::new();
+        let mut at_once = 0;
         for (mut seed, bytes_max) in (0u64..60).zip([0, 40, 300, 20_000].into_iter().cycle()) {
             let mut below = |bound: usize| {
                 seed = checksum(&seed.to_le_bytes());
                 seed as usize % bound
             };
-            let (mut kept, mut list) =
-                (KeptReplies { start: u32::MAX - 200, ..KeptReplies::default() }, Vec::new());
+            let mut kept = KeptReplies { start: u32::MAX - 200, ..KeptReplies::default() };
+            let mut list = Vec::new();
+
             for _ in 0..200 {
                 match below(5) {
                     0 => {
@@ -263,16 +272,19 @@ mod tests {
                         kept.begin(checksums.into_iter());
                     }
                     _ => {
-                        let (count, mut packed, mut ends) =
-                            (below(kept.pending() + 1), vec![], vec![]);
+                        let count = below(kept.pending() + 1);
+                        let mut packed = vec![];
+                        let mut ends = vec![];
                         for _ in 0..count {
-                            let (len, first) = (below(bytes_max + 9) >> below(6), below(256));
+                            let len = below(bytes_max + 9) >> below(6);
+                            let first = below(256);
                             let reply: Vec<_> =
                                 (first..first + len).map(|byte| byte as u8).collect();
                             store(&mut list, &reply, bytes_max);
                             packed.extend(reply);
                             ends.push(packed.len());
                         }
+
                         if kept.store_all(&packed, &ends, bytes_max) {
                             at_once += usize::from(count > 1);
                         } else {
@@ -283,6 +295,7 @@ mod tests {
                         }
                     }
                 }
+
                 assert_eq!(
                     (kept.list().collect::<Vec<_>>(), kept.bytes()),
                     (list.clone(), bytes(&list))
@@ -291,10 +304,12 @@ mod tests {
                 let read = KeptReplies::from_list(&list).expect("it made the list");
                 assert_eq!((&read, hasher.hash_one(&read)), (&kept, hasher.hash_one(&kept)));
             }
+
             kept.begin_one(0);
             kept.keep(0);
             assert!(kept.bytes.capacity() <= SPARE_BYTES_MAX);
         }
+
         assert!(at_once > 300, "{at_once}");
     }
 

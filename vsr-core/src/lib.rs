@@ -57,8 +57,10 @@
 //!
 //! let ids = [0, 1, 2].map(ReplicaId);
 //! let mut now = Now { monotonic: Time(0), unix: 0 };
-//! let (mut replicas, mut inbox) = (Vec::new(), VecDeque::<(usize, Input)>::new());
-//! let (mut sums, mut replies) = ([0_u64; 3], Vec::new());
+//! let mut replicas = Vec::new();
+//! let mut inbox = VecDeque::<(usize, Input)>::new();
+//! let mut sums = [0_u64; 3];
+//! let mut replies = Vec::new();
 //! let mut effects = vec![Vec::new(); 3];
 //! for id in ids {
 //!     let mut config = Config::new(id, ids.to_vec());
@@ -109,7 +111,8 @@
 //!                         }
 //!                     }
 //!                     Effect::Answer { answer: Answer::Registered(session), .. } => {
-//!                         let (request, checksum) = (RequestNumber(1), vsr_core::checksum(&add));
+//!                         let request = RequestNumber(1);
+//!                         let checksum = vsr_core::checksum(&add);
 //!                         let origin = Origin::Request { session, request, acked_below: request, checksum };
 //!                         inbox.push_back((0, Input::Request(Request::new(origin, add.clone()))));
 //!                     }

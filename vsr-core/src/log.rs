@@ -121,8 +121,8 @@ impl Log {
         (entry.last() == op).then(|| Point::end_of(entry))
     }
 
-    /// Whether an entry ends at `op`, or the log begins there. Where most is committed that is the last entry
-    /// but one.
+    /// Whether an entry ends at `op`, or the log begins there. The commit-number is usually the end
+    /// of the second-last entry, so that is checked first.
     pub(crate) fn ends_at(&self, op: OpNumber) -> bool {
         self.entries.back().is_some_and(|last| last.first() == op.next())
             || self.point_at(op).is_some()
@@ -151,9 +151,9 @@ impl Log {
     /// The entries above the point at `after`.
     pub(crate) fn entries_after(&self, after: OpNumber) -> impl Iterator<Item = &Entry> {
         assert!(after >= self.base.op, "entries that were trimmed are not asked for");
-        let none = after >= self.end.op;
-        let start =
-            if none { None } else { self.index_of(after.next()) }.unwrap_or(self.entries.len());
+        let is_at_end = after >= self.end.op;
+        let start = if is_at_end { None } else { self.index_of(after.next()) }
+            .unwrap_or(self.entries.len());
         self.entries.range(start..)
     }
 
@@ -162,9 +162,9 @@ impl Log {
     pub(crate) fn suffix(&self, after: Point, until: OpNumber, bytes_max: usize) -> Suffix {
         let mut bytes = 0;
         let entries = self.entries_after(after.op).take_while(|entry| {
-            let first = bytes == 0;
+            let is_first = bytes == 0;
             bytes += entry.bytes() + entry.heads_bytes();
-            entry.last() <= until && (first || bytes <= bytes_max)
+            entry.last() <= until && (is_first || bytes <= bytes_max)
         });
         Suffix { base: after.op, base_hash: after.hash, entries: entries.cloned().collect() }
     }
@@ -173,6 +173,7 @@ impl Log {
         let end = self.end();
         assert_eq!(entry.first(), end.op.next(), "the log has no gaps");
         assert_eq!(entry.parent(), end.hash, "the log is a chain");
+
         self.bytes += entry.bytes() as u64;
         self.end = Point::end_of(&entry);
         self.entries.push_back(entry);
@@ -192,11 +193,13 @@ impl Log {
         let count = self.entries.partition_point(|entry| entry.last() <= op);
         let Some(last) = count.checked_sub(1) else { return };
         self.base = Point::end_of(&self.entries[last]);
+
         // Sums the shorter part, because reading an old entry is a cache miss.
         let bytes = |part| self.entries.range(part).map(|entry| entry.bytes() as u64).sum::<u64>();
         let all = self.entries.len();
         self.bytes =
             if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
+
         let trimmed = self.entries.drain(..count);
         if count > FEW {
             self.discarded.0.extend(trimmed);
@@ -226,16 +229,19 @@ impl Log {
         if op <= self.base.op || op > end {
             return None;
         }
+
         // Every entry has at least one operation. That narrows the range near the ends of the log, where most
         // lookups are.
         let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
         let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
+
         // Large entries leave a wider range, so try the recent ones first to avoid cache misses.
         if let Some(recent) =
             high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
         {
             low = recent + 1;
         }
+
         while low < high {
             let middle = low.midpoint(high);
             if self.entries[middle].last() < op {

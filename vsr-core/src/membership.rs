@@ -91,13 +91,16 @@ impl Membership {
     /// Returns whether the member at index `place` has this incarnation. Learners follow the voters.
     pub(crate) fn is_at(&self, place: usize, incarnation: Incarnation) -> bool {
         let learner = || self.learners.get(place - self.members.len());
-        self.members.get(place).or_else(learner).is_some_and(|it| it.incarnation == incarnation)
+        self.members
+            .get(place)
+            .or_else(learner)
+            .is_some_and(|member| member.incarnation == incarnation)
     }
 
     /// Returns whether a voter or learner has this id and incarnation.
     #[must_use]
     pub fn lists(&self, member: Member) -> bool {
-        self.everybody().any(|it| it == member)
+        self.everybody().any(|listed| listed == member)
     }
 
     /// Returns the addresses of a member, if known.
@@ -111,7 +114,8 @@ impl Membership {
         if let Some(previous) = self.history() {
             return History::after(id, previous);
         }
-        let others = self.everybody().map(|it| it.incarnation).filter(|it| *it != own);
+        let others =
+            self.everybody().map(|member| member.incarnation).filter(|other| *other != own);
         History::after_founded(id, [own].into_iter().chain(others))
     }
 
@@ -119,7 +123,7 @@ impl Membership {
     pub(crate) fn is_replaced_by(&self, history: History) -> bool {
         match self.history() {
             Some(own) => history.replaces(own),
-            None => self.everybody().any(|it| history.replaces_storage(it.incarnation)),
+            None => self.everybody().any(|member| history.replaces_storage(member.incarnation)),
         }
     }
 }
@@ -154,15 +158,19 @@ impl Serialize for Membership {
             None => (8, 0),
             Some(_) => (9, HAS_HISTORY),
         };
+
         let mut out = serializer.serialize_struct("Membership", fields)?;
         out.serialize_field(FIELDS[0], &EpochNumber(self.epoch.0 | flag))?;
         out.serialize_field(FIELDS[1], &self.members)?;
         out.serialize_field(FIELDS[2], &self.limits)?;
+
         if fields > 3 {
             out.serialize_field(FIELDS[3], &self.learners)?;
             out.serialize_field(FIELDS[4], &self.since)?;
             out.serialize_field(FIELDS[5], &self.since_hash)?;
-            let (mut places, mut version) = (self.places.clone(), self.version);
+
+            let mut places = self.places.clone();
+            let mut version = self.version;
             if self.logs_results() {
                 let clients = core::mem::replace(&mut version, VERSION_WITH_RESULTS).to_string();
                 places.push((VERSION_PLACE, Place { replicas: String::new(), clients }));
@@ -170,6 +178,7 @@ impl Serialize for Membership {
             out.serialize_field(FIELDS[6], &places)?;
             out.serialize_field(FIELDS[7], &version)?;
         }
+
         if let Some(history) = self.history().filter(|_| fields > 8) {
             out.serialize_field(FIELDS[8], &history)?;
         }
@@ -197,24 +206,26 @@ impl<'de> Visitor<'de> for Fields {
             from.next_element()?
                 .ok_or_else(|| A::Error::custom("a field of the membership is missing"))
         }
-        let mut it = Membership {
+
+        let mut membership = Membership {
             epoch: next(&mut from)?,
             members: next(&mut from)?,
             limits: next(&mut from)?,
             ..Membership::default()
         };
-        if it.epoch > EpochNumber(0) {
-            it.learners = next(&mut from)?;
-            it.since = next(&mut from)?;
-            it.since_hash = next(&mut from)?;
-            it.places = next(&mut from)?;
-            it.version = next(&mut from)?;
+
+        if membership.epoch > EpochNumber(0) {
+            membership.learners = next(&mut from)?;
+            membership.since = next(&mut from)?;
+            membership.since_hash = next(&mut from)?;
+            membership.places = next(&mut from)?;
+            membership.version = next(&mut from)?;
         }
-        if it.epoch.0 & HAS_HISTORY != 0 {
-            it.epoch.0 &= !HAS_HISTORY;
-            it.limits.extras.set_history(Some(next(&mut from)?));
+        if membership.epoch.0 & HAS_HISTORY != 0 {
+            membership.epoch.0 &= !HAS_HISTORY;
+            membership.limits.extras.set_history(Some(next(&mut from)?));
         }
-        checked(it)
+        checked(membership)
     }
 
     /// Used by formats with named fields.
@@ -237,9 +248,11 @@ impl<'de> Visitor<'de> for Fields {
             #[serde(default, deserialize_with = "some")]
             history: Option<History>,
         }
+
         fn some<'de, D: Deserializer<'de>>(from: D) -> Result<Option<History>, D::Error> {
             History::deserialize(from).map(Some)
         }
+
         let Named {
             epoch,
             members,
@@ -271,6 +284,7 @@ fn checked<E: serde::de::Error>(mut membership: Membership) -> Result<Membership
             version.ok_or_else(|| E::custom("the version of the membership is no number"))?;
         membership.limits.extras.logs_results = true;
     }
+
     if membership.epoch == EpochNumber(0)
         && (membership.history().is_some() || membership.logs_results())
     {
@@ -311,7 +325,8 @@ impl Record {
     /// nothing else in the record.
     #[must_use]
     pub fn is_removed(&self) -> bool {
-        !self.formed && self.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0))
+        !self.formed
+            && self.membership.as_ref().is_some_and(|membership| membership.epoch > EpochNumber(0))
     }
 }
 
@@ -327,7 +342,7 @@ mod tests {
         Membership { epoch, members: vec![member(0), member(1)], ..Membership::default() }
     }
 
-    /// Directories and messages of a group that never changed its members are those of earlier programs.
+    /// A group that never changed its members must keep the files and messages of earlier releases.
     #[test]
     fn epoch_0_has_three_fields() {
         let now = membership(0);
@@ -338,7 +353,8 @@ mod tests {
 
     #[test]
     fn a_history_is_encoded_behind_the_other_fields() {
-        let (plain, mut restored) = (membership(1), membership(1));
+        let plain = membership(1);
+        let mut restored = membership(1);
         restored.limits.extras.set_history(Some(History::new(7)));
         let decoded =
             decode_value::<Membership>(&encode_value(&restored)).expect("it was just encoded");
@@ -350,7 +366,8 @@ mod tests {
     fn a_membership_of_a_later_epoch_round_trips_with_all_fields() {
         let learners = vec![Member { id: ReplicaId(9), incarnation: Incarnation(8) }];
         let places = vec![(ReplicaId(9), Place::from("10.0.0.4:7400"))];
-        let (since, since_hash) = (OpNumber(5), Hash(6));
+        let since = OpNumber(5);
+        let since_hash = Hash(6);
         let now = Membership { learners, since, since_hash, places, version: 3, ..membership(1) };
         assert_eq!(decode_value::<Membership>(&encode_value(&now)), Ok(now));
     }
@@ -373,7 +390,10 @@ mod tests {
     }
 
     fn founded(incarnations: &[u64]) -> Membership {
-        let member = |it: &u64| Member { id: ReplicaId(*it as u32), incarnation: Incarnation(*it) };
+        let member = |number: &u64| Member {
+            id: ReplicaId(*number as u32),
+            incarnation: Incarnation(*number),
+        };
         Membership { members: incarnations.iter().map(member).collect(), ..Membership::default() }
     }
 

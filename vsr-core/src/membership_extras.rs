@@ -20,8 +20,8 @@ impl Extras {
     }
 
     pub(crate) fn set_history(&mut self, history: Option<History>) {
-        (self.history, self.has_history) =
-            (history.unwrap_or(Self::NONE.history), history.is_some());
+        self.history = history.unwrap_or(Self::NONE.history);
+        self.has_history = history.is_some();
     }
 }
 

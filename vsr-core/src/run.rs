@@ -63,7 +63,8 @@ impl Run {
     ) -> Self {
         // No spare capacity: a run is kept as long as its entry.
         let mut heads = Vec::with_capacity(operations.size_hint().0);
-        let (mut traces, mut end) = (None::<Box<Traces>>, 0);
+        let mut traces = None::<Box<Traces>>;
+        let mut end = 0;
         heads.extend(operations.enumerate().map(|(place, (origin, bytes, trace))| {
             if let Some(trace) = trace {
                 traces.get_or_insert_default().0.push((place as u32, trace));
@@ -78,8 +79,9 @@ impl Run {
     pub(crate) fn from_requests(requests: &[Request], bytes: usize) -> Self {
         let mut body = Vec::with_capacity(bytes);
         requests.iter().for_each(|request| body.extend_from_slice(&request.operation));
-        let operations =
-            requests.iter().map(|it| (it.origin, it.operation.len(), it.trace.as_deref().copied()));
+        let operations = requests.iter().map(|request| {
+            (request.origin, request.operation.len(), request.trace.as_deref().copied())
+        });
         Self::new(body.into(), operations)
     }
 
@@ -163,10 +165,10 @@ impl Run {
 
     /// Returns the operations as requests, in order.
     pub fn requests(&self) -> impl Iterator<Item = Request> + '_ {
-        (0..self.len()).map(|i| Request {
-            origin: self.origin(i),
-            operation: self.operation(i),
-            trace: self.trace(i).map(Arc::new),
+        (0..self.len()).map(|index| Request {
+            origin: self.origin(index),
+            operation: self.operation(index),
+            trace: self.trace(index).map(Arc::new),
         })
     }
 

@@ -135,9 +135,11 @@ impl Sessions {
     /// Commits a registration: the client's live session, a free slot, or the slot of the session unused for
     /// longest.
     pub(crate) fn register(&mut self, client: ClientId, op: OpNumber) -> Registered {
+        // A registration may be resent, and must not open a second session.
         if let Some(session) = self.of_client(client) {
             return Registered { session, fresh: false, evicted: None };
         }
+
         let fresh = Session {
             client,
             number: op,
@@ -149,6 +151,7 @@ impl Sessions {
             self.slots.push(fresh.into());
             (self.slots.len() - 1, None)
         } else {
+            // The choice depends only on the log, so all replicas evict the same session (rule H3).
             let slot = self.oldest();
             let evicted = self.id_of(slot);
             self.slots[slot] = fresh.into();
@@ -168,14 +171,17 @@ impl Sessions {
     ) -> Begin {
         let window = u64::from(self.limits.window);
         let Some(found) = self.get_mut(session) else { return Begin::NoSession };
+        // A resent request can be in the log twice, and must execute only once (rule H5).
         if request <= found.last {
             return Begin::Duplicate;
         }
+
         assert_eq!(
             request.0,
             found.last.0 + 1,
             "the primary admits the requests of a session without a gap"
         );
+
         found.last = request;
         found.last_op = op;
         found.kept.keep(kept_max(request, acked_below, window) - 1);
@@ -194,10 +200,12 @@ impl Sessions {
         let window = u64::from(self.limits.window);
         let Origin::Request { session, request, .. } = run.origin(range.start) else { return 0 };
         // Checked before scanning the range, or a long run of duplicates would take quadratic time.
-        let Some(found) = self.get_mut(session).filter(|it| request.0 == it.last.0 + 1) else {
+        let Some(found) = self.get_mut(session).filter(|found| request.0 == found.last.0 + 1)
+        else {
             return 0;
         };
         let Some(requests) = run.consecutive(range) else { return 0 };
+
         let count = requests.len();
         found.last.0 += count as u64;
         let kept = kept_max(found.last, requests.acked_below, window);
@@ -231,12 +239,13 @@ impl Sessions {
         let Origin::Request { session: id, request: first, .. } = run.origin(start) else {
             return false;
         };
+
         // A session's requests have no gaps, so matching ends leave no space for other operations.
-        let (last, expected) =
-            (run.origin(start + ends.len() - 1), (id, first.0 + ends.len() as u64 - 1));
+        let last = run.origin(start + ends.len() - 1);
+        let expected = (id, first.0 + ends.len() as u64 - 1);
         matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected)
-            && self.get_mut(id).is_some_and(|it| {
-                it.owes_first(first) && it.kept.store_all(replies, ends, bytes_max)
+            && self.get_mut(id).is_some_and(|found| {
+                found.owes_first(first) && found.kept.store_all(replies, ends, bytes_max)
             })
     }
 
@@ -280,7 +289,7 @@ impl Sessions {
 
     /// Returns whether a decoded table is valid for these limits, with all replies up to `op` present.
     pub(crate) fn is_well_formed(&self, limits: ReplicatedLimits, op: OpNumber) -> bool {
-        let fine = |session: &CopyOnWrite<Session>| {
+        let is_valid = |session: &CopyOnWrite<Session>| {
             session.kept.pending() == 0
                 && session.kept.bytes() <= limits.session_reply_bytes_max as usize
                 && session.kept.len() <= limits.window as usize
@@ -289,9 +298,10 @@ impl Sessions {
                 && session.number <= session.last_op
                 && session.last_op <= op
         };
+
         self.limits == limits
             && self.slots.len() <= limits.sessions_max as usize
-            && self.slots.iter().all(fine)
+            && self.slots.iter().all(is_valid)
     }
 
     /// Checks what must always hold; called by `check_invariants`.
@@ -454,12 +464,13 @@ mod tests {
         assert_eq!((again.session, again.fresh, again.evicted), (session, false, None));
     }
 
-    /// Replicas cut the log into turns as they like; the table must not depend on it.
+    /// Each replica divides the log into turns differently, so the table must not depend on that.
     #[test]
     fn the_table_does_not_depend_on_how_commits_are_cut_into_turns() {
         let ops: Vec<(u64, u64, usize)> = (1..=40u64)
             .map(|n| (n, n.saturating_sub(n % 7).max(1), (n * 13 % 40) as usize))
             .collect();
+
         let run = |turn: usize| {
             let mut table = sessions(2, 8, 64);
             let session = table.register(ClientId(1), OpNumber(1)).session;
@@ -479,6 +490,7 @@ mod tests {
             }
             table
         };
+
         let one_by_one = run(1);
         for turn in 2..=8 {
             assert_eq!(run(turn), one_by_one, "turns of {turn}");

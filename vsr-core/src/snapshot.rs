@@ -291,7 +291,7 @@ mod tests {
         Snapshot::new(at, protocol, Bytes::from_static(b"the state").into())
     }
 
-    /// From all its bytes, the protocol's first.
+    /// Assembles a snapshot from all its bytes, which begin with the protocol part.
     fn assemble(header: SnapshotHeader, mut bytes: Bytes) -> Option<Snapshot> {
         let protocol = bytes.split_to(bytes.len().min(header.protocol_bytes as usize));
         Snapshot::assemble(header, protocol, bytes.into())
@@ -325,10 +325,12 @@ mod tests {
             damaged[at] ^= 1;
             assert_eq!(assemble(snapshot.header, damaged.into()), None, "byte {at}");
         }
+
         let assemble = |header| assemble(header, bytes.clone().into());
         assert_eq!(assemble(SnapshotHeader { op: OpNumber(6), ..snapshot.header }), None);
         assert_eq!(assemble(SnapshotHeader { hash: Hash(1), ..snapshot.header }), None);
         assert_eq!(assemble(SnapshotHeader { timestamp: 1, ..snapshot.header }), None);
+
         let SnapshotHeader { protocol_bytes, state_bytes, .. } = snapshot.header;
         let moved = SnapshotHeader {
             protocol_bytes: protocol_bytes + 1,

@@ -136,8 +136,8 @@ impl StateDigest {
         if let Phase::Start(seen) = self.phase {
             let rest = &Self::RECORDS_MAGIC[seen..];
             if let Some(frames) = bytes.strip_prefix(rest) {
-                (self.phase, bytes) =
-                    (Phase::Frames { sum: 0, length: 0, length_bytes: 0 }, frames);
+                self.phase = Phase::Frames { sum: 0, length: 0, length_bytes: 0 };
+                bytes = frames;
                 self.hasher.reset();
             } else {
                 self.phase = if rest.starts_with(bytes) {
@@ -147,29 +147,39 @@ impl StateDigest {
                 };
             }
         }
+
         let Phase::Frames { sum, length, length_bytes } = &mut self.phase else {
             return self.hasher.update(bytes);
         };
+
         loop {
             while *length_bytes < 4 {
                 let Some((byte, rest)) = bytes.split_first() else { return };
                 *length |= u64::from(*byte) << (8 * *length_bytes);
-                (*length_bytes, bytes) = (*length_bytes + 1, rest);
+                *length_bytes += 1;
+                bytes = rest;
             }
+
             let Some((end, rest)) =
-                usize::try_from(*length).ok().and_then(|it| bytes.split_at_checked(it))
+                usize::try_from(*length).ok().and_then(|length| bytes.split_at_checked(length))
             else {
-                // The fifth byte marks a frame that the hasher has begun.
-                (*length, *length_bytes) = (*length - bytes.len() as u64, 5);
+                // A `length_bytes` of 5 marks a frame that the hasher has begun. `length` is then
+                // what is left of it.
+                *length -= bytes.len() as u64;
+                *length_bytes = 5;
                 return self.hasher.update(bytes);
             };
+
             let hash = if *length_bytes == 4 {
                 xxh3_128(end)
             } else {
                 self.hasher.update(end);
                 core::mem::take(&mut self.hasher).digest128()
             };
-            (*sum, *length, *length_bytes, bytes) = (sum.wrapping_add(hash), 0, 0, rest);
+            *sum = sum.wrapping_add(hash);
+            *length = 0;
+            *length_bytes = 0;
+            bytes = rest;
         }
     }
 
@@ -281,7 +291,7 @@ impl From<Vec<u8>> for State {
 mod tests {
     use super::*;
 
-    /// Says that there are more bytes than there are.
+    /// A blob that reports more bytes than it has.
     #[derive(Debug)]
     struct Shrunk;
 
@@ -318,12 +328,14 @@ mod tests {
             stream.extend((frame.len() as u32).to_le_bytes().iter().chain(frame));
         }
         let sum = frames.into_iter().map(xxh3_128).fold(0, u128::wrapping_add);
+
         for chunk in 1..=stream.len() {
             assert_eq!(digest(&stream, chunk), sum, "chunks of {chunk}");
             for plain in [&b"vsr-rec"[..], b"vsr-records\x02 and more", &stream[1..]] {
                 assert_eq!(digest(plain, chunk), xxh3_128(plain));
             }
         }
+
         for at in 0..stream.len() {
             let mut flipped = stream.clone();
             flipped[at] ^= 1;

@@ -41,7 +41,8 @@ impl Suffix {
     /// Returns whether the entries are intact and form a chain. Every received suffix is checked this way.
     #[must_use]
     pub fn is_intact(&self) -> bool {
-        let (mut op, mut hash) = (self.base, self.base_hash);
+        let mut op = self.base;
+        let mut hash = self.base_hash;
         for entry in &self.entries {
             if !entry.is_intact()
                 || entry.parent() != hash
@@ -49,7 +50,8 @@ impl Suffix {
             {
                 return false;
             }
-            (op, hash) = (entry.last(), entry.hash());
+            op = entry.last();
+            hash = entry.hash();
         }
         true
     }

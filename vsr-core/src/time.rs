@@ -37,7 +37,7 @@ pub struct ReplicatedTime {
     witness: Witness,
 }
 
-/// What the other replicas have said about the time, while this one has not followed it.
+/// The time that other replicas have reported, until this one sees a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Witness {
     None,
@@ -60,7 +60,8 @@ impl ReplicatedTime {
 
     /// Records that this replica cannot know whether the group kept running.
     pub(crate) fn lose_track(&mut self) {
-        (self.followed, self.witness) = (false, Witness::Ignored);
+        self.followed = false;
+        self.witness = Witness::Ignored;
     }
 
     /// Returns the time to report to the other replicas, or `None` if this one has restarted with a clock that is
@@ -88,7 +89,8 @@ impl ReplicatedTime {
     /// Records an operation that was proposed with this timestamp at an unknown moment.
     pub(crate) fn learn(&mut self, timestamp: u64, at: Time) {
         if timestamp > self.steady(at) {
-            (self.last, self.at) = (timestamp, at);
+            self.last = timestamp;
+            self.at = at;
         }
     }
 
@@ -107,10 +109,14 @@ impl ReplicatedTime {
     /// Returns the timestamp that an operation proposed now would get, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, now: Now) -> u64 {
-        let (steady, slack) = (self.steady(now.monotonic), self.slack(now.monotonic));
+        let steady = self.steady(now.monotonic);
+        let slack = self.slack(now.monotonic);
         if let Some(skipped) = self.skipped(now) {
             return steady + skipped;
         }
+
+        // Staying within the slack keeps a wall clock that is wrong or was set from making the time
+        // jump.
         now.unix.clamp(steady - slack, steady.saturating_add(slack))
     }
 
@@ -119,16 +125,21 @@ impl ReplicatedTime {
     pub(crate) fn skipped(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
         let ahead = now.unix.checked_sub(steady).filter(|_| !self.followed)?;
+
+        // A wall clock that is ahead of all other replicas is probably wrong, and would make timers
+        // fire early.
         let doubt =
             self.witnessed(now.monotonic).filter(|said| said.saturating_add(AGREEMENT) < now.unix);
         let ahead = doubt.map_or(ahead, |said| said.saturating_sub(steady));
+
         (ahead <= STANDSTILL_MAX || steady < EARLIEST).then_some(ahead)
     }
 
     /// Returns the monotonic nanoseconds until replicated time reaches `time`, unless a clock is set.
     pub(crate) fn until(&self, time: u64, now: Now) -> u64 {
         let left = time.saturating_sub(self.at(now));
-        let (steady, slack) = (self.steady(now.monotonic), self.slack(now.monotonic));
+        let steady = self.steady(now.monotonic);
+        let slack = self.slack(now.monotonic);
         if left == 0 || self.skipped(now).is_some() {
             left
         } else if now.unix < steady - slack {
@@ -144,10 +155,12 @@ impl ReplicatedTime {
         at.0.saturating_sub(self.at.0)
     }
 
+    /// Returns what the time would be by the monotonic clock alone.
     fn steady(&self, at: Time) -> u64 {
         self.last.saturating_add(self.elapsed(at))
     }
 
+    /// Returns how far the time may deviate from [`steady`](Self::steady) towards the wall clock.
     fn slack(&self, at: Time) -> u64 {
         self.elapsed(at) / SLEW
     }
@@ -199,7 +212,8 @@ mod tests {
     fn a_tick_is_due_when_its_time_has_come_and_little_later() {
         let time = running();
         for unix in [START - DAY, START + SECOND, START + DAY] {
-            let (begun, due) = (now(SECOND, unix), START + 1000 * SECOND);
+            let begun = now(SECOND, unix);
+            let due = START + 1000 * SECOND;
             let wait = time.until(due, begun);
             let then = |wait| time.at(now(SECOND + wait, unix + wait));
             assert!(then(wait) >= due && then(wait - SECOND / 10) < due, "{unix}: {wait}");
@@ -209,9 +223,11 @@ mod tests {
     #[test]
     fn replicated_time_converges_to_the_wall_clock() {
         for (mut unix, hours) in [(START - HOUR, 101), (START + HOUR, 101)] {
-            let (mut time, mut monotonic) = (running(), 0);
+            let mut time = running();
+            let mut monotonic = 0;
             for _ in 0..hours {
-                (unix, monotonic) = (unix + HOUR, monotonic + HOUR);
+                unix += HOUR;
+                monotonic += HOUR;
                 time.follow(time.at(now(monotonic, unix)), Time(monotonic));
             }
             assert_eq!(time.last, unix);

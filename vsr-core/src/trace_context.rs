@@ -38,7 +38,8 @@ impl TraceContext {
     /// the recommendation defines as invalid.
     #[must_use]
     pub fn new(trace_id: u128, span_id: u64, flags: u8) -> Option<Self> {
-        let (trace_id, span_id) = (NonZeroU128::new(trace_id)?, NonZeroU64::new(span_id)?);
+        let trace_id = NonZeroU128::new(trace_id)?;
+        let span_id = NonZeroU64::new(span_id)?;
         Some(Self { trace_id, span_id, flags })
     }
 
@@ -92,7 +93,11 @@ impl FromStr for TraceContext {
             let value = u128::from_str_radix(field, 16).ok().filter(|_| field.bytes().all(lower));
             value.ok_or(TraceContextError)
         };
-        let (version, trace_id, span_id, flags) = (field(2)?, field(32)?, field(16)?, field(2)?);
+
+        let version = field(2)?;
+        let trace_id = field(32)?;
+        let span_id = field(16)?;
+        let flags = field(2)?;
         if version != 0 || fields.next().is_some() {
             return Err(TraceContextError);
         }

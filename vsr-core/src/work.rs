@@ -110,7 +110,9 @@ impl Work {
         while !self.left.is_empty() && self.skipped.binary_search(&self.left.start).is_ok() {
             self.push_result(&[]);
         }
-        let (index, place) = (self.left.clone().next()?, self.items.len() as u64);
+
+        let index = self.left.clone().next()?;
+        let place = self.items.len() as u64;
         Some(WorkItem {
             op: OpNumber(self.first.0 + place),
             timestamp: self.timestamp.saturating_add(place),

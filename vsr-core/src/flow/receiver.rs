@@ -123,7 +123,8 @@ impl Receiver {
         }
     }
 
-    /// Tells the sender that the latest message was of no use, and so neither are those behind it.
+    /// Tells the sender that the latest message was useless, so that it drops the following ones
+    /// too.
     pub(crate) fn refuse(&mut self) {
         self.refused = Some(self.next - 1);
     }

@@ -77,7 +77,9 @@ impl Replica {
     /// Returns a request for the description of the sender of `message`, from a replica whose log is empty.
     #[must_use]
     pub fn first_description_request(&self, message: &Message) -> Message {
-        let (view, after, hash) = (message.view, OpNumber(0), Hash::default());
+        let view = message.view;
+        let after = OpNumber(0);
+        let hash = Hash::default();
         self.host_message(Body::GetState { view, after, hash, nonce: DESCRIPTION, held: None })
     }
 
@@ -93,8 +95,12 @@ impl Replica {
         self.carrying(CRASH_REPORT, report)
     }
 
+    /// Wraps `bytes` as a snapshot chunk without a protocol part, which no real snapshot lacks.
     fn carrying(&self, nonce: Nonce, bytes: Bytes) -> Message {
-        let (op, view, state_bytes) = (OpNumber(0), self.durability.view(), bytes.len() as u64);
+        let op = OpNumber(0);
+        let view = self.durability.view();
+        let state_bytes = bytes.len() as u64;
+
         let header = SnapshotHeader {
             op,
             hash: Hash(0),
@@ -103,11 +109,14 @@ impl Replica {
             state_bytes,
             digest: 0,
         };
+
         let part = Part::Snapshot(Piece { header, offset: 0, bytes: bytes.into() });
         let body = NewState { view, nonce, normal: false, start_op: op, commit: op, part };
         self.host_message(Body::NewState(Box::new(body)))
     }
 
+    /// Builds a message for the host to send. It carries the durable view, because the host may
+    /// send it at any time (rule F1).
     pub(super) fn host_message(&self, body: Body) -> Message {
         Message {
             cluster: self.config.cluster,

@@ -31,14 +31,18 @@ pub(crate) enum Formation {
     Formed,
 }
 
+/// The state of the storage: what is durable, what is being written, and what is not written yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Durability {
+    /// A random id of this start, which is part of each write's id (rule P11).
     boot: u64,
+    /// The number of the latest write.
     sequence: u64,
     durable: Durable,
     in_flight: VecDeque<InFlight>,
     /// The contents of the next write.
     dirty: Dirty,
+    /// The stage that will be durable when all writes are done.
     formation: Formation,
 }
 
@@ -53,15 +57,18 @@ pub(super) struct Durable {
     op: OpNumber,
 }
 
+/// A write that the host has not reported as durable yet.
 #[derive(Clone, Debug)]
 struct InFlight {
     sequence: u64,
+    /// The state of the storage once this write is durable.
     state: Durable,
     snapshot: Option<Arc<Snapshot>>,
     bytes: usize,
     since: Time,
 }
 
+/// The changes since the last write.
 #[derive(Clone, Debug, Default, Hash)]
 struct Dirty {
     record: bool,
@@ -126,7 +133,7 @@ impl Durability {
         self.durable.log_view
     }
 
-    /// How much of the log is durable.
+    /// Returns the op-number up to which the log is durable.
     pub(crate) fn op(&self) -> OpNumber {
         self.durable.op
     }
@@ -140,7 +147,7 @@ impl Durability {
         self.in_flight.iter().map(|write| write.bytes).sum()
     }
 
-    /// The op of the newest snapshot that is not durable yet.
+    /// Returns the op-number of the newest snapshot that is not durable yet, or 0 if there is none.
     pub(crate) fn snapshot_in_flight(&self) -> OpNumber {
         let in_flight = self.in_flight.iter().filter_map(|write| write.snapshot.as_ref());
         in_flight
@@ -173,6 +180,9 @@ impl Durability {
         self.dirty.entries.retain(|entry| entry.last() <= above);
         self.dirty.truncate_above =
             Some(self.dirty.truncate_above.map_or(above, |earlier| earlier.min(above)));
+
+        // Other entries will take the op-numbers above the cut. Earlier writes must not make those
+        // count as durable, or they would be acknowledged before they are stored.
         self.durable.op = self.durable.op.min(above);
         for write in &mut self.in_flight {
             write.state.op = write.state.op.min(above);
@@ -235,11 +245,14 @@ impl Replica {
         if self.durability.is_clean() {
             return None;
         }
+
         let record = self.durability.dirty.record.then(|| Box::new(self.record()));
         if self.mutated(Mutation::LeaveOldTail) {
             self.durability.dirty.truncate_above = None;
         }
+        // A recovering replica has no log of any view, whatever this write contains.
         let log_view = (!matches!(self.mode, Mode::Recovering(_))).then_some(self.log_view);
+
         let Durability { boot, sequence, dirty, formation, .. } = &mut self.durability;
         *sequence += 1;
         let Dirty { reset, snapshot, truncate_above, entries, trim_through, .. } =
@@ -251,6 +264,9 @@ impl Replica {
             bytes: entries.iter().map(Entry::bytes).sum(),
             since: self.now.monotonic,
         };
+
+        // Every write includes the commit-number. That bounds the uncommitted log, and so the size
+        // of `DoViewChange`, even after a restart (rules F2 and P3).
         self.out.push(Effect::Append(Write {
             id: WriteId { boot: *boot, sequence: *sequence },
             record,
@@ -267,9 +283,12 @@ impl Replica {
     /// Marks this write and all earlier ones as durable (rule P11), and runs the actions that waited for
     /// them.
     pub(super) fn on_persisted(&mut self, write: WriteId) {
+        // Sequence numbers begin again at each start, so a completion from an earlier start could
+        // match a write that is not durable yet.
         if write.boot != self.durability.boot && !self.mutated(Mutation::PersistedOfAnyBoot) {
             return;
         }
+
         let before = self.durability.durable;
         self.note_durable_through(write.sequence);
         self.on_durable(before);
@@ -291,21 +310,26 @@ impl Replica {
 
     /// Runs the actions that waited for the storage to advance beyond `before`.
     pub(super) fn on_durable(&mut self, before: Durable) {
-        let Durable { op: before, formation, view, .. } = before;
-        let durable = self.durability.durable.op;
+        let Durable { op: op_before, formation, view, .. } = before;
+        let durable_op = self.durability.durable.op;
         if self.gossip.due {
             self.send_due_gossip();
         }
-        let may_speak = view < self.view && self.durability.view() >= self.view;
-        if may_speak && self.votes.has(self.roles.me) && matches!(self.mode, Mode::Backup(_)) {
+
+        let view_became_durable = view < self.view && self.durability.view() >= self.view;
+        if view_became_durable
+            && self.votes.has(self.roles.me)
+            && matches!(self.mode, Mode::Backup(_))
+        {
             // The replica voted before its view was durable, so the vote is still unsent (rule R13).
             self.send_vote_again();
         }
+
         match &mut self.mode {
             Mode::Bootstrapping(_) => self.continue_bootstrap(formation),
             Mode::Primary(primary) if primary.announced => {}
             Mode::Primary(_) => self.announce_if_durable(),
-            Mode::Backup(backup) => backup.ack_due |= durable > before,
+            Mode::Backup(backup) => backup.ack_due |= durable_op > op_before,
             Mode::ViewChange(_) => self.send_do_view_change(),
             Mode::Recovering(_) | Mode::Stopped => {}
         }
@@ -317,6 +341,7 @@ impl Replica {
         self.snapshot = Some(snapshot);
         self.gossip.version += u64::from(self.config.can_log_results);
         self.trim_behind(op);
+
         // Snapshots that became due in the meantime were skipped. A full log takes one now, or it would grow
         // until the next is due.
         if self.log_is_oversized() && !self.snapshot_will_come() || self.wants_snapshot_after(op) {
@@ -324,7 +349,8 @@ impl Replica {
         }
     }
 
-    /// Keeps a tail for slightly lagging replicas (rule E2).
+    /// Trims the log below a snapshot. It keeps a tail, so that a slightly lagging replica does not
+    /// need the whole snapshot (rule E2).
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
         let limits = &self.config.limits;
         let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
@@ -351,9 +377,11 @@ impl Replica {
         if !self.log_is_oversized() || self.mutated(Mutation::GrowWithoutBound) {
             return false;
         }
+
         if let Some(snapshot) = &self.snapshot {
             self.trim_behind(snapshot.op());
         }
+
         // Only a snapshot frees the log, so appending continues until one is certain to come.
         self.log_is_oversized() && self.snapshot_will_come()
     }
@@ -386,6 +414,7 @@ impl Replica {
         }
     }
 
+    /// Returns the record to store, with which the replica resumes after a restart.
     fn record(&self) -> Record {
         Record {
             cluster: self.config.cluster,

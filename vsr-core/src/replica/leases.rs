@@ -37,12 +37,18 @@ impl Replica {
         self.observe(Event::LogWithheld { view: self.view });
     }
 
-    /// A quorum has answered a probe that was sent at `asked_at`.
+    /// Extends the primary's lease, because a quorum has answered a probe that was sent at
+    /// `asked_at`.
     pub(super) fn hold_lease(&mut self, asked_at: Time) {
-        let (lease, now) = (self.lease(), self.now.monotonic);
+        let lease = self.lease();
+        let now = self.now.monotonic;
+
+        // The backups granted the lease after the probe was sent, so a lease that counts from the
+        // probe ends before theirs, however long the answers took.
         let from = if self.mutated(Mutation::LeaseFromAnswer) { now } else { asked_at };
         let margin =
             if self.mutated(Mutation::LeaseToTheEnd) { Duration::ZERO } else { lease / 10 };
+
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.leased_until = primary.leased_until.max(from.after(lease - margin));
     }
@@ -50,19 +56,23 @@ impl Replica {
     /// Serves the leased reads. Once the view's initial log is committed, every answered operation is
     /// committed here. Returns `true` if the lease was used and is half over, so that it should be renewed.
     pub(super) fn read_under_lease(&mut self) -> bool {
-        let (now, floor, half) = (self.now.monotonic, self.commit, self.lease() / 2);
+        let now = self.now.monotonic;
+        let floor = self.commit;
+        let half_lease = self.lease() / 2;
         let Mode::Primary(primary) = &self.mode else { return false };
         let inherited =
             if self.mutated(Mutation::LeaseWithoutFloor) { OpNumber(0) } else { self.start_op };
         if now >= primary.leased_until || primary.abdicated || floor < inherited {
             return false;
         }
+
         // Any probe in flight already renews the lease.
-        let renews = now.after(half) >= primary.leased_until && !self.reads.asks();
+        let renews = now.after(half_lease) >= primary.leased_until && !self.reads.asks();
         let readers = self.reads.take_leased();
         if readers.is_empty() {
             return false;
         }
+
         self.observe_step(Event::ReadsLeased { reads: readers.len() });
         readers.into_iter().for_each(|reader| self.give_index(reader, floor));
         renews

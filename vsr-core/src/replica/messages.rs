@@ -14,6 +14,8 @@ impl Replica {
     pub(super) fn on_message(&mut self, message: Message) {
         let from = message.from;
         let name = message.body.name();
+        // Flow control must know which forwarded requests have arrived, even if the protocol then
+        // drops them.
         if let Body::Request(run) = &message.body
             && self.admit(&message).is_ok()
         {
@@ -56,23 +58,33 @@ impl Replica {
     /// Checks the sender and the view (rules A1, A5 and P12). Returns the sender's index.
     #[inline]
     pub(super) fn admit(&self, message: &Message) -> Result<usize, Ignored> {
-        let anybody = self.mutated(Mutation::AcceptStrangers);
-        if message.cluster != self.config.cluster && !anybody {
+        let accepts_strangers = self.mutated(Mutation::AcceptStrangers);
+
+        // Views and op-numbers mean nothing across groups, and quorums differ between epochs.
+        if message.cluster != self.config.cluster && !accepts_strangers {
             return Err(Ignored::OtherCluster);
         }
-        if message.group != self.config.group && !anybody {
+        if message.group != self.config.group && !accepts_strangers {
             return Err(Ignored::OtherGroup);
         }
-        if message.epoch != self.epoch() && !anybody {
+        if message.epoch != self.epoch() && !accepts_strangers {
             return Err(Ignored::OtherEpoch(message.epoch));
         }
+
         let sender = self.config.members.iter().position(|id| *id == message.from);
         let is_other = |sender: &usize| *sender != self.roles.me && *sender < self.roles.members;
         let sender = sender.filter(is_other).ok_or(Ignored::NotAMember)?;
+
+        // A replica follows any higher view, so without a bound one absurd view number could use up
+        // the range (rule A5).
         let fits = message.view.is_within_bounds() && message.view.epoch() == message.epoch;
         if !fits && !self.mutated(Mutation::AcceptAnyView) {
             return Err(Ignored::ViewTooHigh);
         }
+
+        // Bootstrap messages are how replicas learn each other's incarnations. In any other
+        // message, another incarnation is a wiped storage that has forgotten its promises
+        // (rule R5).
         if matches!(message.body, Body::Bootstrap(_)) || self.mutated(Mutation::SkipBootstrap) {
             return Ok(sender);
         }
@@ -87,9 +99,14 @@ impl Replica {
 
     fn dispatch(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
         let view = message.view;
+        // Learners count towards no quorum, so they neither send nor receive the messages that form
+        // one (rule R5).
         if sender.max(self.roles.me) >= self.roles.voters && message.body.is_for_voters() {
             return Err(Ignored::NoVote);
         }
+
+        // A recovering replica may have lost entries that it acknowledged. If it took part in a
+        // view change, a committed operation could be lost (rule F8).
         if matches!(self.mode, Mode::Recovering(_)) && !self.concerns_recovery(&message.body) {
             if matches!(message.body, Body::StartViewChange)
                 && self.mutated(Mutation::VoteWhileRecovering)
@@ -98,6 +115,7 @@ impl Replica {
             }
             return Err(Ignored::Recovering);
         }
+
         match message.body {
             Body::Prepare { entry, commit, beat } => {
                 self.on_prepare(sender, view, entry, commit, beat)
@@ -143,6 +161,7 @@ impl Replica {
         self.out.push(Effect::Send { to, message });
     }
 
+    /// Adds this replica's identity and view to a message body.
     #[inline]
     pub(super) fn message(&self, body: Body) -> Message {
         assert!(

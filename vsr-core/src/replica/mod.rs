@@ -1,4 +1,19 @@
 //! The [`Replica`] type: its state, its start, and the methods that take inputs.
+//!
+//! The protocol's steps are methods of `Replica`, in these modules:
+//!
+//! - `operation`: normal operation, from admitting a request to applying it. Start with `normal`.
+//! - `failover`: heartbeats, timeouts and the view change.
+//! - `repair`: state transfer, snapshot transfer and the recovery of a lost log.
+//! - `reconfiguration` and `formation`: changing the membership, and creating a group.
+//! - `reads` and `leases`: reads that bypass the log.
+//! - `durability`: the state of the storage, on which messages and commits wait.
+//! - `flow`: flow control between replicas.
+//! - `messages` and `turn`: the dispatch of messages, and the order of the work that ends a turn.
+//!
+//! Comments cite rules such as "rule C6", which `docs/rules.md` lists with their tests. A condition
+//! on `self.mutated(..)` or `self.switched_off(..)` lets a test break one rule, to prove that a
+//! scenario notices. Both return `false` without the feature `inject`, so read them as `false`.
 
 mod checks;
 mod description;
@@ -91,17 +106,19 @@ pub struct Replica {
     incarnation: Incarnation,
     membership: Option<Membership>,
     mode: Mode,
+
     view: ViewNumber,
     /// The latest view whose log was installed: the paper's v'.
     log_view: ViewNumber,
-    /// The `log_view` of a log that was lost before this start. The record keeps it until there is a log
-    /// again, because a record never falls back.
+    /// The `log_view` of a log that was lost before this start. The record keeps it until there is
+    /// a log again, because durable numbers must never decrease (rule F4).
     lost_log_view: ViewNumber,
-    /// The op at which `log_view` started.
+    /// The op-number at which the log ended when `log_view` started.
     start_op: OpNumber,
     log: Log,
-    /// Known to be committed; `commits.applied ≤ commit ≤ log.op()`.
+    /// The commit-number. `commits.applied ≤ commit ≤ log.op()` always holds.
     commit: OpNumber,
+
     commits: Commits,
     digests: Digests,
     gossip: Gossip,
@@ -112,6 +129,7 @@ pub struct Replica {
     sessions: Sessions,
     /// The latest durable snapshot.
     snapshot: Option<Arc<Snapshot>>,
+
     /// The votes to leave `view`.
     votes: Votes,
     peers: Peers,
@@ -120,9 +138,10 @@ pub struct Replica {
     /// Replicas of other histories that sent a message recently.
     foreign_replicas: Vec<ForeignReplica>,
     following: Following,
+
     transfer: Option<Transfer>,
-    /// The last replica asked in an aborted transfer. A recovery round can end before all were asked, so the
-    /// next one continues from there.
+    /// The last replica that an aborted transfer asked. A recovery round can end before all
+    /// replicas were asked, so the next round continues from there.
     asked_last: Option<ReplicaId>,
     /// The committed entries that an aborted transfer had fetched. The next transfer reuses them (rule P5).
     fetched: Suffix,
@@ -139,6 +158,7 @@ pub struct Replica {
     /// The replica that has sent the latest entries or snapshot, and how many more offers of a snapshot from
     /// other replicas are declined in its favour.
     log_source: Option<(ReplicaId, u8)>,
+
     durability: Durability,
     credits: Credits,
     reads: Reads,
@@ -146,12 +166,15 @@ pub struct Replica {
     time: ReplicatedTime,
     /// The replicated time of the next tick (rule P16).
     next_tick: Option<u64>,
+
+    /// Whether the host is shutting this replica down.
     leaving: bool,
     /// Whether step events are reported.
     observed: bool,
     /// See [`set_writes_at_once`](Self::set_writes_at_once).
     writes_at_once: bool,
     pause: Pause,
+
     rng: Rng,
     /// Generates the values that must differ at each start. `rng` is used if this is `None`.
     identities: Option<Rng>,
@@ -190,10 +213,13 @@ impl Replica {
         config.validate()?;
         #[cfg(feature = "inject")]
         let restored = config.mutations.forget(restored);
+
         let mut rng = Rng::new(config.seed);
         let mut identities = config.identity_seed.map(Rng::new);
         let boot = identities.as_mut().unwrap_or(&mut rng).next();
-        // The remainder of a lost log cannot be trusted.
+
+        // The remainder of a lost log may lack acknowledged entries, so only the record is kept
+        // (rule F5). The record still says which views this replica has left (rule F9).
         let rolled_back = repair::rollback::is_rolled_back(&restored);
         let lost = restored.log == LogState::Lost || rolled_back;
         let restored = if lost {
@@ -201,6 +227,9 @@ impl Replica {
         } else {
             restored
         };
+
+        // An empty storage gets a new incarnation, so that the group does not mistake a wiped
+        // replica for the member that it once was (rule F7).
         let record = match restored.record {
             Some(record) => check_record(&mut config, record)?,
             None => Record {
@@ -217,10 +246,13 @@ impl Replica {
         };
         let expected = formation::histories::to_contact(&config, record.membership.as_ref());
         let roles = Roles::take(&mut config, record.membership.as_ref(), record.incarnation);
+
         let base = restored.snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let log = restore_log(base, restored.entries)?;
-        // A replica in an epoch has committed the entry that began it.
-        let since = record.membership.as_ref().map_or(OpNumber(0), |it| it.since);
+
+        // A replica enters an epoch only after the entry that begins it is committed, so the stored
+        // membership is a lower bound for the commit-number.
+        let since = record.membership.as_ref().map_or(OpNumber(0), |membership| membership.since);
         let commit = restored.commit.max(base.op).max(if lost { OpNumber(0) } else { since });
         if commit > log.op() {
             return Err(StartError::Broken {
@@ -240,14 +272,22 @@ impl Replica {
                 what: "there is a log, but no record of a formed group",
             });
         }
+
         let (sessions, replies, activation) = match &restored.snapshot {
             Some(snapshot) => {
-                let it = restore_replicated(snapshot, record.membership.as_ref())?;
-                (it.sessions, it.replies, Activation::of(base.op, &it.membership))
+                let replicated = restore_replicated(snapshot, record.membership.as_ref())?;
+                (
+                    replicated.sessions,
+                    replicated.replies,
+                    Activation::of(base.op, &replicated.membership),
+                )
             }
             None => (Sessions::new(config.replicated), 0, Activation::default()),
         };
+        // The state machine restarts from the snapshot, so every later operation is applied again
+        // (rule E4).
         let replayed_from = if config.mutated(Mutation::SuppressReplay) { commit } else { base.op };
+
         let formation = match (&record.membership, record.formed) {
             (None, _) => Formation::Known,
             (Some(_), false) => Formation::Bound,
@@ -256,7 +296,9 @@ impl Replica {
         // Before the group is formed there is no log to lose.
         let recovers = lost && formation == Formation::Formed;
         let log_view = (!recovers).then_some(record.log_view);
-        let epoch = record.membership.as_ref().map_or(EpochNumber(0), |it| it.epoch);
+        let epoch =
+            record.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch);
+
         let mut replica = Self {
             roles,
             incarnation: record.incarnation,
@@ -308,18 +350,23 @@ impl Replica {
             #[cfg(feature = "inject")]
             appended: alloc::collections::BTreeMap::new(),
         };
+
         core::mem::swap(&mut replica.out, effects);
         if let Some(snapshot) = replica.snapshot.clone() {
             replica.out.push(Effect::InstallSnapshot(snapshot));
         }
-        // It may have granted a lease just before it went down, unless it was the primary.
+
+        // The replica may have granted a lease just before it went down, and must still honour it
+        // (rule G3). The primary of the stored log's view has granted none in that view.
         let by_view = replica.mutated(Mutation::ExemptPrimaryToBe);
-        let led = log_view.is_some_and(|view| {
+        let was_primary = log_view.is_some_and(|view| {
             replica.primary_of(if by_view { replica.view } else { view }) == roles.me
         });
-        if formation == Formation::Formed && !led && !replica.mutated(Mutation::ForgetLease) {
+        if formation == Formation::Formed && !was_primary && !replica.mutated(Mutation::ForgetLease)
+        {
             replica.grant_lease();
         }
+
         if recovers {
             replica.recover(rolled_back);
         } else if formation == Formation::Formed {
@@ -327,6 +374,7 @@ impl Replica {
         } else {
             replica.start_bootstrap()
         }
+
         core::mem::swap(&mut replica.out, effects);
         Ok(replica)
     }
@@ -452,6 +500,8 @@ impl Replica {
         self.log.hash_at(op)
     }
 
+    /// Runs `act` as one call from the host, with the host's time and effect buffer. A stopped
+    /// replica does nothing.
     fn within(&mut self, now: Now, effects: &mut Vec<Effect>, act: impl FnOnce(&mut Self)) {
         assert!(
             !self.commits.owes_replies(),
@@ -461,9 +511,13 @@ impl Replica {
             !self.digests.are_owed(),
             "all digests of a turn are handed in before the next input"
         );
+
+        // Timeouts and leases rely on a monotonic time that never goes back.
         self.now = Now { monotonic: now.monotonic.max(self.now.monotonic), unix: now.unix };
         core::mem::swap(&mut self.out, effects);
         if !matches!(self.mode, Mode::Stopped) {
+            // A snapshot needs the session table as of its own op-number, so the table is captured
+            // before another commit can change it.
             if self.commits.awaits_sessions() {
                 self.capture_sessions();
             }
@@ -485,6 +539,9 @@ impl Replica {
             Input::NextTick(at) => self.next_tick = at,
             Input::Leave => self.on_leave(),
         }
+
+        // The next epoch must begin before any message reveals the commit that ended this one
+        // (rule R2).
         if self.ends_epoch {
             self.enter_next_epoch();
         }
@@ -497,6 +554,8 @@ impl Replica {
     fn rejoin(&mut self) {
         let primary = self.primary_of(self.view);
         if self.view > self.log_view {
+            // The replica had entered a view without installing its log, so it must not act in the
+            // older view again.
             self.mode = Mode::ViewChange(Box::new(ViewChange::new(self.replicas())));
             self.restart_failure_timer();
             self.send_do_view_change();
@@ -508,6 +567,8 @@ impl Replica {
             self.become_primary(0, self.committed_point());
             self.announce_if_durable();
         } else {
+            // The primary may have sent entries that its own storage lost. In the same view it
+            // would propose other operations under the same op-numbers.
             self.mode = Mode::Backup(Backup::default());
             self.enter_view(self.view.next());
         }
@@ -520,7 +581,9 @@ impl Replica {
     }
 
     fn set_mode(&mut self, mode: Mode) {
-        let (from, to) = (self.mode.name(), mode.name());
+        let from = self.mode.name();
+        let to = mode.name();
+
         self.mode = mode;
         if from != to {
             self.observe(Event::StatusChanged { from, to });
@@ -536,7 +599,8 @@ impl Replica {
         self.roles.voters
     }
 
-    /// Returns the number of members, plus one if this replica is not a member.
+    /// Returns the length of the tables that are indexed by member. An index is also called a
+    /// *place*. A replica that is not a member has an extra place for itself.
     fn places(&self) -> usize {
         self.config.members.len()
     }
@@ -549,7 +613,7 @@ impl Replica {
         }
     }
 
-    /// The other members, learners included.
+    /// Returns the indexes of the other members, including learners.
     fn others(&self) -> impl Iterator<Item = usize> + use<> {
         let me = self.roles.me;
         (0..self.roles.members).filter(move |index| *index != me)
@@ -569,7 +633,7 @@ impl Replica {
         view.in_epoch() as usize % self.replicas().max(1)
     }
 
-    /// A number that no other start draws.
+    /// Draws a random number that differs from those of every other start.
     fn draw_identity(&mut self) -> u64 {
         self.identities.as_mut().unwrap_or(&mut self.rng).next()
     }

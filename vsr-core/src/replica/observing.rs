@@ -41,13 +41,16 @@ mod tests {
     use crate::{ClientId, Config, Input, Now, Origin, ReplicaId, Request, Restored};
     use alloc::{format, string::String, vec, vec::Vec};
 
-    /// What a group of one does from its start to the registration of a client.
+    /// Returns the effects of a group of one, from its start to the registration of a client.
     fn effects(observed: bool) -> Vec<Effect> {
-        let (now, mut effects, mut all) = (Now::default(), Vec::new(), Vec::new());
+        let now = Now::default();
+        let mut effects = Vec::new();
+        let mut all = Vec::new();
         let config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
         let mut replica =
             Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
         replica.set_observed(observed);
+
         let origin = Origin::Register { client: ClientId(1) };
         for input in [Input::Timer, Input::Request(Request::new(origin, bytes::Bytes::new()))] {
             replica.step(now, input, &mut effects);
@@ -65,6 +68,7 @@ mod tests {
                 all.extend(done);
             }
         }
+
         all
     }
 
@@ -84,6 +88,7 @@ mod tests {
         let lines = |effects: Vec<Effect>| -> Vec<String> {
             effects.iter().map(|effect| format!("{effect:?}")).collect()
         };
+
         let mut heard = effects(true);
         assert_eq!(heard.iter().filter(|effect| is_step(effect)).count(), 4);
         heard.retain(|effect| !is_step(effect));

@@ -78,8 +78,10 @@ impl Replica {
     /// Records the primary's commit-number. A backup has one heartbeat timeout to apply up to it, the same
     /// limit as for a read. It gets no such allowance when it joins a view, because it may have missed a lot.
     pub(super) fn follow(&mut self) {
-        let (now, applied, target) =
-            (self.now.monotonic, self.commits.last_applied(), self.mode.commit_target());
+        let now = self.now.monotonic;
+        let applied = self.commits.last_applied();
+        let target = self.mode.commit_target();
+
         let following = &mut self.following;
         following.heard_at = now;
         if following.view != Some(self.view) {
@@ -111,6 +113,7 @@ impl Replica {
         if !self.pause.is_active {
             return false;
         }
+
         let patience = self.config.heartbeat_timeout * (2 << self.config.pace_max());
         let is_recent = |time: Time| self.now.monotonic < time.after(patience);
         match &self.mode {
@@ -155,12 +158,14 @@ impl Replica {
                 applied < until && self.now.monotonic >= late_at
             }
         };
+
         let committed = self.commit.max(self.mode.commit_target()).max(self.start_op);
         let lacks_much = committed.0.saturating_sub(self.log.op().0) > MISSING_MAX;
         let fetches_snapshot = self.incoming.is_some() || self.arrived.is_some();
         if is_late || lacks_much || fetches_snapshot {
             return Some(Unready::Behind { operations: committed.0.saturating_sub(applied.0) });
         }
+
         self.storage_hangs().then_some(Unready::StorageSilent)
     }
 }

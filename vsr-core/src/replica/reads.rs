@@ -32,7 +32,7 @@ const ROUNDS_MAX: usize = 8;
 /// Reads that are not served yet.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Reads {
-    /// Counts the rounds of this boot, in whatever role and view.
+    /// The id of the latest round. It counts through all roles and views since the start.
     last_round: u64,
     /// Reads that are not in a round yet.
     fresh: Vec<Reader>,
@@ -50,16 +50,18 @@ struct Round {
     asked_at: Time,
     /// Whether all reads in this round and the earlier ones accept a lease.
     leased: bool,
-    /// What the primary must have committed before it serves them. Not known to a backup.
+    /// The op-number that the primary must have committed before it serves these reads. A backup
+    /// does not use it.
     floor: OpNumber,
     readers: Vec<Reader>,
 }
 
+/// A read that waits for its read index.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Reader {
     source: ReadSource,
     since: Time,
-    /// It is enough that the primary holds a lease.
+    /// Whether the primary's lease is enough to confirm this read.
     leased: bool,
 }
 
@@ -84,8 +86,9 @@ impl Probes {
     /// reads arrived earlier, but no later ones.
     fn confirmed(&self, me: usize, quorum: usize) -> u64 {
         let mut answered = self.0.clone();
+        // The primary confirms all of its own rounds.
         answered[me] = u64::MAX;
-        answered.sort_unstable_by(|a, b| b.cmp(a));
+        answered.sort_unstable_by(|left, right| right.cmp(left));
         answered[quorum - 1]
     }
 }
@@ -110,7 +113,7 @@ impl Reads {
         self.indexed.first_key_value().is_some_and(|((at, _), _)| *at <= op)
     }
 
-    /// Takes out the oldest round, if it is settled.
+    /// Removes and returns the oldest round, if it is settled.
     fn take_round(&mut self, is_settled: impl FnOnce(&Round) -> bool) -> Option<Round> {
         let settled = self.rounds.front().is_some_and(is_settled);
         if settled { self.rounds.pop_front() } else { None }
@@ -131,19 +134,26 @@ impl Reads {
 
     pub(crate) fn check(&self, view_is_open: bool) {
         assert!(view_is_open || self.rounds.is_empty(), "nobody asks for reads outside of a view");
-        let in_order = self.rounds.iter().zip(self.rounds.iter().skip(1)).all(|(a, b)| a.id < b.id);
+        let in_order = self
+            .rounds
+            .iter()
+            .zip(self.rounds.iter().skip(1))
+            .all(|(earlier, later)| earlier.id < later.id);
         assert!(in_order, "rounds are in their order");
         assert!(self.rounds.len() <= ROUNDS_MAX, "rounds are within their bound");
     }
 }
 
 impl Replica {
-    /// A read of one of this replica's own clients.
+    /// Handles a read from one of this replica's own clients.
     pub(super) fn on_read(&mut self, id: ReadId, kind: ReadKind) {
         let since = self.now.monotonic;
         if !self.has_room_for_read() {
             return self.refuse_read(id, Refusal::Overloaded);
         }
+
+        // The client has named the op-number that it must see, so this read needs neither a primary
+        // nor a quorum.
         if let ReadKind::After(op) = kind
             && !matches!(self.mode, Mode::Recovering(_))
         {
@@ -151,14 +161,15 @@ impl Replica {
             self.reads.indexed.insert((op, id), since);
             return;
         }
-        let served = match &self.mode {
+
+        let is_accepted = match &self.mode {
             Mode::Primary(primary) => !primary.abdicated,
             Mode::Backup(_) => !self.leaving,
             Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {
                 false
             }
         };
-        if served {
+        if is_accepted {
             self.reads.fresh.push(Reader {
                 source: ReadSource::Own(id),
                 since,
@@ -175,15 +186,17 @@ impl Replica {
         if self.reads.len() < self.config.limits.reads_max {
             return true;
         }
-        let heard_of = match &self.mode {
+
+        let highest_known = match &self.mode {
             Mode::Backup(backup) => backup.commit_target.max(self.log.op()),
             _ => self.log.op(),
         };
         let farthest = self.reads.indexed.last_key_value().map(|(key, _)| *key);
-        let Some(key) = farthest.filter(|(op, _)| *op > heard_of) else { return false };
+        let Some(key) = farthest.filter(|(op, _)| *op > highest_known) else { return false };
         if self.mutated(Mutation::ReadsKeepTheirPlace) {
             return false;
         }
+
         self.reads.indexed.remove(&key);
         self.refuse_read(key.1, Refusal::Behind);
         true
@@ -193,6 +206,7 @@ impl Replica {
     pub(super) fn ask_for_reads(&mut self) {
         self.confirm_rounds();
         let renews_lease = self.read_under_lease();
+
         let may_ask = match &self.mode {
             Mode::Primary(primary) => primary.announced && !primary.abdicated,
             Mode::Backup(_) => self.durability.view() >= self.view,
@@ -206,16 +220,21 @@ impl Replica {
         {
             return;
         }
-        // Every answered operation is either committed in this view, or in the log that the view started
-        // with.
+
+        // Every operation that a client has seen answered is either committed in this view, or in
+        // the log that the view started with. A new primary's commit-number alone may be too low.
         let inherited =
             if self.mutated(Mutation::ReadWithoutFloor) { OpNumber(0) } else { self.start_op };
         let floor = self.commit.max(inherited);
+
         self.reads.last_round += 1;
-        let (id, readers) = (self.reads.last_round, core::mem::take(&mut self.reads.fresh));
+        let id = self.reads.last_round;
+        let readers = core::mem::take(&mut self.reads.fresh);
         let reads = readers.len();
-        let leased =
-            readers.iter().all(|it| it.leased) && self.reads.rounds.iter().all(|it| it.leased);
+        // The response to this round also confirms the earlier ones, so it may rely on a lease only
+        // if all of their reads accept that.
+        let leased = readers.iter().all(|reader| reader.leased)
+            && self.reads.rounds.iter().all(|round| round.leased);
         self.reads.rounds.push_back(Round {
             id,
             asked_at: self.now.monotonic,
@@ -223,6 +242,7 @@ impl Replica {
             floor,
             readers,
         });
+
         self.observe_step(Event::ReadsAsked { round: id, reads });
         self.send_round(id);
     }
@@ -234,7 +254,8 @@ impl Replica {
                 self.other_voters().filter(|to| primary.probes.0[*to] < id).collect();
             missing.into_iter().for_each(|to| self.send(to, Body::Probe { id }));
         } else {
-            let (to, nonce) = (self.primary_of(self.view), self.read_nonce());
+            let to = self.primary_of(self.view);
+            let nonce = self.read_nonce();
             let leased = self.reads.rounds.back().is_some_and(|round| round.leased);
             self.send(to, Body::ReadIndex { nonce, id, leased });
         }
@@ -249,7 +270,7 @@ impl Replica {
         }
     }
 
-    /// Answered at the end of the turn, if this replica is normal in exactly that view then.
+    /// Records a probe, which is answered at the end of the turn.
     pub(super) fn on_probe(
         &mut self,
         from: usize,
@@ -263,6 +284,9 @@ impl Replica {
             self.send(from, Body::ProbeOk { id });
             return Ok(());
         }
+
+        // An answer tells the primary that this replica has not left its view, so only a backup in
+        // exactly that view may give one (rule G2).
         if view < self.view {
             return Err(Ignored::OldView);
         }
@@ -282,6 +306,9 @@ impl Replica {
         if backup.probe == 0 {
             return;
         }
+
+        // An answer grants a lease. If the stored log were still that of a view which this replica
+        // led, it would assume after a crash that it has granted none (rule G3).
         let has_log = self.durability.log_view() == Some(self.view) || early;
         if self.durability.view() == self.view && has_log {
             let id = core::mem::take(&mut backup.probe);
@@ -290,6 +317,7 @@ impl Replica {
         }
     }
 
+    /// Records that a backup was still in this view after the probe `id` was sent.
     pub(super) fn on_probe_ok(
         &mut self,
         from: usize,
@@ -303,6 +331,7 @@ impl Replica {
         if view > self.view && !any_view {
             return Err(Ignored::NewerView);
         }
+
         let id = if self.mutated(Mutation::CountEarlierProbe) { self.reads.last_round } else { id };
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
         if id > self.reads.last_round {
@@ -311,6 +340,7 @@ impl Replica {
         if id <= primary.probes.0[from] {
             return Err(Ignored::NothingNew);
         }
+
         primary.probes.0[from] = id;
         self.observe_step(Event::ProbeOkReceived { from: self.id_of(from), round: id });
         Ok(())
@@ -331,6 +361,7 @@ impl Replica {
         if view > self.view {
             return Err(Ignored::NewerView);
         }
+
         let Mode::Primary(primary) = &self.mode else { return Err(Ignored::NotPrimary) };
         if primary.abdicated {
             return Err(Ignored::NotPrimary);
@@ -338,6 +369,7 @@ impl Replica {
         if !self.has_room_for_read() {
             return Err(Ignored::Full);
         }
+
         let source = ReadSource::Backup { from, nonce, id };
         self.reads.fresh.push(Reader { source, since: self.now.monotonic, leased });
         Ok(())
@@ -361,18 +393,24 @@ impl Replica {
         if view > self.view || !matches!(self.mode, Mode::Backup(_)) {
             return Err(Ignored::NewerView);
         }
+
+        // Round ids begin again at each start. An index for an earlier start may be older than the
+        // reads that now have its id.
         if nonce != self.read_nonce() {
             return Err(Ignored::StaleNonce);
         }
         if self.reads.rounds.front().is_none_or(|round| round.id > id) {
             return Err(Ignored::NothingNew);
         }
+
         self.observe_step(Event::ReadIndexReceived { from: self.id_of(from), round: id, index });
+
         // The index is committed in this view, so the reads need not wait for the next heartbeat.
         self.learn_commit(index);
         if index > self.log.op() {
             self.fetch_missing(from, index);
         }
+
         let at = if self.mutated(Mutation::ReadBeforeIndex) { OpNumber(0) } else { index };
         while let Some(round) = self.reads.take_round(|round| round.id <= id) {
             round.readers.into_iter().for_each(|reader| self.give_index(reader, at));
@@ -380,25 +418,30 @@ impl Replica {
         Ok(())
     }
 
-    /// Confirms the rounds for which a quorum has answered and all previously answered operations are
-    /// committed here (rule G2.3).
+    /// Confirms the rounds that a quorum has answered, once their floor is committed (rule G2).
+    ///
+    /// A later view needs the log of a replica in that quorum. So no later view can have answered a
+    /// client before the probe was sent, and the reads miss nothing.
     fn confirm_rounds(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         if self.reads.rounds.is_empty() {
             return;
         }
+
         let mut confirmed = primary.probes.confirmed(self.roles.me, self.quorum());
         if self.mutated(Mutation::ReadWithoutQuorum) {
             confirmed = u64::MAX;
         }
+
         let asked_at = self
             .reads
             .rounds
             .iter()
-            .take_while(|it| it.id <= confirmed)
+            .take_while(|round| round.id <= confirmed)
             .last()
-            .map(|it| it.asked_at);
+            .map(|round| round.asked_at);
         asked_at.into_iter().for_each(|asked_at| self.hold_lease(asked_at));
+
         let commit = self.commit;
         while let Some(round) =
             self.reads.take_round(|round| round.id <= confirmed && round.floor <= commit)
@@ -407,6 +450,8 @@ impl Replica {
         }
     }
 
+    /// Gives a confirmed read the op-number that it must reflect. A local read then waits until
+    /// that operation is applied, and a backup receives the op-number as its read index.
     pub(super) fn give_index(&mut self, reader: Reader, index: OpNumber) {
         match reader.source {
             ReadSource::Own(id) => drop(self.reads.indexed.insert((index, id), reader.since)),
@@ -431,7 +476,8 @@ impl Replica {
         }
     }
 
-    /// Refuses the unconfirmed reads when the view ends (rule G2.4). Confirmed reads stay valid.
+    /// Refuses the unconfirmed reads when the view ends, because a later view may already have
+    /// answered writes that this replica lacks (rule G2). Confirmed reads stay valid.
     pub(super) fn cancel_reads(&mut self) {
         for reader in self.reads.take_unconfirmed() {
             match reader.source {
@@ -448,32 +494,38 @@ impl Replica {
     /// Runs at every heartbeat interval. Refuses reads that have waited for a timeout, so that their clients
     /// try elsewhere. Repeats the latest round, which covers all earlier ones.
     pub(super) fn repeat_reads(&mut self) {
-        let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
-        let late = |since: Time| now >= since.after(timeout);
+        let now = self.now.monotonic;
+        let timeout = self.config.heartbeat_timeout;
+        let is_late = |since: Time| now >= since.after(timeout);
+
         let mut discarded = Vec::new();
         let mut keep = |reader: &Reader| {
-            if let (true, ReadSource::Own(id)) = (late(reader.since), reader.source) {
+            if let (true, ReadSource::Own(id)) = (is_late(reader.since), reader.source) {
                 discarded.push((id, Refusal::NoPrimary));
             }
-            !late(reader.since)
+            !is_late(reader.since)
         };
         self.reads.fresh.retain(&mut keep);
         self.reads.rounds.retain_mut(|round| {
             round.readers.retain(&mut keep);
             // A round without readers may still renew the lease.
-            !round.readers.is_empty() || !late(round.asked_at)
+            !round.readers.is_empty() || !is_late(round.asked_at)
         });
         self.reads.indexed.retain(|(_, id), since| {
-            if late(*since) {
+            if is_late(*since) {
                 discarded.push((*id, Refusal::Behind));
             }
-            !late(*since)
+            !is_late(*since)
         });
+
         for (id, reason) in discarded {
             self.refuse_read(id, reason);
         }
-        let silent = matches!(&self.mode, Mode::Primary(primary) if primary.abdicated);
-        if let Some(id) = self.reads.rounds.back().map(|round| round.id).filter(|_| !silent) {
+
+        let has_stepped_down = matches!(&self.mode, Mode::Primary(primary) if primary.abdicated);
+        if let Some(id) =
+            self.reads.rounds.back().map(|round| round.id).filter(|_| !has_stepped_down)
+        {
             self.send_round(id);
         }
     }

@@ -64,7 +64,9 @@ impl Status {
     /// Returns the status of a replica that does not know its group yet. Only its id is meaningful.
     #[must_use]
     pub fn not_joined(replica: ReplicaId) -> Self {
-        let (view, op) = (ViewNumber(0), OpNumber(0));
+        let view = ViewNumber(0);
+        let op = OpNumber(0);
+
         Self {
             replica,
             replicas: 0,
@@ -143,7 +145,7 @@ impl Replica {
             sessions: self.sessions.len(),
             reads: self.reads.len(),
             peers: self.peers.up(),
-            tolerated_failures: self.links.failures().map(|it| it as u8),
+            tolerated_failures: self.links.failures().map(|failures| failures as u8),
             unready: self.unready(),
             time: self.time,
         }

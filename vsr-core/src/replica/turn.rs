@@ -17,7 +17,12 @@ impl Replica {
     pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
             replica.resume_heartbeats_if_busy();
+
+            // A host whose writes are durable at once may need several passes, because a write can
+            // allow an acknowledgement or a commit.
             loop {
+                // Committing comes first: it frees the pipeline, and this turn's messages then
+                // carry the new commit-number.
                 replica.advance_commit();
                 if replica.ends_epoch {
                     replica.enter_next_epoch();
@@ -25,10 +30,13 @@ impl Replica {
                         return;
                     }
                 }
+
+                // A handover stops proposals, so it is decided before them.
                 if replica.logs_results() {
                     replica.give_way_to_older_binary();
                 }
                 replica.hand_over_when_ready();
+
                 replica.propose();
                 replica.acknowledge();
                 replica.answer_probe();
@@ -37,8 +45,10 @@ impl Replica {
                 }
                 replica.forward();
                 replica.notify_commit();
+
                 // A new proposal, or a request that waits for one, ends an idle period.
                 replica.resume_heartbeats_if_busy();
+
                 if !replica.writes_at_once {
                     replica.flush();
                     break;
@@ -47,12 +57,16 @@ impl Replica {
                     break;
                 }
             }
+
             if matches!(replica.mode, Mode::Stopped) {
                 return;
             }
+
             if replica.lanes.has_work {
                 replica.serve_lanes();
             }
+
+            // Reads are served after the commits, so that they need not wait for another turn.
             replica.commit_operations();
             if !replica.reads.is_empty() {
                 replica.serve_reads();
@@ -84,7 +98,8 @@ impl Replica {
             && self.durability.log_view() == Some(self.log_view);
         let Some(before) = self.flush_at_once() else { return false };
         self.on_durable(before);
-        let more = match self.mode {
+
+        let needs_another_pass = match self.mode {
             Mode::Stopped => false,
             // Only new entries became durable, so an acknowledgement is all that follows.
             Mode::Backup(_) if views_are_durable => {
@@ -97,8 +112,9 @@ impl Replica {
             }
             _ => true,
         };
+
         self.write_last_if_mutated();
-        more
+        needs_another_pass
     }
 
     /// Returns when the host must next report [`Input::Timer`](crate::Input::Timer). A time in the past means

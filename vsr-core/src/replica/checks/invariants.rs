@@ -15,8 +15,11 @@ impl Replica {
         if matches!(self.mode, Mode::Stopped) {
             return;
         }
-        let (applied, emitted, op) =
-            (self.commits.last_applied(), self.commits.emitted(), self.log.op());
+
+        // The positions in the log are in order.
+        let applied = self.commits.last_applied();
+        let emitted = self.commits.emitted();
+        let op = self.log.op();
         assert!(applied <= emitted, "nothing is applied before it was given to the host");
         assert!(emitted <= self.commit, "nothing is given to the host before it is committed");
         assert!(self.commit <= op, "the commit-number never passes the op-number");
@@ -25,6 +28,8 @@ impl Replica {
             self.log.point_at(self.commit).is_some(),
             "the commit-number is the end of an entry"
         );
+
+        // The log fits its view.
         assert!(self.log_view <= self.view, "the log is of no later view than the replica");
         assert!(
             self.start_op <= op
@@ -32,11 +37,14 @@ impl Replica {
                 || matches!(self.mode, Mode::Recovering(_)),
             "the log reaches the op at which its view started"
         );
+
+        // The storage is never ahead of the replica, and a snapshot covers every trimmed entry.
         assert!(self.durability.view() <= self.view, "the durable view is not above the view");
         assert!(self.durability.op() <= op, "no more is durable than there is");
         let durable = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
         let snapshot = durable.max(self.durability.snapshot_in_flight());
         assert!(self.log.base() <= snapshot, "the log begins at or below a snapshot");
+
         match &self.mode {
             Mode::Primary(primary) => {
                 assert_eq!(
@@ -77,6 +85,7 @@ impl Replica {
             Mode::Bootstrapping(_) => assert_eq!(op.0, 0, "no log before the group is formed"),
             Mode::Stopped => {}
         }
+
         if let Some(transfer) = &self.transfer {
             assert!(transfer.view >= self.view, "no transfer of a view that is over");
         }
@@ -88,10 +97,12 @@ impl Replica {
             let bytes_max = self.config.limits.snapshot_bytes_max;
             assert!(incoming.header().bytes() <= bytes_max, "what arrives is within its bound");
         }
+
         // A reconfiguration entry may exceed the pipeline limit.
         let pipeline_max =
             self.config.limits.pipeline_ops_max + u64::from(self.log.ends_with_boundary());
         assert!(op.0 - self.commit.0 <= pipeline_max, "the uncommitted log is within its bounds");
+
         self.reads.check(matches!(self.mode, Mode::Primary(_) | Mode::Backup(_)));
         self.sessions.check();
     }

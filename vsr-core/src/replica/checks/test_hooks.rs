@@ -87,6 +87,7 @@ impl Replica {
             out: _,
             appended,
         } = self;
+
         (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op)
             .hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
@@ -145,7 +146,9 @@ impl Replica {
     ///
     /// Time does not advance, except that a pending state request becomes old enough to be repeated.
     pub fn make_due(&mut self, timer: Timer) -> bool {
-        let (now, never) = (self.now.monotonic, Time(u64::MAX));
+        let now = self.now.monotonic;
+        let never = Time(u64::MAX);
+
         match timer {
             Timer::Repeat => {
                 self.timers.repeat_at = now;

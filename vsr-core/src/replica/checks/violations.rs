@@ -80,7 +80,8 @@ impl Replica {
 
     fn enter_without_log(&mut self, view: ViewNumber) {
         self.become_backup();
-        (self.view, self.log_view) = (view, view);
+        self.view = view;
+        self.log_view = view;
         self.durability.record_changed();
     }
 
@@ -98,7 +99,9 @@ impl Replica {
     pub(crate) fn acknowledge_staged_if_mutated(&mut self) {
         if let Some(transfer) = self.transfer.as_ref().filter(|_| self.mutated(Mutation::AckStaged))
         {
-            let (view, op, hash) = (transfer.view, transfer.staged.op(), transfer.staged.hash());
+            let view = transfer.view;
+            let op = transfer.staged.op();
+            let hash = transfer.staged.hash();
             self.send(self.primary_of(view), Body::PrepareOk { op, hash });
             if let Some(Effect::Send { message, .. }) = self.out.last_mut() {
                 message.view = view;
@@ -156,6 +159,7 @@ impl crate::mutation::Mutations {
                 record.log_view = entries.last().map_or_else(Default::default, Entry::view);
             }
         }
+
         if self.contains(Mutation::ForgetLog) {
             entries.clear();
             *snapshot = None;

@@ -58,6 +58,7 @@ impl Replica {
         result
     }
 
+    /// Chooses the successor for [`hand_over`](Self::hand_over), and stops proposing.
     pub(crate) fn choose_successor(
         &mut self,
         to: Option<ReplicaId>,
@@ -66,8 +67,11 @@ impl Replica {
             && matches!(self.mode, Mode::Backup(_))
             && self.has_vote()
         {
-            let (primary, end) = (self.primary_of(self.view), self.log.end());
-            let (view, after, hash) = (self.view, end.op, end.hash);
+            let primary = self.primary_of(self.view);
+            let end = self.log.end();
+            let view = self.view;
+            let after = end.op;
+            let hash = end.hash;
             if self.durability.view() == view {
                 self.send(
                     primary,
@@ -76,6 +80,7 @@ impl Replica {
             }
             return Ok(self.config.replica);
         }
+
         if !self.is_primary() {
             return Err(HandOverError::NotPrimary {
                 primary: self.id_of(self.primary_of(self.view)),
@@ -84,9 +89,10 @@ impl Replica {
         if to == Some(self.config.replica) {
             return Ok(self.config.replica);
         }
+
         let Mode::Primary(primary) = &self.mode else { return Err(HandOverError::Nobody) };
-        // A voter that has not answered in this view yet must acknowledge the log before it gets the role, so
-        // it cannot be a dead one.
+        // A voter that has not answered in this view yet is a candidate too. If it is dead, it
+        // never acknowledges the log, and so never gets the role.
         let is_new = |place: usize| {
             primary.progress[place].heard.is_none()
                 || self.switched_off(RuleSwitch::HandOverToSilent)
@@ -94,19 +100,23 @@ impl Replica {
         let may_lead =
             |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
         let voters = self.other_voters().filter(may_lead);
-        let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
-        // Among equally up-to-date voters, choose the next in view order.
-        let turn = |place: usize| (place < self.roles.me, place);
-        let best = meant.max_by_key(|place| {
+        let candidates = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
+
+        // An older binary comes first (rule L5), then the longest acknowledged log. Among equal
+        // voters, the next in view order wins.
+        let view_order = |place: usize| (place < self.roles.me, place);
+        let best = candidates.max_by_key(|place| {
             (
                 Reverse(self.rank_of_binary(*place)),
                 primary.progress[*place].acked,
-                Reverse(turn(*place)),
+                Reverse(view_order(*place)),
             )
         });
         let Some(successor) = best else {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));
         };
+
+        // Requests wait during a handover, so it gets only one timeout.
         let until = self.now.monotonic.after(self.config.heartbeat_timeout);
         if let Mode::Primary(primary) = &mut self.mode {
             primary.successor = Some((successor, until));
@@ -116,10 +126,12 @@ impl Replica {
 
     /// Called at the end of each turn. Does nothing unless a successor is chosen.
     pub(crate) fn hand_over_when_ready(&mut self) {
-        let (now, op) = (self.now.monotonic, self.log.op());
+        let now = self.now.monotonic;
+        let op = self.log.op();
         let all_is_committed = self.commit == op && self.durability.op() == op;
         let Mode::Primary(primary) = &mut self.mode else { return };
         let Some((successor, until)) = primary.successor else { return };
+
         if now >= until {
             primary.successor = None;
             if self.leaving {
@@ -127,9 +139,14 @@ impl Replica {
             }
             return;
         }
+
+        // With everything committed and the whole log at the successor, the new view has nothing to
+        // fetch and drops no proposal.
         if !all_is_committed || primary.progress[successor].acked < op || primary.abdicated {
             return;
         }
+
+        // The view number determines the primary, so the views of other voters are skipped.
         let mut view = self.view.next();
         while self.primary_of(view) != successor {
             view = view.next();
@@ -139,7 +156,8 @@ impl Replica {
         self.call_all_voters();
     }
 
-    /// Makes the view change that was just entered go to all voters, so that they follow without a vote.
+    /// Makes this replica send its log for the view that it just entered to all voters, so that
+    /// they follow without a vote.
     pub(crate) fn call_all_voters(&mut self) {
         if let Mode::ViewChange(change) = &mut self.mode {
             change.calls_all = !self.config.mutated(Mutation::HandOverInSecret);

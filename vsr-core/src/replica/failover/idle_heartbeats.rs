@@ -40,27 +40,35 @@ impl Replica {
     pub(crate) fn choose_pace(&mut self) {
         let idle = self.is_idle()
             && (self.all_answered() || self.mutated(Mutation::QuietThoughUnanswered));
-        let (now, timeout, pace_max) =
-            (self.now.monotonic, self.config.heartbeat_timeout, self.slowest_pace());
+        let now = self.now.monotonic;
+        let timeout = self.config.heartbeat_timeout;
+        let pace_max = self.slowest_pace();
         let Mode::Primary(primary) = &mut self.mode else { return };
+
+        // The backups were not asked during the long interval, so their silence must not count
+        // against them.
         if (!idle || pace_max == 0) && primary.pace.doublings > 0 {
             primary.listening_since = now;
         }
+
         if !idle {
             primary.pace = Pace::usual(now);
         } else if now >= primary.pace.busy_at.after(timeout) {
             primary.pace.doublings = (primary.pace.doublings + 1).min(pace_max);
         }
+
         let doublings = primary.pace.doublings;
         self.timers.repeat_at = now.after(self.config.interval_at(doublings));
     }
 
-    /// The slowest pace at which the backups would notice a dead primary before the next tick is due.
+    /// Returns the slowest pace at which the backups would notice a dead primary before the next
+    /// tick is due.
     fn slowest_pace(&self) -> u8 {
         let pace_max = self.config.pace_max();
         if pace_max == 0 || self.switched_off(RuleSwitch::SleepThroughTicks) {
             return pace_max;
         }
+
         let timeout = self.config.heartbeat_timeout;
         let is_in_time =
             |pace: &u8| self.now.monotonic.after(timeout * (1 << pace)) <= self.tick_at();
@@ -75,7 +83,8 @@ impl Replica {
         self.note_work();
     }
 
-    /// Records work that completes between two heartbeats, which would otherwise miss it.
+    /// Records work that completes between two heartbeats, so that the group does not count as
+    /// idle.
     pub(crate) fn note_work(&mut self) {
         if let Mode::Primary(primary) = &mut self.mode {
             primary.pace.busy_at = self.now.monotonic;
@@ -88,6 +97,7 @@ impl Replica {
         let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.slowest_pace()) else {
             return 0;
         };
+
         let Pace { doublings, busy_at } = primary.pace;
         let next = self.now.monotonic.after(self.config.interval_at(doublings));
         let may_grow = next >= busy_at.after(self.config.heartbeat_timeout) && self.is_idle();
@@ -99,10 +109,10 @@ impl Replica {
     fn is_idle(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let op = self.log.op();
-        let votes = self.count_votes() > 0 && !self.mutated(Mutation::SleepThroughVotes);
+        let has_votes = self.count_votes() > 0 && !self.mutated(Mutation::SleepThroughVotes);
         primary.announced
             && !primary.abdicated
-            && !votes
+            && !has_votes
             && self.commits.last_applied() == op
             && primary.commit_sent == op
             && primary.queue.len() == 0
@@ -132,6 +142,7 @@ impl Replica {
         if matches!(self.mode, Mode::Primary(_)) {
             return self.resume_heartbeats();
         }
+
         self.expect_normal_interval();
         if self.durability.view() >= self.view && !self.mutated(Mutation::WakeNobody) {
             self.broadcast(|| Body::Wake);
@@ -153,11 +164,11 @@ impl Replica {
 
     /// Whether this backup has pending work that its primary may not know about.
     fn has_pending_work(&self) -> bool {
-        let wants = self.credits.are_used()
+        let has_work = self.credits.are_used()
             || !self.reads.is_empty()
             || self.transfer.is_some()
             || self.count_votes() > 0 && !self.mutated(Mutation::SleepThroughVotes);
-        wants && !self.mutated(Mutation::WaitAsPromised)
+        has_work && !self.mutated(Mutation::WaitAsPromised)
     }
 
     /// Returns to the normal timeout, so that a dead primary is detected quickly.
@@ -165,6 +176,8 @@ impl Replica {
         let Mode::Backup(backup) = &mut self.mode else { return };
         backup.pace = 0;
         backup.waking = true;
+
+        // The new deadline must not be later than the old one, or waking would delay a failover.
         let promised = self.timers.failure_at;
         self.restart_failure_timer();
         self.timers.failure_at = self.timers.failure_at.min(promised);
@@ -178,7 +191,8 @@ impl Replica {
         }
     }
 
-    /// A restarted backup does not know which interval its primary announced.
+    /// Asks for a heartbeat, because a restarted backup does not know which interval its primary
+    /// announced.
     pub(crate) fn wake_after_start(&mut self) {
         if self.config.pace_max() > 0 {
             self.expect_normal_interval();
@@ -215,7 +229,7 @@ impl Replica {
         }
     }
 
-    /// How long this replica waits for its primary, without jitter.
+    /// Returns how long this replica waits for its primary, without jitter.
     pub(crate) fn primary_timeout(&self) -> Duration {
         match &self.mode {
             Mode::Backup(backup) if backup.pace > 0 => {

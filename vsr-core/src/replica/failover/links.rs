@@ -64,7 +64,7 @@ impl Links {
     }
 
     pub(crate) fn failures(&self) -> Option<usize> {
-        self.tolerance.as_ref().map(|it| it.failures)
+        self.tolerance.as_ref().map(|tolerance| tolerance.failures)
     }
 }
 
@@ -83,9 +83,11 @@ impl Replica {
         self.links.tolerance.as_ref()
     }
 
-    /// A backup has received a heartbeat. Pings follow the heartbeats, so an idle group stays quiet.
+    /// Pings the other backups after a heartbeat. Pings follow the heartbeats, so an idle group
+    /// stays quiet.
     pub(crate) fn probe_links(&mut self) {
-        let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
+        let now = self.now.monotonic;
+        let interval = self.config.heartbeat_interval;
         let is_due = self.links.checked_at.is_none_or(|at| now >= at.after(interval / 2));
         if !self.config.probes_links
             || !is_due
@@ -95,15 +97,20 @@ impl Replica {
             return;
         }
         self.links.checked_at = Some(now);
+
         let primary = self.primary_of(self.view);
         let starts_round =
             self.links.round_at.is_none_or(|at| now >= at.after(self.primary_timeout()));
         if starts_round {
+            // A member that did not answer during the whole last round no longer counts as linked.
             self.links.own &= !self.links.pending;
-            self.links.pending =
-                self.others().filter(|it| *it != primary).fold(0, |set, it| set | 1 << it);
+            self.links.pending = self
+                .others()
+                .filter(|place| *place != primary)
+                .fold(0, |set, place| set | 1 << place);
             self.links.round_at = Some(now);
         }
+
         // Unanswered pings are repeated, so a lost message is not taken for a broken link.
         let unanswered = self.links.pending & self.peers.up();
         for place in self.others() {
@@ -113,6 +120,7 @@ impl Replica {
                 self.send_row(place, ANSWER);
             }
         }
+
         self.update_tolerance();
     }
 
@@ -127,12 +135,14 @@ impl Replica {
     }
 
     /// Takes the row out of a version message, and counts an answer.
-    pub(crate) fn on_row(&mut self, from: usize, nonce: Nonce, said: Hash) {
+    pub(crate) fn on_row(&mut self, from: usize, nonce: Nonce, bits: Hash) {
         if !self.config.probes_links {
             return;
         }
-        let row = (said.0 >> 64) as u64;
+
+        let row = (bits.0 >> 64) as u64;
         self.links.rows[from] = (row & HAS_ROW != 0).then_some((row, self.now.monotonic));
+
         if nonce == ANSWER && has(self.links.pending, from) {
             let is_new = !has(self.links.own, from);
             self.links.pending &= !(1 << from);
@@ -164,6 +174,7 @@ impl Replica {
         {
             return true;
         }
+
         let says = |from: usize, of: usize| self.row_of(from).map(|row| has(row, of));
         matches!(
             (says(one, other), says(other, one)),
@@ -186,23 +197,25 @@ impl Replica {
         if !self.is_primary() && !self.follows_a_primary() {
             return None;
         }
-        let (up, down): (Vec<usize>, Vec<usize>) =
-            (0..self.replicas()).partition(|it| *it == self.roles.me || has(self.peers.up(), *it));
+        let (up, down): (Vec<usize>, Vec<usize>) = (0..self.replicas())
+            .partition(|voter| *voter == self.roles.me || has(self.peers.up(), *voter));
+
         // A voter can lead while it reaches a quorum (rule C17). If more than `failures` voters each reach
         // `failures` more than a quorum, one of them survives with a quorum, whichever voters fail.
         let reached =
             |one: &usize| up.iter().filter(|other| self.are_linked(*one, **other)).count();
         let reached: Vec<usize> = up.iter().map(reached).collect();
         let survives = |failures: &usize| {
-            reached.iter().filter(|it| **it >= self.quorum() + failures).count() > *failures
+            reached.iter().filter(|count| **count >= self.quorum() + failures).count() > *failures
         };
+
         let pairs = up.iter().flat_map(|one| up.iter().map(move |other| (*one, *other)));
         let missing = pairs.filter(|(one, other)| {
             self.id_of(*one) < self.id_of(*other) && !self.are_linked(*one, *other)
         });
         Some(FaultTolerance {
             failures: (0..up.len()).take_while(survives).last()?,
-            unreachable: down.iter().map(|it| self.id_of(*it)).collect(),
+            unreachable: down.iter().map(|voter| self.id_of(*voter)).collect(),
             missing_links: missing
                 .map(|(one, other)| (self.id_of(one), self.id_of(other)))
                 .collect(),

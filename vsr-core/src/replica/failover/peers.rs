@@ -71,8 +71,9 @@ impl Replica {
     /// Runs when the primary times out. The first timeout marks the primary as down, and the next one marks
     /// all silent members.
     pub(crate) fn mark_silent_peers_down(&mut self) {
-        let alone = self.votes.has(self.roles.me) || matches!(self.mode, Mode::Recovering(_));
-        let suspects = if alone { u64::MAX } else { bit(self.primary_of(self.view)) };
+        let suspects_all =
+            self.votes.has(self.roles.me) || matches!(self.mode, Mode::Recovering(_));
+        let suspects = if suspects_all { u64::MAX } else { bit(self.primary_of(self.view)) };
         let kept = self.peers.up & (!suspects | self.peers.heard);
         self.peers.heard = 0;
         self.set_up(kept);
@@ -86,23 +87,28 @@ impl Replica {
         if !primary.announced {
             return;
         }
-        let patient =
+
+        let is_grace_period =
             self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
-        self.set_up(if patient { self.peers.up | up } else { up });
+        self.set_up(if is_grace_period { self.peers.up | up } else { up });
     }
 
     fn set_up(&mut self, up: u64) {
-        let misses = up & self.peers.up != self.peers.up;
-        if up == self.peers.up || misses && self.mutated(Mutation::NeverMissAnybody) {
+        let loses_peer = up & self.peers.up != self.peers.up;
+        if up == self.peers.up || loses_peer && self.mutated(Mutation::NeverMissAnybody) {
             return;
         }
+
         let before = self.peers.up;
         self.peers.up = self.others().fold(0, |kept, index| kept | up & bit(index));
         for index in self.others() {
-            let (was, is) = (before & bit(index) != 0, self.peers.up & bit(index) != 0);
+            let was_up = before & bit(index) != 0;
+            let is_up = self.peers.up & bit(index) != 0;
             let peer = self.id_of(index);
-            match (was, is) {
+            match (was_up, is_up) {
                 (false, true) => {
+                    // The peer may have restarted, and then needs the digests again to check its
+                    // replay (rule P14).
                     self.digests.send_again();
                     self.observe(Event::PeerUp { peer });
                 }
@@ -145,9 +151,9 @@ impl Replica {
     /// Whether a backup is reachable, or is still within its grace period.
     pub(crate) fn is_awaited(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
-        let patient =
+        let is_grace_period =
             self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
-        patient || self.is_heard(index)
+        is_grace_period || self.is_heard(index)
     }
 
     /// Restarts the grace period. It begins when the view is announced, however long the storage took before.
@@ -163,15 +169,19 @@ impl Replica {
     /// from stepping down (rule C17). Offset `u64::MAX` marks a backup that is writing the view's log. It
     /// gets more time, but not unlimited time, because its storage may hang.
     pub(crate) fn heard_question(&mut self, from: usize, after: OpNumber, offset: u64) {
-        let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
+        let now = self.now.monotonic;
+        let timeout = self.config.heartbeat_timeout;
         let timeout = if offset == u64::MAX {
             timeout * WRITING_TIMEOUTS
         } else {
             self.transfer_timeout().max(timeout * 2)
         };
+
         let Mode::Primary(primary) = &mut self.mode else { return };
         let last = &mut primary.progress[from].question;
-        let since = last.filter(|it| (it.0, it.1) == (after, offset)).map_or(now, |it| it.2);
+        let since = last
+            .filter(|(last_after, last_offset, _)| (*last_after, *last_offset) == (after, offset))
+            .map_or(now, |(_, _, since)| since);
         *last = Some((after, offset, since));
         if now < since.after(timeout) || self.mutated(Mutation::CountWhoLeaves) {
             self.heard_from(from);

@@ -13,7 +13,7 @@ use core::time::Duration;
 pub(crate) struct Timers {
     /// When to resend unanswered messages, which happens every heartbeat interval.
     pub(crate) repeat_at: Time,
-    /// When to vote to leave the view. Not for a primary.
+    /// When to vote to leave the view. A primary has no such timer.
     pub(crate) failure_at: Option<Time>,
     /// When to try again to take a snapshot.
     pub(crate) snapshot_at: Option<Time>,
@@ -24,7 +24,7 @@ pub(crate) struct Timers {
     pub(crate) attempts: u32,
     /// When this replica last entered normal operation.
     pub(crate) normal_since: Time,
-    /// From when this replica may hand over to an older binary again (rule L5).
+    /// The earliest time at which this replica may hand over to an older binary again (rule L5).
     pub(crate) gives_way_at: Time,
 }
 
@@ -91,17 +91,22 @@ impl Replica {
             self.on_repeat();
             self.repeat_marks();
         }
+
         if self.timers.snapshot_at.is_some_and(|snapshot_at| now >= snapshot_at) {
             self.take_snapshot_again();
         }
+
         let stopped = matches!(self.mode, Mode::Stopped);
         if !stopped && self.timers.failure_at.is_some_and(|failure_at| now >= failure_at) {
             self.on_failure_timeout();
         }
     }
 
+    /// Resends whatever is still unanswered. Any message can be lost, so no step of the protocol
+    /// may depend on a single copy (rules B11 and C1).
     fn on_repeat(&mut self) {
         self.repeat_reads();
+
         match &self.mode {
             Mode::Bootstrapping(_) => {
                 self.send_bootstrap();
@@ -135,8 +140,8 @@ impl Replica {
 
     fn repeat_vote(&mut self) {
         if self.is_stalled() && !self.mutated(Mutation::KeepVainVote) {
-            // It voted before its storage hung. It cannot leave now, and the primary must learn that it stays
-            // (rule C18).
+            // The replica voted before its storage hung. It cannot leave now, and the primary must
+            // learn that it stays (rule C18).
             return self.cancel_vote();
         }
         if !self.mutated(Mutation::SendVotesOnce) {
@@ -144,14 +149,18 @@ impl Replica {
         }
     }
 
+    /// Handles the timeout of the primary, of a view change, or of a round of recovery.
     fn on_failure_timeout(&mut self) {
         self.mark_silent_peers_down();
+
+        // A recovering replica has no vote, so it asks the others again.
         if matches!(self.mode, Mode::Recovering(_)) {
             if self.mutated(Mutation::NoRecoveryRetry) {
                 return self.restart_failure_timer();
             }
             return self.begin_round();
         }
+
         if self.is_suspended() {
             return self.restart_failure_timer();
         }
@@ -160,16 +169,18 @@ impl Replica {
             self.timers.failure_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
-        let waiting = matches!(self.mode, Mode::ViewChange(_));
+
+        let is_in_view_change = matches!(self.mode, Mode::ViewChange(_));
         let timeout = self.primary_timeout();
         self.observe(Event::PrimaryTimedOut { view: self.view, timeout });
         self.note_promised_interval(0);
         self.restart_failure_timer();
+
         if !self.has_vote() && !self.mutated(Mutation::LearnersWait) {
             // A learner cannot vote, but the group may have moved on without it (rule R6).
             return self.gossip_to_all();
         }
-        if !(waiting && self.mutated(Mutation::NoViewChangeTimeout)) {
+        if !(is_in_view_change && self.mutated(Mutation::NoViewChangeTimeout)) {
             self.cast_vote();
         }
         self.update_tolerance();
@@ -191,6 +202,7 @@ impl Replica {
             self.timers.failure_at = Some(self.now.monotonic.after(timeout));
             return;
         }
+
         let wait = self.with_backoff(timeout);
         let withheld =
             matches!(self.mode, Mode::ViewChange(_)) && !self.mutated(Mutation::HurryUnderLease);
@@ -204,6 +216,7 @@ impl Replica {
         if self.timers.attempts == 0 && self.timers.gives_way_at == Time(0) {
             return;
         }
+
         let bound = self.config.heartbeat_timeout * LASTING_TIMEOUTS;
         if self.now.monotonic >= self.timers.normal_since.after(bound) {
             self.timers.attempts = 0;
@@ -231,11 +244,14 @@ mod tests {
         let mut backup = restarted(1, Vec::new(), 0);
         let timeout = backup.config.heartbeat_timeout;
         let failure_at = backup.timers.failure_at.expect("it waits for its primary");
-        let (held, mut effects) = (timeout * 3, Vec::new());
+        let held = timeout * 3;
+        let mut effects = Vec::new();
         let now = Now { monotonic: failure_at.after(held - timeout / 2), unix: 0 };
+
         let mut as_before = backup.clone();
         as_before.step(now, Input::Timer, &mut effects);
         assert!(as_before.count_votes() > 0, "without a word of its host it votes");
+
         backup.was_held(now, held);
         backup.step(now, Input::Timer, &mut effects);
         assert_eq!(backup.count_votes(), 0);

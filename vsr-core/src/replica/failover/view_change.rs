@@ -1,5 +1,13 @@
 //! The view change, with a pre-vote (rules C1–C15 and P2).
 //!
+//! 1. A replica that suspects the primary broadcasts `StartViewChange`. This is only a vote, and the
+//!    replica stays in its view (`cast_vote`).
+//! 2. With the votes of a quorum, a replica enters the next view, freezes its log, and sends it to that
+//!    view's primary in `DoViewChange` (`enter_view`).
+//! 3. With the logs of a quorum, the new primary chooses the best one (`choose_log`), makes it durable,
+//!    and sends `StartView` (`start_view`).
+//! 4. Each backup replaces its uncommitted entries with those of the new view (`on_start_view`).
+//!
 //! Votes and small logs are resent at every heartbeat interval. A large log is sent once, and only to the
 //! next primary. An invitation is repeated in its place (rule W2). A backup installs `StartView` only for a
 //! higher view, or for its own view while it is still in the view change.
@@ -25,6 +33,7 @@ use crate::{
 use alloc::{boxed::Box, vec, vec::Vec};
 use core::time::Duration;
 
+/// The state of a replica that has entered a view, but not installed its log yet.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct ViewChange {
     /// The logs received, by sender. Only the next primary has any.
@@ -58,12 +67,12 @@ impl ViewChange {
         }
     }
 
-    /// The suffix of the chosen log.
+    /// Returns the uncommitted entries of the chosen log.
     pub(crate) fn chosen_suffix(&self) -> Option<&Suffix> {
         self.logs[self.chosen?].as_ref().map(|log| &log.suffix)
     }
 
-    /// Parts of the received logs that end at `op` with this hash.
+    /// Returns the parts of the received logs that end at `op` with this hash.
     pub(crate) fn logs_to(&self, op: OpNumber, hash: Hash) -> impl Iterator<Item = Suffix> + '_ {
         self.logs.iter().flatten().filter_map(move |log| log.suffix.until(op, hash))
     }
@@ -94,7 +103,9 @@ impl Votes {
         self.0[voter].is_some()
     }
 
-    /// Votes of other replicas expire after one timeout. This replica's vote stands until it is cancelled.
+    /// Returns whether a vote still counts. Votes of other replicas expire after one timeout, or
+    /// suspicions from different times would add up to a quorum against a healthy primary. This
+    /// replica's vote stands until it is cancelled.
     pub(crate) fn stands(&self, voter: usize, me: usize, now: Time, timeout: Duration) -> bool {
         self.0[voter].is_some_and(|cast| voter == me || now < cast.after(timeout))
     }
@@ -105,8 +116,11 @@ impl Votes {
 }
 
 impl Replica {
-    /// Votes to leave the view, which changes nothing until a quorum agrees. A backup with a hung storage
-    /// does not vote, because it could not enter the next view. A primary may still ask the others to leave.
+    /// Votes to leave the view. That changes nothing until a quorum agrees, so a partitioned
+    /// replica does not raise its view and depose the primary when it returns (rule C3).
+    ///
+    /// A backup with a hung storage does not vote, because it could not enter the next view. A
+    /// primary may still ask the others to leave.
     pub(crate) fn cast_vote(&mut self) {
         let leads = matches!(self.mode, Mode::Primary(_));
         if !self.has_vote()
@@ -115,6 +129,7 @@ impl Replica {
         {
             return;
         }
+
         if !self.votes.has(self.roles.me) {
             self.observe(Event::VoteCast { view: self.view });
         }
@@ -152,26 +167,33 @@ impl Replica {
             self.answer_left_behind(from);
             return Err(Ignored::OldView);
         }
+
+        // The sender is already in that view and cannot return, so this replica follows without a
+        // quorum of votes. Otherwise replicas in different views might never meet (rule C15).
         if view > self.view {
             if self.mutated(Mutation::IgnoreHigherVotes) {
                 return Err(Ignored::NewerView);
             }
             self.follow_into(view)?;
         }
-        let copy = self.votes.has(from) && self.mutated(Mutation::CountDuplicateLeaves);
-        let absent = self.others().find(|voter| copy && !self.votes.has(*voter));
+
+        let counts_again = self.votes.has(from) && self.mutated(Mutation::CountDuplicateLeaves);
+        let absent = self.others().find(|voter| counts_again && !self.votes.has(*voter));
         self.votes.set(absent.unwrap_or(from), self.now.monotonic);
         let votes = self.count_votes();
         self.observe(Event::VoteReceived { from: self.id_of(from), view, votes });
-        // The primary itself has voted to leave, so there is no need to wait for a timeout.
+
+        // If the primary itself has voted to leave, there is no need to wait for a timeout.
         let hands_over = from == self.primary_of(view) && !self.mutated(Mutation::NoHandOver);
         if hands_over && !self.votes.has(self.roles.me) {
             self.cast_vote();
             if self.is_stalled() {
-                // This backup cannot leave, so the primary may have to resume.
+                // This backup cannot leave. Its acknowledgement shows the primary that it still
+                // follows, so that the primary can resume (rule C18).
                 self.owe_acknowledgement();
             }
         }
+
         self.tally();
         Ok(())
     }
@@ -196,6 +218,7 @@ impl Replica {
         }
     }
 
+    /// Enters the next view if a quorum has voted to leave this one.
     fn tally(&mut self) {
         let needed = if self.mutated(Mutation::EnterViewAlone) { 1 } else { self.quorum() };
         if self.count_votes() >= needed && self.view.next().is_within_bounds() && !self.is_stalled()
@@ -219,23 +242,35 @@ impl Replica {
         Ok(())
     }
 
-    /// Enters a higher view. The log is frozen from here on (rule C5), and no message carries the view before
-    /// it is durable.
+    /// Enters a higher view. The log is frozen from here on (rule C5): an entry that was
+    /// acknowledged after the log was sent could commit in the old view and be missing from the new
+    /// one.
+    ///
+    /// No message carries the view before it is durable, because a crash must not take the replica
+    /// back to a view that it promised to leave (rule F1).
     pub(crate) fn enter_view(&mut self, view: ViewNumber) {
         assert!(view > self.view, "views only grow");
         self.observe(Event::ViewEntered { from: self.view, to: view });
+
+        // A transfer for a lower view would change the frozen log (rule D2).
         let stale = self.transfer.as_ref().is_some_and(|transfer| transfer.view < view);
         if stale && !self.mutated(Mutation::KeepStaleTransfer) {
             self.abort_transfer();
         }
+
+        // `log_view` stays as it is until the new view's log is installed. Otherwise an outdated
+        // log could win the next view change (rule C6).
         let before = self.view;
         if matches!(self.mode, Mode::ViewChange(_)) && self.mutated(Mutation::LogViewWithoutLog) {
             self.log_view = before;
         }
         self.view = view;
+        // The votes were against the previous view's primary, and do not count against this one
+        // (rule A3).
         if !self.mutated(Mutation::KeepVotes) {
             self.votes.clear();
         }
+
         let from = self.mode.name();
         if from != StatusName::ViewChange {
             self.observe(Event::StatusChanged { from, to: StatusName::ViewChange });
@@ -250,10 +285,16 @@ impl Replica {
             }
             _ => None,
         };
+
+        // Queued requests and unconfirmed reads depend on the old primary, so their clients must
+        // retry.
         self.drop_requests(queue);
         self.cancel_reads();
+
         self.durability.record_changed();
         self.update_tolerance();
+
+        // The next primary may be down too, so the view change has a timeout of its own (rule C1).
         self.timers.attempts += 1;
         self.restart_failure_timer();
         self.send_do_view_change();
@@ -266,14 +307,19 @@ impl Replica {
         if self.is_suspended() {
             return;
         }
+
         let to = self.primary_of(self.view);
         let calls_all = change.calls_all && to != self.roles.me;
         if !self.log_is_durable() && !self.mutated(Mutation::DoViewChangeBeforePersisted) {
             return;
         }
+
+        // The old primary may still serve reads under a lease that this replica granted, so the new
+        // view must not start with this log yet (rule G3).
         if self.is_bound() && !(to == self.roles.me && self.mutated(Mutation::LeadWhileBound)) {
             return self.withhold_log();
         }
+
         if calls_all {
             self.other_voters().for_each(|voter| self.send_log_to(voter));
         } else if to != self.roles.me {
@@ -281,6 +327,8 @@ impl Replica {
         } else if change.logs[self.roles.me].is_none()
             || self.mutated(Mutation::CountDuplicateVotes)
         {
+            // The next primary counts its own log like any other: once, and only when it is durable
+            // (rules A3 and A4).
             let log = self.own_log();
             self.note_log(self.roles.me, log);
         }
@@ -294,6 +342,7 @@ impl Replica {
         let leads = self.primary_of(self.view) == self.roles.me
             && self.log_is_durable()
             && !self.is_bound();
+
         if leads && !self.mutated(Mutation::LeadInSecret) {
             let missing: Vec<_> =
                 self.other_voters().filter(|other| change.logs[*other].is_none()).collect();
@@ -314,8 +363,10 @@ impl Replica {
             op: log.suffix.op(),
             commit: log.suffix.base,
         });
+
+        // The next primary may have just started, and must not jump to a wrong clock of its own, so
+        // it receives this replica's time first (rule B8).
         if self.config.probes_links && to == self.primary_of(self.view) {
-            // The next primary may have just started, and must not jump to a wrong clock of its own (rule B8).
             self.send(to, self.version_message(crate::replica::nonces::ANSWER));
         }
 
@@ -325,6 +376,8 @@ impl Replica {
             return self.send(to, Body::DoViewChange(Box::new(log)));
         }
 
+        // Copies of a large log would congest the link, so it is streamed once, and only to the
+        // next primary. The small invitation announces the view in its place (rule W2).
         self.send(to, Frame::Invitation.into_body());
         if to == self.primary_of(self.view)
             && let Mode::ViewChange(change) = &mut self.mode
@@ -334,6 +387,9 @@ impl Replica {
         }
     }
 
+    /// Returns this replica's log for a view change. It holds only the entries above the
+    /// commit-number, because committed entries never differ between replicas, and can be fetched
+    /// if they are missing (rule P3).
     fn own_log(&self) -> DoViewChange {
         let commit = self
             .log
@@ -348,9 +404,11 @@ impl Replica {
         if self.durability.view() < self.view || self.mutated(Mutation::NoStartViewAnswer) {
             return;
         }
+
         let while_bound = self.mutated(Mutation::AnswerWhileBound);
         match &self.mode {
             Mode::Primary(primary) if primary.announced => self.send_start_view(from, true),
+            // A vote or a log carries this view, which makes the receiver enter it.
             _ if self.votes.has(self.roles.me) && self.may_vote() => {
                 self.send(from, Body::StartViewChange)
             }
@@ -371,10 +429,12 @@ impl Replica {
         if body.as_ref().is_some_and(|body| !body.suffix.is_intact() || body.log_view >= view) {
             return Err(Ignored::Malformed);
         }
+
         if view < self.view {
             self.answer_left_behind(from);
             return Err(Ignored::OldView);
         }
+
         if view > self.view {
             if self.mutated(Mutation::IgnoreHigherVotes) {
                 return Err(Ignored::NewerView);
@@ -387,6 +447,7 @@ impl Replica {
             }
             self.follow_into(view)?;
         }
+
         match &self.mode {
             // The sender missed `StartView`.
             Mode::Primary(primary) if primary.announced => {
@@ -406,8 +467,8 @@ impl Replica {
                 Ok(())
             }
             Mode::Backup(_) => Err(Ignored::AlreadyStarted),
-            // The next primary is calling for logs. This replica's log is in flight, or goes out at the next
-            // interval.
+            // The next primary is calling for logs, so it still lacks this one. Unless the log is
+            // in flight, it goes out again at the next interval.
             Mode::ViewChange(_) if self.primary_of(view) == from => {
                 let is_in_flight = self.is_streaming_to(self.id_of(from));
                 if let Mode::ViewChange(change) = &mut self.mode {
@@ -419,17 +480,20 @@ impl Replica {
         }
     }
 
-    /// Collects logs of distinct senders (rule A3).
+    /// Records the log of one replica. Each sender counts once, or a view could start without a
+    /// quorum and lose committed operations (rule A3).
     fn note_log(&mut self, from: usize, log: DoViewChange) {
         let Mode::ViewChange(change) = &mut self.mode else { return };
         if change.chosen.is_some() {
             if change.logs[from].is_none() {
-                // It may contain the entries that precede the chosen log.
+                // The choice stands, but a late log may contain missing entries that precede the
+                // chosen one.
                 change.logs[from] = Some(log);
                 self.complete_choice(false);
             }
             return;
         }
+
         change.logs[from].get_or_insert(log);
         // Only counted under these mutations, because a counter would make every state distinct in the
         // exhaustive search.
@@ -439,6 +503,7 @@ impl Replica {
             change.received += usize::from(mutations.contains(Mutation::CountDuplicateVotes));
             change.latest = if mutations.contains(Mutation::ChooseLast) { from } else { 0 };
         }
+
         self.choose_log();
     }
 
@@ -454,24 +519,30 @@ impl Replica {
         }
     }
 
-    /// Chooses the best log among those of a quorum, including the local one (rule C6). Half of an even group
-    /// suffices if the rest of a quorum has lost its logs. A replica that is merely silent is waited for,
-    /// because it may have the only complete log.
+    /// Chooses the best log among those of a quorum, including the local one (rule C6).
+    ///
+    /// A quorum has acknowledged each committed operation, and any two quorums intersect, so at
+    /// least one of these logs contains it. Half of an even group also intersects every quorum, and
+    /// suffices if the rest of a quorum has lost its logs. A replica that is merely silent is
+    /// waited for, because it may have the only complete log.
     fn choose_log(&mut self) {
-        let (me, quorum) = (self.roles.me, self.quorum());
-        let (more, fewer) =
-            (self.mutated(Mutation::WantMoreLogs), self.mutated(Mutation::WaitForNoLog));
-        let least = if more { quorum } else { logs_needed(self.replicas()) };
+        let me = self.roles.me;
+        let quorum = self.quorum();
+        let wants_more = self.mutated(Mutation::WantMoreLogs);
+        let skips_waiting = self.mutated(Mutation::WaitForNoLog);
+        let needed = if wants_more { quorum } else { logs_needed(self.replicas()) };
         let by_op = self.mutated(Mutation::ChooseByOp);
         let base_max = if self.mutated(Mutation::ChooseWhatJoins) {
             self.log.op()
         } else {
             OpNumber(u64::MAX)
         };
+
         let Mode::ViewChange(change) = &mut self.mode else { return };
         if change.chosen.is_some() {
             return;
         }
+
         let count = change.logs.iter().flatten().count();
         let lost = (0..change.logs.len())
             .filter(|index| change.without_log.contains(*index) && change.logs[*index].is_none())
@@ -482,20 +553,28 @@ impl Replica {
         } else {
             count
         };
-        if count < least || count + lost < quorum && !fewer || change.logs[me].is_none() {
+        if count < needed || count + lost < quorum && !skips_waiting || change.logs[me].is_none() {
             return;
         }
-        let best = |(_, log): &(usize, &DoViewChange)| {
+
+        // The highest `log_view` wins before the length, because a longer log from an older view
+        // may hold entries that a later view has replaced. Of two logs with the same `log_view`,
+        // the shorter is a prefix of the longer (rule P20).
+        let rank = |(_, log): &(usize, &DoViewChange)| {
             (if by_op { ViewNumber(0) } else { log.log_view }, log.suffix.op())
         };
-        let logs =
-            change.logs.iter().enumerate().filter_map(|(i, log)| log.as_ref().map(|log| (i, log)));
+        let logs = change
+            .logs
+            .iter()
+            .enumerate()
+            .filter_map(|(index, log)| log.as_ref().map(|log| (index, log)));
         let logs = logs.filter(|(_, log)| log.suffix.base <= base_max);
-        change.chosen = logs.max_by_key(best).map(|(index, _)| index);
+        change.chosen = logs.max_by_key(rank).map(|(index, _)| index);
         #[cfg(feature = "inject")]
         if self.config.mutations.contains(Mutation::ChooseLast) {
             change.chosen = Some(change.latest);
         }
+
         self.report_choice();
         self.complete_choice(false);
     }
@@ -505,8 +584,11 @@ impl Replica {
         if let Some((chosen, log)) =
             change.chosen.and_then(|chosen| Some((chosen, change.logs[chosen].as_ref()?)))
         {
-            let (view, of, log_view) = (self.view, self.id_of(chosen), log.log_view);
-            let (op, commit) = (log.suffix.op(), log.suffix.base);
+            let view = self.view;
+            let of = self.id_of(chosen);
+            let log_view = log.log_view;
+            let op = log.suffix.op();
+            let commit = log.suffix.base;
             self.observe(Event::LogChosen { view, of, log_view, op, commit });
         }
     }
@@ -516,12 +598,18 @@ impl Replica {
         let Mode::ViewChange(change) = &self.mode else { return };
         let Some(transfer) = self.transfer.take() else { return };
         let logs = || change.logs.iter().flatten();
-        // Time must not go back behind any received log, whichever was chosen (rule B8).
+
+        // Replicated time must not fall below that of any received log, whichever was chosen
+        // (rule B8).
         let forgets = self.mutated(Mutation::ForgetTimeOfLogs);
         let timestamp =
             logs().map(|log| log.timestamp).max().filter(|_| !forgets).unwrap_or_default();
+
+        // Each log begins at its sender's commit-number. The highest one is known to be committed.
+        // `StartView` begins at the lowest, so that it connects to the log of every sender.
         let commit = logs().map(|log| log.suffix.base).max().unwrap_or_default();
-        let lowest = logs().map(|log| log.suffix.base).min().unwrap_or_default();
+        let lowest_commit = logs().map(|log| log.suffix.base).min().unwrap_or_default();
+
         if !self.install_log(transfer) {
             return;
         }
@@ -529,12 +617,14 @@ impl Replica {
         self.start_op = self.log.op();
         self.set_commit(commit.min(self.log.op()));
         self.durability.record_changed();
-        let announce_from = self.log.point_at(lowest).unwrap_or_else(|| self.log.end());
+
+        let announce_from = self.log.point_at(lowest_commit).unwrap_or_else(|| self.log.end());
         self.become_primary(timestamp, announce_from);
         self.announce_if_durable();
     }
 
-    /// The view starts when its record and its log are durable here (rule C7).
+    /// Announces the view once its record and its log are durable here. Otherwise this replica
+    /// could crash, and start the same view again with another log (rule C7).
     pub(crate) fn announce_if_durable(&mut self) {
         let ready = self.durability.log_view() == Some(self.view)
             && self.durability.op() >= self.start_op
@@ -543,11 +633,14 @@ impl Replica {
         if primary.announced || !ready {
             return;
         }
+
         primary.announced = true;
         self.hear_all_now();
-        let (view, start_op) = (self.view, self.start_op);
+        let view = self.view;
+        let start_op = self.start_op;
         self.observe(Event::LeadershipStarted { view });
         self.observe(Event::ViewStarted { view, primary: self.config.replica, start_op });
+
         // An epoch's first view needs no `StartView`, because its log is the one that the epoch began with
         // (rule R3).
         if view.in_epoch() > 0 {
@@ -558,6 +651,7 @@ impl Replica {
     fn send_start_view(&mut self, to: usize, is_repeat: bool) {
         let Mode::Primary(primary) = &self.mode else { return };
         let commit = self.log.point_at(self.commit).unwrap_or_else(|| self.log.end());
+        // The log may have been trimmed beyond `announce_from` since the view started.
         let from = primary.announce_from;
         let from = if self.log.point_at(from.op).is_some() { from } else { commit };
         let mut suffix =
@@ -567,7 +661,8 @@ impl Replica {
         let bytes = suffix.size_hint();
         let has_room = self.may_repeat(peer, bytes) || !is_repeat && self.reserve(peer, bytes);
         if !has_room {
-            // The hash is enough for a backup that has these entries. Any other fetches them.
+            // The window has no room for the entries. The hash is enough for a backup that has
+            // them, and any other backup fetches them.
             let start = self.log.point_at(self.start_op).unwrap_or(commit);
             suffix = Suffix { base: start.op, base_hash: start.hash, entries: Vec::new() };
         }
@@ -589,6 +684,9 @@ impl Replica {
         if !body.suffix.is_intact() {
             return Err(Ignored::Malformed);
         }
+
+        // A late or repeated `StartView` must not replace the log, which may have grown by entries
+        // that this replica has acknowledged since.
         if view < self.view && self.mutated(Mutation::AcceptOldStartView) {
             self.transfer = None;
         } else if view < self.view {
@@ -596,11 +694,16 @@ impl Replica {
         } else if view == self.view && !matches!(self.mode, Mode::ViewChange(_)) {
             return Err(Ignored::AlreadyStarted);
         }
+
         self.observe(Event::StartViewReceived {
             from: self.id_of(from),
             view,
             op: body.suffix.op(),
         });
+
+        // The message may hold only a part of the log. The replica keeps its own log and view until
+        // the new log is complete, so that it never takes part in a view change with a partial one
+        // (rule D3).
         if !self.begin_transfer(view, self.id_of(from)) {
             return Err(Ignored::OldView);
         }
@@ -612,10 +715,12 @@ impl Replica {
     pub(crate) fn become_backup(&mut self) {
         self.votes.clear();
         self.timers.normal_since = self.now.monotonic;
+
         let before = core::mem::replace(&mut self.mode, Mode::Backup(Backup::following()));
         if before.name() != self.mode.name() {
             self.observe(Event::StatusChanged { from: before.name(), to: self.mode.name() });
         }
+
         if let Mode::Primary(primary) = before {
             if !primary.abdicated {
                 self.observe(Event::LeadershipStopped { view: self.log_view });
@@ -624,6 +729,7 @@ impl Replica {
         } else {
             self.drop_requests(None);
         }
+
         self.cancel_reads();
         self.restart_failure_timer();
     }

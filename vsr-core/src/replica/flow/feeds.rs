@@ -49,7 +49,7 @@ impl Replica {
         let is_idle = lane.sender.is_drained() && lane.sender.has_room(self.now.monotonic);
         let Some(feed) = lane.feed.as_mut().filter(|_| !is_idle && !repeats) else { return false };
 
-        // The peer takes a snapshot's chunks and its primary's entries under any nonce.
+        // The peer accepts a snapshot's chunks and its primary's entries under any nonce.
         feed.snapshot.take_if(|snapshot| snapshot.op() <= after);
         let is_same_data = match &feed.snapshot {
             Some(snapshot) => held.is_some_and(|held| held.digest == snapshot.header().digest),
@@ -196,7 +196,8 @@ impl Replica {
         }
     }
 
-    /// Each part is what a request for it would get now, or would have got together with the first answer.
+    /// Returns the next part of a feed. It is what a request would get now, or would have got
+    /// together with the first answer.
     fn next_answer(&mut self, index: usize, feed: &Feed) -> Option<(Message, Next)> {
         let Body::NewState(first) = &feed.answer.body else { return None };
         let is_own_view = feed.view == self.view && self.serves_its_view();
@@ -230,7 +231,8 @@ impl Replica {
             }
             Next::Entries { after, .. } if self.snapshot_replaces_requests(after) => None,
             Next::Entries { after, hash } => {
-                // No entry is acknowledged before its whole message has arrived.
+                // No entry is acknowledged before its whole message has arrived, so a message takes
+                // only a part of the window.
                 let share = self.lanes[index].sender.window.bytes(self.now.monotonic) / 8;
                 let (log, start) = self.log_behind(after, hash)?;
                 let suffix = log.suffix(start, until, bytes_max.min(share as usize));

@@ -16,7 +16,8 @@ use crate::{
     run::{Run, checksum},
 };
 
-/// This is part of flow format 1.
+/// Returns the digest of a `Request` message. Peers compare sums of these, so it is part of flow
+/// format 1.
 fn digest(view: ViewNumber, run: &Run) -> u64 {
     (0..run.len()).fold(view.0, |earlier, index| {
         let words = match run.origin(index) {

@@ -79,7 +79,8 @@ pub(crate) struct Lane {
 /// Whether a peer's binary has flow control (rule W7).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Release {
-    /// It has not said, although it was asked in this many intervals in which it was reachable.
+    /// The peer has not declared it, although it was asked in this many intervals in which it was
+    /// reachable.
     Unknown(u32),
     Current,
     Earlier,

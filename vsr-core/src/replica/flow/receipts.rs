@@ -50,7 +50,7 @@ impl Replica {
 
         let sent_op = sent.entries.filter(|(view, _)| *view == self.view).map(|(_, op)| op);
         let Some(end) = log_end else {
-            // It would drop new entries, and then fetch them.
+            // The backup wants no entries now. It would drop new ones, and then have to fetch them.
             if sent_op.is_some() {
                 lane.lags_in = Some(self.view);
             }

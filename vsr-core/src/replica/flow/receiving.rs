@@ -115,7 +115,8 @@ impl Replica {
         }
     }
 
-    /// The same for a transfer. A source that has sent something useless must not keep it from timing out.
+    /// Counts a segment of a transfer as a sign of life (rule W6). A source that has sent something
+    /// useless must not keep the transfer from timing out.
     fn note_arriving_answer(&mut self, index: usize) {
         let lane = &self.lanes[index];
         let is_useless =
@@ -127,7 +128,7 @@ impl Replica {
 
         self.lanes.feeder = Some((lane.peer, self.now.monotonic));
         self.note_arriving_chunk();
-        let waits_for_it = match self.mode {
+        let waits_for_peer = match self.mode {
             Mode::Recovering(_) => self.transfer.is_some(),
             Mode::ViewChange(_) => {
                 self.transfer.as_ref().is_some_and(|transfer| transfer.view == self.view)
@@ -135,7 +136,7 @@ impl Replica {
             Mode::Backup(_) => self.lanes[index].peer == self.id_of(self.primary_of(self.view)),
             _ => false,
         };
-        if waits_for_it {
+        if waits_for_peer {
             self.restart_failure_timer();
         }
     }
@@ -215,7 +216,8 @@ impl Replica {
         self.lanes[index].useless_for = Some(answer.nonce);
         self.lanes.feeder.take_if(|(feeder, _)| *feeder == peer);
 
-        // The source may have taken this older feed for its answer, so it has not failed to give one.
+        // The source may have mistaken this older feed for its answer, so it is asked again instead
+        // of being replaced.
         if let Some(transfer) = &mut self.transfer
             && transfer.source == peer
             && transfer.nonce != answer.nonce
@@ -247,7 +249,8 @@ impl Replica {
             Part::Entries(_) if is_second_source => Err(Ignored::NothingNew),
             Part::Entries(suffix) if is_of_own_view => {
                 match self.append_fed(message.from, answer.commit, suffix) {
-                    // A refusal would restart the feed behind what is still in flight, and so repeat itself.
+                    // A refusal would restart the feed while its entries are still in flight, and
+                    // those would be refused again.
                     Err(Ignored::NothingNew) if is_from_primary => Ok(()),
                     result => result,
                 }

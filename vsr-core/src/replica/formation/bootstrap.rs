@@ -40,6 +40,9 @@ impl Replica {
             self.bind(&seen);
             return self.form();
         }
+
+        // The incarnation must be durable before it is sent. Otherwise a crash would leave the
+        // others bound to one that no storage has.
         if self.durability.formation() == Formation::Unknown {
             self.durability.set_formation(Formation::Known);
         } else {
@@ -60,36 +63,43 @@ impl Replica {
         body: Bootstrap,
     ) -> Result<(), Ignored> {
         let peer = self.id_of(from);
-        let is_later = body.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0));
+        let is_later = body.membership.as_ref().is_some_and(|theirs| theirs.epoch > EpochNumber(0));
         if self.config.joins || is_later || !matches!(self.mode, Mode::Bootstrapping(_)) {
             return self.on_gossip(peer, incarnation, body);
         }
+
         if let Some(theirs) = &body.membership {
             self.check_membership(from, theirs)?;
         }
         if let Mode::Bootstrapping(bootstrapping) = &mut self.mode {
             bootstrapping.seen[from] = Some(incarnation);
         }
+
         // Only a sender that is behind gets an immediate reply, so replies never loop.
-        let behind = body.membership.is_none();
+        let sender_is_behind = body.membership.is_none();
         match (&self.membership, body.membership) {
+            // A replica never binds itself twice, so these two can never be in one group.
             (Some(ours), Some(theirs)) if *ours != theirs => {
                 self.stop(StopReason::BootstrapConflict { peer });
                 return Ok(());
             }
             (_, Some(theirs)) => {
-                let all: Vec<_> = theirs.members.iter().map(|member| member.incarnation).collect();
-                self.bind(&all);
+                let incarnations: Vec<_> =
+                    theirs.members.iter().map(|member| member.incarnation).collect();
+                self.bind(&incarnations);
                 if let Mode::Bootstrapping(bootstrapping) = &mut self.mode {
                     bootstrapping.bound.insert(from);
                 }
+                // A formed sender proves that all members were bound, so the other reports are not
+                // needed.
                 if body.formed && self.durability.formation() >= Formation::Bound {
                     self.form();
                 }
             }
             (_, None) => {}
         }
-        if behind && self.durability.formation() >= Formation::Bound {
+
+        if sender_is_behind && self.durability.formation() >= Formation::Bound {
             let body = self.gossip_body();
             self.send(from, body);
         }
@@ -108,15 +118,18 @@ impl Replica {
     /// Enters the next stage once the previous one is durable and the others agree. It is announced only when
     /// it is durable too.
     fn advance_bootstrap(&mut self) {
-        // A joining replica does not form a group: it waits to be added.
         let Mode::Bootstrapping(bootstrapping) = &self.mode else { return };
+        // A joining replica does not form a group: it waits to be added.
         if self.config.joins {
             return;
         }
+
         let stage = self.durability.formation();
         if stage == Formation::Known {
-            if let Some(all) = bootstrapping.seen.iter().copied().collect::<Option<Vec<_>>>() {
-                self.bind(&all);
+            if let Some(incarnations) =
+                bootstrapping.seen.iter().copied().collect::<Option<Vec<_>>>()
+            {
+                self.bind(&incarnations);
             }
         } else if stage == Formation::Bound && bootstrapping.bound.len() == self.replicas() - 1 {
             self.form();
@@ -131,13 +144,19 @@ impl Replica {
             self.stop(StopReason::BootstrapConflict { peer });
             return Err(Ignored::Malformed);
         }
+
+        // The sender is bound to an earlier storage of this replica, whose promises are lost (rule
+        // F7).
         let expected = theirs.members[self.roles.me].incarnation;
         if expected != self.incarnation {
-            let (replica, found) = (self.config.replica, self.incarnation);
+            let replica = self.config.replica;
+            let found = self.incarnation;
             self.stop(StopReason::StrangeIncarnation { peer, replica, expected, found });
             return Err(Ignored::Malformed);
         }
-        // This comes last, because a replica that replaces a lost disk will adopt the limits.
+
+        // Different limits would make the states diverge (rule P10). This check comes last, because
+        // a replica that replaces a lost disk will adopt the limits.
         if theirs.limits != self.config.replicated && !self.mutated(Mutation::IgnoreLimits) {
             self.stop(StopReason::LimitsDiffer {
                 peer,
@@ -146,6 +165,7 @@ impl Replica {
             });
             return Err(Ignored::Malformed);
         }
+
         Ok(())
     }
 
@@ -154,6 +174,7 @@ impl Replica {
         if self.membership.is_some() {
             return;
         }
+
         let members = self.config.members.iter().zip(incarnations);
         self.membership = Some(Membership {
             epoch: EpochNumber(0),
@@ -164,6 +185,7 @@ impl Replica {
             limits: crate::ReplicatedLimits { extras: Extras::NONE, ..self.config.replicated },
             ..Membership::default()
         });
+
         self.durability.set_formation(Formation::Bound);
         self.observe(Event::Bound);
     }

@@ -75,7 +75,8 @@ pub enum RemainsError {
         "the log in this storage is lost or damaged: use another replica of the group that still has its log"
     )]
     LogLost,
-    /// A forced group of an earlier release has stopped the replica, which lost its group's limits by that.
+    /// A forced group of an earlier release has stopped the replica, and overwritten its own
+    /// group's limits.
     #[error(
         "a forced group has stopped this replica, and its log cannot be replayed because the limits of its own group are unknown: use another replica of that group, or a backup"
     )]
@@ -85,14 +86,16 @@ pub enum RemainsError {
     Broken(#[from] StartError),
 }
 
-/// Returns the membership to which the log of a removed replica belongs. Its record holds the one that
-/// `removed` it, which may be of another history, or have a later version than its data.
+/// Returns the membership to which the log of a removed replica belongs. The record holds
+/// `removed`, the membership that excluded it, which may be of another history or have a later
+/// version than its data.
 fn own_membership(record: &Record, removed: Membership, logged: Option<Membership>) -> Membership {
     let own = logged.unwrap_or_else(|| Membership {
         members: vec![Member { id: record.replica, incarnation: record.incarnation }],
         limits: ReplicatedLimits { extras: Extras::NONE, ..removed.limits },
         ..Membership::default()
     });
+
     let is_same_history =
         removed.history() == own.history() && removed.epoch.0 < own.epoch.0 + EPOCHS_LEFT_OUT / 2;
     // A force must name the later members of its own history, so that they stop.
@@ -116,14 +119,15 @@ impl Remains {
         if log == LogState::Lost {
             return Err(RemainsError::LogLost);
         }
+
         let mut are_limits_in_doubt = false;
         if record.is_removed() {
-            let in_snapshot = snapshot.as_ref().and_then(|it| it.membership());
+            let in_snapshot = snapshot.as_ref().and_then(|snapshot| snapshot.membership());
             let logged = entries
                 .iter()
                 .filter_map(Entry::decides)
                 .chain(in_snapshot)
-                .max_by_key(|it| it.epoch);
+                .max_by_key(|membership| membership.epoch);
             // Release 34a88bf announced a force with the default limits, whatever those of the group were.
             are_limits_in_doubt = logged.is_none()
                 && membership.since.0 == 0
@@ -131,6 +135,7 @@ impl Remains {
             membership = own_membership(&record, membership, logged);
             record.membership = Some(membership.clone());
         }
+
         let base = snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let end = restore_log(base, entries.clone())?.end();
         let (sessions, at_start) = match &snapshot {
@@ -141,6 +146,7 @@ impl Remains {
             None if entries.is_empty() => (Sessions::new(membership.limits), membership.clone()),
             None => (Sessions::new(membership.limits), Membership::default()),
         };
+
         let entries: Vec<Entry> =
             entries.into_iter().filter(|entry| entry.first() > base.op).collect();
         let remains = Self {
@@ -156,6 +162,9 @@ impl Remains {
             is_empty: false,
             has_missed_session: false,
         };
+
+        // A replay with the wrong limits could evict sessions that the group kept, and silently
+        // skip their requests.
         if are_limits_in_doubt && remains.clone().misses_a_session() {
             return Err(RemainsError::LimitsUnknown);
         }
@@ -174,6 +183,7 @@ impl Remains {
         let mut limits = config.replicated;
         limits.extras.logs_results = config.can_log_results;
         let membership = Membership { limits, version: config.version, ..Membership::default() };
+
         let record = Record {
             cluster: config.cluster,
             group: config.group,
@@ -185,6 +195,7 @@ impl Remains {
             log_view: ViewNumber(0),
             start_op: OpNumber(0),
         };
+
         Self {
             record,
             membership,
@@ -235,13 +246,16 @@ impl Remains {
     pub fn next_run(&mut self) -> Option<(Entry, Range<usize>)> {
         loop {
             let (entry, from) = self.rest.take().or_else(|| Some((self.entries.next()?, 0)))?;
+            // A run is a stretch of operations that the state machine executes. `executes` updates
+            // the session table, so it is called exactly once for each operation.
             let Some(begin) = (from..entry.len()).find(|index| self.executes(&entry, *index))
             else {
                 continue;
             };
-            let other = (begin + 1..entry.len()).find(|index| !self.executes(&entry, *index));
-            self.rest = other.map(|other| (entry.clone(), other + 1));
-            let end = other.unwrap_or(entry.len());
+
+            let skipped = (begin + 1..entry.len()).find(|index| !self.executes(&entry, *index));
+            self.rest = skipped.map(|skipped| (entry.clone(), skipped + 1));
+            let end = skipped.unwrap_or(entry.len());
             return Some((entry, begin..end));
         }
     }
@@ -282,12 +296,18 @@ impl Remains {
     #[must_use]
     pub fn found(mut self, config: &Config, _unix: u64, state: impl Into<crate::State>) -> Write {
         assert!(self.next_run().is_none(), "the state is that after all operations");
+
+        // With a new incarnation, the old members cannot mistake this storage for one of theirs.
         let mut identities = Rng::new(config.identity_seed.unwrap_or(config.seed));
-        let (boot, mut incarnation) = (identities.next(), Incarnation(identities.next()));
+        let boot = identities.next();
+        let mut incarnation = Incarnation(identities.next());
         let Self { membership: former, end, .. } = self;
         let same_cluster = config.mutated(Mutation::ForceSameCluster);
         let cluster = if same_cluster { self.record.cluster } else { config.cluster };
         let is_successor = cluster == self.record.cluster && !self.is_empty;
+
+        // A successor names its predecessor, so that the old members stop when they learn of it
+        // (rule R10).
         let mut limits = former.limits;
         limits.extras.set_history(Some(
             if is_successor && !config.switched_off(RuleSwitch::ForceWithoutPredecessor) {
@@ -296,6 +316,7 @@ impl Remains {
                 History::new(identities.next())
             },
         ));
+
         let mut epoch =
             EpochNumber(former.epoch.0 + if is_successor { EPOCHS_LEFT_OUT } else { 1 });
         let mut since = OpNumber(end.op.0 + OPS_LEFT_OUT);
@@ -308,18 +329,23 @@ impl Remains {
         if config.mutated(Mutation::ForceNextEpoch) {
             epoch = EpochNumber(former.epoch.0 + 1);
         }
+
+        // The skipped op-numbers have no entries, so the hash chain continues from a hash of the
+        // old end and the new identity.
         let mut chain = [0; 32];
         chain[..16].copy_from_slice(&end.hash.0.to_le_bytes());
         chain[16..24].copy_from_slice(&incarnation.0.to_le_bytes());
         chain[24..].copy_from_slice(&since.0.to_le_bytes());
         let since_hash = Hash(xxh3_128(&chain));
+
         // A successor keeps the addresses of the old members, so that it can contact them while it has one
         // voter.
-        let known = former.everybody().map(|it| it.id).chain([config.replica]);
+        let known = former.everybody().map(|member| member.id).chain([config.replica]);
         let place = |id: ReplicaId| (id, former.place(id).cloned().unwrap_or_default());
         let mut places: Vec<_> = known.filter(|_| is_successor).map(place).collect();
         places.sort_by_key(|(id, _)| *id);
         places.dedup_by_key(|(id, _)| *id);
+
         let membership = Membership {
             epoch,
             members: vec![Member { id: config.replica, incarnation }],
@@ -330,10 +356,14 @@ impl Remains {
             places,
             version: former.version,
         };
+
+        // The sessions are dropped, because the old group may have answered requests that this
+        // replica never saw.
         let at = Point { op: since, hash: since_hash, timestamp: end.timestamp };
         let sessions = Sessions::new(former.limits);
         let replicated = Replicated { membership: membership.clone(), sessions, replies: 0 };
         let view = ViewNumber::first_of(epoch);
+
         let record = Record {
             cluster,
             group: config.group,
@@ -345,6 +375,7 @@ impl Remains {
             log_view: view,
             start_op: since,
         };
+
         Write {
             id: WriteId { boot, sequence: 1 },
             record: Some(Box::new(record)),

@@ -60,7 +60,9 @@ pub(crate) struct ForeignReplica {
 /// The replicas that the only voter of a new history contacts: the members of its predecessor, and those in
 /// its configuration. A rival or an old majority that does not list it would never make contact.
 pub(crate) fn to_contact(config: &Config, membership: Option<&Membership>) -> Vec<ReplicaId> {
-    let Some(now) = membership.filter(|it| it.history().is_some() && it.members.len() == 1) else {
+    let Some(now) = membership
+        .filter(|membership| membership.history().is_some() && membership.members.len() == 1)
+    else {
         return Vec::new();
     };
     if config.switched_off(RuleSwitch::StartInSecret) {
@@ -76,6 +78,7 @@ impl Replica {
         let Some(ours) = self.membership.as_ref().filter(|_| is_formed) else {
             return Relation::Same;
         };
+
         match (ours.history(), theirs.history()) {
             _ if self.switched_off(RuleSwitch::OrderHistoriesByEpoch) => Relation::Same,
             (Some(own), Some(other)) if own.id() == other.id() => Relation::Same,
@@ -94,15 +97,19 @@ impl Replica {
         theirs: &Membership,
         sender: Member,
     ) -> Relation {
-        let is_known =
-            |it: Member| ours.lists(it) || self.newest().is_some_and(|newest| newest.lists(it));
+        let is_known = |member: Member| {
+            ours.lists(member) || self.newest().is_some_and(|newest| newest.lists(member))
+        };
+
         // An older membership has no effect here, whatever its origin.
         if theirs.epoch < ours.epoch || theirs.everybody().chain([sender]).any(is_known) {
             return Relation::Same;
         }
+
         // A forced group of an earlier release names the members that it replaces by keeping their addresses.
         let own = self.config.replica;
-        let is_named = theirs.place(own).is_some() && theirs.everybody().all(|it| it.id != own);
+        let is_named =
+            theirs.place(own).is_some() && theirs.everybody().all(|member| member.id != own);
         if is_named && theirs.epoch.0 >= OLD_FORCE_EPOCHS && theirs.epoch > ours.epoch {
             Relation::Successor
         } else {
@@ -112,15 +119,17 @@ impl Replica {
 
     pub(crate) fn on_rival(&mut self, from: ReplicaId, theirs: Membership) {
         // A founder that lost its disk founds the group again, while the original group still lists its id.
-        let has_seat = theirs.everybody().any(|it| it.id == self.config.replica);
+        let has_seat = theirs.everybody().any(|member| member.id == self.config.replica);
         let founded_again = self.history().is_none() && has_seat && theirs.epoch > self.epoch();
         if founded_again && self.is_sole_voter() && !self.switched_off(RuleSwitch::ServeFromFork) {
             return self.stop_forked(theirs);
         }
+
         if self.note_foreign_replica(from, true) {
             self.observe(Event::RivalHeard { peer: from });
         }
         self.gossip_to(from);
+
         // Between views a replica serves nothing, and it stays there while it is suspended.
         if self.is_suspended() && matches!(self.mode, Mode::Primary(_)) {
             self.enter_view(self.view.next());
@@ -133,17 +142,20 @@ impl Replica {
         if self.note_foreign_replica(from, false) {
             self.observe(Event::PredecessorHeard { peer: from });
         }
+
         if has_history {
             self.gossip_to(from);
         } else if self.may_gossip() {
-            // It may run a release without histories, which closes the connection on a membership that has
-            // one. So it gets the encoding in which that release announced a force.
+            // The sender may run a release without histories, which closes the connection on a
+            // membership that has one. So it gets the encoding in which that release announced a
+            // force.
             let places = vec![(from, Place::default())];
             let notice = Membership {
                 epoch: self.epoch(),
                 members: vec![self.own()],
                 places,
-                // The receiver stores this in place of its own membership, and needs them to replay its log.
+                // The receiver stores this notice in place of its own membership, and needs the
+                // limits to replay its log.
                 limits: ReplicatedLimits { extras: Extras::NONE, ..self.config.replicated },
                 ..Membership::default()
             };
@@ -156,16 +168,20 @@ impl Replica {
 
     /// Whether this history names the storage as a member of the founded group that it replaces.
     pub(crate) fn replaces_storage(&self, incarnation: Incarnation) -> bool {
-        self.history().is_some_and(|it| it.replaces_storage(incarnation))
+        self.history().is_some_and(|history| history.replaces_storage(incarnation))
     }
 
-    /// Returns whether it is time to report this replica.
+    /// Remembers a replica of another history, and returns whether it is time to report it.
     fn note_foreign_replica(&mut self, id: ReplicaId, is_rival: bool) -> bool {
-        let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
-        let known =
-            self.foreign_replicas.iter().position(|it| (it.id, it.is_rival) == (id, is_rival));
+        let now = self.now.monotonic;
+        let silence = self.config.heartbeat_timeout * SILENT_TIMEOUTS;
+        let known = self
+            .foreign_replicas
+            .iter()
+            .position(|foreign| (foreign.id, foreign.is_rival) == (id, is_rival));
         let before = known.map(|place| self.foreign_replicas.remove(place).reported);
         let reported = before.filter(|at| now < at.after(silence));
+
         if self.foreign_replicas.len() == REMEMBERED_MAX {
             self.foreign_replicas.remove(0);
         }
@@ -181,11 +197,17 @@ impl Replica {
     /// Runs at every heartbeat interval. A suspended replica keeps asking its rivals, so that their silence
     /// means that they are gone.
     pub(crate) fn watch_rivals(&mut self) {
-        let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
-        self.foreign_replicas.retain(|it| now < it.heard.after(silence));
+        let now = self.now.monotonic;
+        let silence = self.config.heartbeat_timeout * SILENT_TIMEOUTS;
+        self.foreign_replicas.retain(|foreign| now < foreign.heard.after(silence));
+
         if self.is_suspended() {
-            let rivals: Vec<_> =
-                self.foreign_replicas.iter().filter(|it| it.is_rival).map(|it| it.id).collect();
+            let rivals: Vec<_> = self
+                .foreign_replicas
+                .iter()
+                .filter(|foreign| foreign.is_rival)
+                .map(|foreign| foreign.id)
+                .collect();
             rivals.into_iter().for_each(|id| self.gossip_to(id));
         }
     }
@@ -194,7 +216,7 @@ impl Replica {
     /// voter, so this stops a mistaken restore, seed or force without letting it stop a group that has
     /// several voters.
     pub(crate) fn is_suspended(&self) -> bool {
-        self.foreign_replicas.iter().any(|it| it.is_rival)
+        self.foreign_replicas.iter().any(|foreign| foreign.is_rival)
             && self.is_sole_voter()
             && !self.switched_off(RuleSwitch::ServeBesideRival)
     }
@@ -211,14 +233,15 @@ impl Replica {
     /// Stops permanently and keeps the log. The record lists this replica although it is not formed, which
     /// tells a fork from a removal at the next start.
     pub(crate) fn stop_forked(&mut self, mut theirs: Membership) {
-        let (own, epoch) = (self.own(), theirs.epoch);
+        let own = self.own();
+        let epoch = theirs.epoch;
         if !theirs.lists(own) {
             theirs.learners.push(own);
         }
         self.stop_permanently(theirs, StopReason::Forked { replica: own.id, epoch });
     }
 
-    /// Stores the membership that this replica is no part of, so that it never starts again.
+    /// Stores the membership that excludes this replica, so that it never starts again, and stops.
     pub(crate) fn stop_permanently(&mut self, theirs: Membership, reason: StopReason) {
         self.membership = Some(theirs);
         self.gossip.forget_newer();

@@ -31,8 +31,11 @@ pub(crate) fn check_record(config: &mut Config, record: Record) -> Result<Record
             replica: config.replica,
         });
     }
+
     if let Some(membership) = &record.membership {
         let epoch = membership.epoch;
+        // The record of a forked replica lists it, and that of a removed one does not (see
+        // `stop_forked`).
         if record.is_removed()
             && membership.lists(Member { id: record.replica, incarnation: record.incarnation })
         {
@@ -41,6 +44,7 @@ pub(crate) fn check_record(config: &mut Config, record: Record) -> Result<Record
         if record.is_removed() {
             return Err(StartError::Removed { replica: record.replica, epoch });
         }
+
         // After a reconfiguration, the configured members may be out of date.
         if epoch == EpochNumber(0)
             && !config.joins
@@ -48,15 +52,22 @@ pub(crate) fn check_record(config: &mut Config, record: Record) -> Result<Record
         {
             return Err(StartError::OtherMembers);
         }
-        let (version, known) = (membership.version, config.version);
+
+        // A binary that is too old would execute the log differently from the group (rules R14 and
+        // L4).
+        let version = membership.version;
+        let known = config.version;
         if version > known && !config.mutated(Mutation::RunAnyVersion) {
             return Err(StartError::OldBuild { version, known });
         }
         if membership.logs_results() && !config.can_log_results {
             return Err(StartError::CannotLogResults);
         }
+
+        // The stored limits win, because other ones would make this replica's state diverge.
         config.replicated = membership.limits;
     }
+
     if record.log_view > record.view {
         return Err(StartError::Broken {
             at: record.start_op,
@@ -73,6 +84,8 @@ pub(crate) fn restore_replicated(
 ) -> Result<Replicated, StartError> {
     let broken = |what| StartError::Broken { at: snapshot.op(), what };
     let replicated = snapshot.replicated().ok_or(broken("the snapshot cannot be read"))?;
+
+    // The record may have entered later epochs since the snapshot was taken.
     let fits =
         |now: &Membership| replicated.membership.epoch < now.epoch || replicated.membership == *now;
     if !membership.is_some_and(fits) {
@@ -92,6 +105,7 @@ pub(crate) fn restore_log(snapshot: Point, entries: Vec<Entry>) -> Result<Log, S
         }),
         _ => Log::starting_at(snapshot),
     };
+
     for entry in entries {
         let end = log.end();
         if !entry.is_intact() || entry.first() != end.op.next() || entry.parent() != end.hash {
@@ -102,6 +116,8 @@ pub(crate) fn restore_log(snapshot: Point, entries: Vec<Entry>) -> Result<Log, S
         }
         log.append(entry);
     }
+
+    // Entries that do not continue the snapshot would be applied to the wrong state.
     match log.hash_at(snapshot.op) {
         Some(hash) if hash == snapshot.hash => Ok(log),
         _ => Err(StartError::Broken {
@@ -127,11 +143,13 @@ mod tests {
         let replicated =
             Replicated { membership: membership(1), sessions: Sessions::new(limits), replies: 4 };
         let good = snapshot(replicated.encode());
+
         for epoch in [1, 2] {
             let restored =
                 restore_replicated(&good, Some(&membership(epoch))).expect("it is this group's");
             assert_eq!((restored.sessions, restored.replies), (Sessions::new(limits), 4));
         }
+
         let broken = |what| Err(StartError::Broken { at: OpNumber(3), what });
         let other = restore_replicated(&good, Some(&membership(0)));
         assert_eq!(other, broken("the snapshot belongs to another membership"));

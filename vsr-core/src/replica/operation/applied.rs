@@ -12,12 +12,13 @@ impl Replica {
     /// # Panics
     /// Panics if `op` is not the next operation that needs a reply.
     pub fn applied(&mut self, op: OpNumber, reply: &[u8]) {
-        let anybody = self.mutated(Mutation::AnySessionInSlot);
+        let any_session = self.mutated(Mutation::AnySessionInSlot);
         let Self { commits, digests, sessions, config, .. } = self;
         let Owed { entry, range } = commits.owed_from(op);
+
         digests.roll(op, digested(reply, config.digested_reply_bytes));
         if let Origin::Request { session, request, .. } = entry.origin(range.start) {
-            sessions.finish(sessions.meant(session, anybody), request, reply);
+            sessions.finish(sessions.meant(session, any_session), request, reply);
         }
         commits.note_replies(1);
     }
@@ -49,6 +50,7 @@ impl Replica {
     pub fn applied_packed(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
         let Some(end) = ends.last() else { return };
         let replies = &replies[..*end];
+
         let Owed { entry, range } = self.commits.owed_from(first);
         if ends.len() <= range.len()
             && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
@@ -63,11 +65,13 @@ impl Replica {
     }
 }
 
+/// Returns the part of a reply that goes into the digest.
 #[inline]
 fn digested(reply: &[u8], bytes_max: usize) -> &[u8] {
     &reply[..reply.len().min(bytes_max)]
 }
 
+/// Splits concatenated replies at their end offsets.
 fn unpacked<'a>(replies: &'a [u8], ends: &[usize]) -> impl Iterator<Item = &'a [u8]> {
     let mut start = 0;
     ends.iter().map(move |end| &replies[replace(&mut start, *end)..*end])

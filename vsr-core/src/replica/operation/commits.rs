@@ -36,9 +36,10 @@ const SNAPSHOT_RETRY_TIMEOUTS: u32 = 10;
 /// capacity.
 const SNAPSHOT_MULTIPLE: u64 = 4;
 
-/// A byte of a checkpoint costs about as much as this many of the log, because it also passes through the host's
-/// database. So it waits for more operations, but at most for this many intervals, which a start must replay.
+/// A byte of a checkpoint costs about as much as this many bytes of the log, because it also passes
+/// through the host's database. So a checkpoint waits for more operations than a whole snapshot.
 const CHECKPOINT_COST: u64 = 16;
+/// A checkpoint waits for at most this many snapshot intervals, because a restart must replay them.
 const CHECKPOINT_INTERVALS: u64 = 5;
 
 /// The progress of applying committed operations.
@@ -57,7 +58,8 @@ pub(crate) struct Commits {
     bytes_since_snapshot: u64,
     /// The snapshot that the host is writing.
     writing: Option<Writing>,
-    /// Snapshots are taken at once until one covers this operation.
+    /// Until a snapshot covers this operation, the next snapshot is taken without waiting for an
+    /// interval.
     wanted: OpNumber,
 }
 
@@ -135,6 +137,7 @@ impl Commits {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
         self.applied = OpNumber(owed.next().0 - 1);
+
         if !owed.range.is_empty() {
             return;
         }
@@ -156,11 +159,15 @@ impl Replica {
     pub(crate) fn commit_operations(&mut self) {
         self.log.free_some();
         self.review_pins();
+
         let mut room = self.config.limits.turn_ops_max;
         if self.mutated(Mutation::SkipUnapplied) && self.commits.emitted < self.commit {
             let newest = self.log.entry_with(self.commit).map(|entry| entry.first().0 - 1);
             self.commits.emitted = OpNumber(newest.unwrap_or_default()).max(self.commits.emitted);
         }
+
+        // A snapshot must see the state at exactly its op-number, so it ends the commits of this
+        // turn.
         let mut frozen = self.pause.is_active || self.is_applying_held();
         let last = self.pause.stop_at.map_or(self.commit, |op| op.min(self.commit));
         while self.commits.emitted < last && room > 0 && !frozen {
@@ -171,32 +178,42 @@ impl Replica {
                 .expect("what is committed and not applied is in the log")
                 .clone();
             self.commit_entry(&entry);
+
             room = room.saturating_sub(entry.len() as u64);
             self.commits.emitted = entry.last();
             self.commits.bytes_since_due += entry.bytes() as u64;
             self.commits.bytes_since_snapshot += entry.bytes() as u64;
             frozen = self.take_snapshot_if_due(&entry);
         }
+
         if self.commits.owed.is_empty() {
             self.commits.applied = self.commits.emitted;
         }
     }
 
+    /// Commits the operations of one entry. Those that the state machine must execute go to the
+    /// host in as few effects as possible.
     fn commit_entry(&mut self, entry: &Entry) {
         let interval = u64::from(self.config.replicated.digest_interval_ops);
         let mut digest_at = entry.first().0.next_multiple_of(interval);
+
         // The first operation that has not been passed to the host.
         let mut begin = 0;
-        let (count, mut done) = (entry.len(), 0);
+        let count = entry.len();
+        let mut done = 0;
         while done < count {
             let next = entry.op(done);
-            // Credits are returned one at a time, which rules out the fast path.
+            // The fast path updates the session table once for consecutive requests of one session,
+            // up to the next digest. Credits are returned one at a time, which rules it out.
             let consecutive = if done + 1 == count || self.credits.are_used() {
                 0
             } else {
                 let until = done + ((count - done - 1) as u64).min(digest_at - next.0) as usize;
                 self.sessions.begin_consecutive(entry.run(), done..until + 1, next)
             };
+
+            // The state machine must not see a registration, a reconfiguration, a duplicate or a
+            // request of an evicted session, so such an operation splits the range.
             if consecutive == 0
                 && !self.commit_operation(next, entry.timestamp(done), entry.origin(done))
             {
@@ -204,6 +221,9 @@ impl Replica {
                 begin = done + 1;
             }
             done += consecutive.max(1);
+
+            // All replicas must take their digests at the same op-numbers to compare them, even
+            // inside an entry (rule P14).
             let op = entry.op(done - 1);
             if op.0 == digest_at {
                 self.emit_run(entry, begin..done);
@@ -213,6 +233,7 @@ impl Replica {
                 digest_at = digest_at.saturating_add(interval);
             }
         }
+
         self.emit_run(entry, begin..entry.len());
     }
 
@@ -223,13 +244,19 @@ impl Replica {
         }
     }
 
-    /// Updates the session table (rule H3). Returns whether the state machine must execute the operation.
+    /// Updates the session table, and returns whether the state machine must execute the operation.
+    ///
+    /// The table changes only at a commit, because a view change can still drop a logged request,
+    /// and because all replicas must evict the same sessions (rule H3).
     fn commit_operation(&mut self, op: OpNumber, timestamp: u64, origin: Origin) -> bool {
         match origin {
             Origin::Change => {
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
                     let had_requests = op > OpNumber(1) && !self.logs_results_at(op);
                     self.activate_version(op, &next);
+
+                    // A later binary may execute requests differently, so a snapshot replaces those
+                    // in the log once the group logs results (rule L4).
                     if had_requests
                         && next.logs_results()
                         && !self.switched_off(RuleSwitch::KeepRequests)
@@ -237,13 +264,15 @@ impl Replica {
                         self.want_snapshot(op);
                     }
                 }
+
                 if self.mutated(Mutation::EnterWhenApplied) {
                     self.ends_epoch |= op > self.since();
                 }
                 false
             }
             Origin::Tick => {
-                // Among results, this may be a part of one, which leaves the wanted tick as it is.
+                // In a group that logs results, this origin also marks a part of a result, which
+                // must not cancel the requested tick.
                 if !self.logs_results_at(op) {
                     self.next_tick.take_if(|at| *at <= timestamp);
                 }
@@ -256,20 +285,24 @@ impl Replica {
                 if let Mode::Primary(primary) = &mut self.mode {
                     primary.queue.opened(op, session);
                 }
+
                 if let Some(session) = evicted {
                     self.observe(Event::SessionEvicted { session });
                 }
                 if fresh {
                     self.observe(Event::SessionRegistered { client, session });
                 }
+
                 self.answer(Asked::Register(client), Answer::Registered(session));
                 false
             }
             Origin::Request { session, request, acked_below, checksum } => {
                 let of = Asked::Request(session, request);
                 self.settled(of);
-                let anybody = self.mutated(Mutation::AnySessionInSlot);
-                let session = self.sessions.meant(session, anybody);
+
+                // A request that is in the log twice is executed only once (rule H5).
+                let any_session = self.mutated(Mutation::AnySessionInSlot);
+                let session = self.sessions.meant(session, any_session);
                 match self.sessions.begin(session, request, acked_below, checksum, op) {
                     Begin::Execute => return true,
                     Begin::Duplicate if self.mutated(Mutation::ForgetSessions) => return true,
@@ -296,9 +329,13 @@ impl Replica {
         {
             return false;
         }
+
+        // The schedule advances even if this snapshot is skipped, so that all replicas keep
+        // choosing the same op-numbers.
         let op = entry.last();
         self.commits.last_due = op;
         self.commits.bytes_since_due = 0;
+
         let may_take = self.may_take_snapshot(op);
         if self.snapshot_in_progress() || !may_take {
             self.observe(Event::SnapshotSkipped { op });
@@ -310,6 +347,7 @@ impl Replica {
         if self.log_is_small_relative_to_state() {
             return false;
         }
+
         self.take_snapshot(Point::end_of(entry));
         true
     }
@@ -318,28 +356,35 @@ impl Replica {
     /// one. An explicitly configured interval always applies. A snapshot must also start before the log is
     /// half full, because operations continue while it is written.
     fn log_is_small_relative_to_state(&self) -> bool {
-        let (limits, usual) = (&self.config.limits, Limits::default());
-        let is_chosen = limits.snapshot_interval_ops != usual.snapshot_interval_ops
-            || limits.snapshot_interval_bytes != usual.snapshot_interval_bytes;
+        let limits = &self.config.limits;
+        let defaults = Limits::default();
+        let is_configured = limits.snapshot_interval_ops != defaults.snapshot_interval_ops
+            || limits.snapshot_interval_bytes != defaults.snapshot_interval_bytes;
+
         let log_ops = self.log.op().0 - self.log.base().0;
         let has_room = log_ops + limits.snapshot_interval_ops <= limits.log_ops_max / 2
             && self.log.bytes() + limits.snapshot_interval_bytes <= limits.log_bytes_max / 2;
-        let last = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.header().bytes());
+
+        let last_bytes = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.header().bytes());
         let logged = self.commits.bytes_since_snapshot;
-        let is_small = match self.snapshot.as_ref().filter(|it| !Arc::ptr_eq(it, it.whole())) {
+        let checkpoint =
+            self.snapshot.as_ref().filter(|snapshot| !Arc::ptr_eq(snapshot, snapshot.whole()));
+        let is_small = match checkpoint {
             Some(checkpoint) => {
                 let ops = self.commits.last_due.0.saturating_sub(checkpoint.op().0);
                 let replays_quickly = ops < CHECKPOINT_INTERVALS * limits.snapshot_interval_ops
                     && logged < limits.snapshot_interval_bytes / 4 * 5;
-                replays_quickly && logged < last.saturating_mul(CHECKPOINT_COST)
+                replays_quickly && logged < last_bytes.saturating_mul(CHECKPOINT_COST)
             }
-            None => logged.saturating_mul(SNAPSHOT_MULTIPLE) < last,
+            None => logged.saturating_mul(SNAPSHOT_MULTIPLE) < last_bytes,
         };
-        !is_chosen && has_room && is_small
+
+        !is_configured && has_room && is_small
     }
 
-    /// A snapshot contains the membership of its own epoch. A replica forgets that membership on entering the
-    /// next epoch, which may happen before it applies the reconfiguration entry (rule R4).
+    /// Whether this replica still knows the membership that a snapshot at `op` must contain. It
+    /// forgets that membership on entering the next epoch, which may happen before it applies the
+    /// reconfiguration entry (rule R4).
     fn may_name_members(&self, op: OpNumber) -> bool {
         op >= self.since() || self.mutated(Mutation::SnapshotNamesNext)
     }
@@ -364,6 +409,7 @@ impl Replica {
                 Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
+
         let latest = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
         let at = self.log.point_at(self.commits.emitted).filter(|at| at.op > latest);
         if let Some(at) = at.filter(|_| !self.snapshot_in_progress()) {
@@ -376,7 +422,8 @@ impl Replica {
     /// Stops applying permanently, and takes a snapshot of all that was applied, so that the next start has
     /// nothing to replay. [`Status::snapshot`](crate::replica::Status::snapshot) shows when it is durable.
     pub fn take_last_snapshot(&mut self) {
-        (self.pause.stop_at, self.pause.is_final) = (Some(self.commits.emitted), true);
+        self.pause.stop_at = Some(self.commits.emitted);
+        self.pause.is_final = true;
         self.want_snapshot(self.commits.emitted);
     }
 
@@ -414,7 +461,7 @@ impl Replica {
     /// Estimates the size of a snapshot: that of the last one, and of the operations since.
     #[must_use]
     pub fn snapshot_bytes(&self) -> u64 {
-        self.snapshot.as_ref().map_or(0, |it| it.header().bytes())
+        self.snapshot.as_ref().map_or(0, |snapshot| snapshot.header().bytes())
             + self.commits.bytes_since_snapshot
     }
 
@@ -449,6 +496,7 @@ impl Replica {
             return;
         };
         let Some(membership) = self.membership.clone() else { return };
+
         let sessions = if self.mutated(Mutation::SnapshotWithoutSessions) {
             Sessions::new(self.config.replicated)
         } else {
@@ -456,6 +504,7 @@ impl Replica {
         };
         let replies =
             if self.mutated(Mutation::DigestNotInSnapshot) { 0 } else { self.digests.rolling() };
+
         let part = ProtocolPart::new(at, Replicated { membership, sessions, replies });
         self.commits.writing = Some(Writing { at, protocol: Protocol::Here(Box::new(part)) });
         if self.mutated(Mutation::TrimBeforeDurable) {
@@ -481,6 +530,7 @@ impl Replica {
             );
             self.capture_sessions();
         }
+
         let writing = self.commits.writing.as_mut().filter(|writing| writing.at.op == op)?;
         match core::mem::replace(&mut writing.protocol, Protocol::Lent) {
             Protocol::Here(part) => Some(*part),
@@ -502,7 +552,9 @@ impl Replica {
         if self.commits.owes_replies() || !self.may_name_members(op) {
             return None;
         }
-        let (at, membership) = (self.log.point_at(op)?, self.membership.clone()?);
+
+        let at = self.log.point_at(op)?;
+        let membership = self.membership.clone()?;
         let sessions = Sessions::new(self.config.replicated);
         Some(ProtocolPart::new(at, Replicated { membership, sessions, replies: 0 }))
     }
@@ -518,10 +570,17 @@ impl Replica {
         }
     }
 
+    /// Adds a written snapshot to the next write, or schedules a retry. The log is trimmed only
+    /// when that write is durable (rule E1).
     pub(crate) fn on_snapshot_taken(&mut self, op: OpNumber, state: Result<State, BlobError>) {
-        let is_meant =
-            |it: &mut Writing| it.at.op == op && !matches!(it.protocol, Protocol::Awaited);
-        let Some(Writing { protocol, .. }) = self.commits.writing.take_if(is_meant) else { return };
+        // The result is obsolete if a received snapshot has replaced the state in the meantime.
+        let is_current = |writing: &mut Writing| {
+            writing.at.op == op && !matches!(writing.protocol, Protocol::Awaited)
+        };
+        let Some(Writing { protocol, .. }) = self.commits.writing.take_if(is_current) else {
+            return;
+        };
+
         let snapshot = state.and_then(|state| match protocol {
             Protocol::Here(part) => Ok(Arc::new(part.with(state))),
             Protocol::Done(snapshot) if *snapshot.state() == state => Ok(snapshot),
@@ -529,6 +588,7 @@ impl Replica {
                 "the host did not pass the assembled snapshot to `snapshot_written`",
             )),
         });
+
         match snapshot {
             Ok(snapshot) => {
                 self.observe(Event::SnapshotTaken { op, bytes: snapshot.state().len() });
@@ -551,10 +611,14 @@ impl Replica {
             self.commit = to;
             self.commits = Commits::after(to);
         }
+
         if to > self.commit {
             assert!(to <= self.log.op(), "the commit-number never passes the op-number");
             self.observe_step(Event::CommitAdvanced { from: self.commit, to });
             self.commit = to;
+
+            // A reconfiguration takes effect when its entry is committed, without waiting until it
+            // is applied (rule R2).
             if to == self.log.op()
                 && self.log.ends_with_boundary()
                 && !self.mutated(Mutation::EnterWhenApplied)
@@ -564,7 +628,8 @@ impl Replica {
         }
     }
 
-    /// Replaces the applied state with a received snapshot.
+    /// Replaces the applied state with a received snapshot. The sessions and the digest change with
+    /// it, or this replica would execute duplicates and differ from the others (rule D6).
     pub(crate) fn resume_from(&mut self, arrived: Arrived) {
         let Arrived { snapshot, replicated } = arrived;
         self.activate_version(snapshot.op(), &replicated.membership);
@@ -572,6 +637,7 @@ impl Replica {
         self.digests.resume(replicated.replies);
         self.commits = Commits::after(snapshot.op());
         self.timers.snapshot_at = None;
+
         self.observe(Event::SnapshotInstalled { op: snapshot.op() });
         self.out.push(Effect::InstallSnapshot(snapshot));
     }
@@ -610,7 +676,8 @@ mod tests {
         }
     }
 
-    /// A host may watch each operation or none: that must not make replicas differ.
+    /// A host that observes each operation supplies replies one by one, and others supply them
+    /// together. That must not make their replicas differ.
     #[test]
     fn replies_may_be_handed_in_one_by_one_or_together() {
         let mut effects = Vec::new();
@@ -618,11 +685,13 @@ mod tests {
         let started = Replica::start(Now::default(), config, Restored::default(), &mut effects);
         let mut replica = started.expect("a valid configuration");
         assert!(settle(&mut replica, &mut effects).is_none());
+
         ask(&mut replica, Origin::Register { client: ClientId(1) }, Bytes::new(), &mut effects);
         assert!(
             settle(&mut replica, &mut effects).is_none(),
             "the machine never sees a registration"
         );
+
         let session = SessionId { slot: 0, number: OpNumber(1) };
         for number in 1..=3 {
             let operation = Bytes::from(vec![number as u8]);
@@ -639,19 +708,24 @@ mod tests {
         for (index, reply) in replies.iter().enumerate() {
             one_by_one.applied(entry.op(index), reply);
         }
+
         let mut together = replica.clone();
         together.applied_all(entry.first(), replies);
         assert_eq!(format!("{together:?}"), format!("{one_by_one:?}"));
-        let (mut packed, ends) = (replica.clone(), [3, 3 + replies[1].len()]);
+
+        let mut packed = replica.clone();
+        let ends = [3, 3 + replies[1].len()];
         packed.applied_packed(entry.first(), &replies.concat(), &ends);
         assert_eq!(packed.status().applied, entry.op(1));
         packed.applied_packed(entry.op(2), &[], &[0]);
         assert_eq!(format!("{packed:?}"), format!("{one_by_one:?}"));
+
         let mut in_two = replica.clone();
         in_two.applied_all(entry.first(), replies[..2].iter().copied());
         assert_eq!(in_two.status().applied, entry.op(1));
         in_two.applied_all(entry.op(2), replies[2..].iter().copied());
         assert_eq!(format!("{in_two:?}"), format!("{one_by_one:?}"));
+
         assert_ne!(format!("{replica:?}"), format!("{one_by_one:?}"), "replies leave a trace");
     }
 }

@@ -63,12 +63,14 @@ pub(crate) struct Digests {
 
 #[derive(Clone, Debug, Default)]
 struct Peer {
+    /// The digests in this peer's latest message.
     told: Vec<Digest>,
-    /// The highest op at which it was seen to agree.
+    /// The highest op-number at which this peer was seen to agree.
     agreed: OpNumber,
     /// Whether the current difference was already reported.
     alarmed: bool,
-    /// When its differing digests may be answered again. It answers ours too, and this ends the exchange.
+    /// When this peer's differing digests may be answered again. The peer answers too, so without a
+    /// pause the exchange would never end.
     answer_at: Time,
 }
 
@@ -122,8 +124,9 @@ impl Digests {
         first: OpNumber,
         replies: impl Iterator<Item = &'a [u8]>,
     ) {
-        self.rolling =
-            replies.zip(first.0..).fold(self.rolling, |it, (reply, op)| rolled(it, op, reply));
+        self.rolling = replies
+            .zip(first.0..)
+            .fold(self.rolling, |rolling, (reply, op)| rolled(rolling, op, reply));
     }
 
     pub(crate) fn expect(&mut self, op: OpNumber) {
@@ -149,6 +152,7 @@ impl Digests {
             Some(op),
             "digests are handed in once, in the order of the effects"
         );
+
         let Some(digest) = digest else { return };
         if self.own.len() == KEPT_MAX {
             self.own.pop_front();
@@ -162,15 +166,18 @@ impl Digests {
     fn others_at(&self, own: &Digest, voters: usize) -> (usize, Vec<usize>) {
         let differing =
             self.peers.iter().enumerate().filter(|(_, peer)| peer.agrees(own) == Some(false));
-        let (differ, said): (Vec<_>, Vec<_>) =
+        let (differ, their_digests): (Vec<_>, Vec<_>) =
             differing.map(|(index, peer)| (index, peer.at(own))).unzip();
+
         let together = |digest: &Digest| {
             differ
                 .iter()
-                .filter(|it| **it < voters && self.peers[**it].agrees(digest) == Some(true))
+                .filter(|index| {
+                    **index < voters && self.peers[**index].agrees(digest) == Some(true)
+                })
                 .count()
         };
-        (said.into_iter().flatten().map(together).max().unwrap_or(0), differ)
+        (their_digests.into_iter().flatten().map(together).max().unwrap_or(0), differ)
     }
 }
 
@@ -244,11 +251,16 @@ impl Replica {
         if told.len() > KEPT_MAX || !told.windows(2).all(|pair| pair[0].op < pair[1].op) {
             return Err(Ignored::Malformed);
         }
+
         let answers =
             self.may_send_digests() && !self.switched_off(RuleSwitch::TellDigestsOnlyAtFirst);
-        let (now, Digests { own, peers, sends_left, .. }) = (self.now.monotonic, &mut self.digests);
+        let now = self.now.monotonic;
+        let Digests { own, peers, sends_left, .. } = &mut self.digests;
         let peer = &mut peers[from];
         peer.told = told;
+
+        // The peer may have computed its digests after this replica stopped sending, as after a
+        // restart. Without an answer it would never learn that it differs.
         let differs = own.iter().any(|digest| peer.agrees(digest) == Some(false));
         if differs && answers && *sends_left == 0 && now >= peer.answer_at {
             peer.answer_at = now.after(self.config.heartbeat_timeout * 2);
@@ -265,6 +277,9 @@ impl Replica {
             return;
         }
         let needed = if self.mutated(Mutation::StopForOneDigest) { 1 } else { self.quorum() };
+
+        // The last agreement with each peer is the start of the range in which a divergence is
+        // reported.
         let Digests { own, peers, .. } = &mut self.digests;
         for peer in peers.iter_mut() {
             let newest = own.iter().rev().find(|digest| peer.agrees(digest).is_some());
@@ -274,7 +289,10 @@ impl Replica {
                 peer.alarmed &= agreed != newest;
             }
         }
-        let mut first = vec![None; peers.len()];
+
+        // One differing peer does not show which side is wrong. A quorum that agrees on another
+        // digest does.
+        let mut first_difference = vec![None; peers.len()];
         let mut outvoted = None;
         let Digests { own, peers, .. } = &self.digests;
         let in_doubt =
@@ -282,20 +300,23 @@ impl Replica {
         for digest in own.iter().filter(in_doubt) {
             let (together, differ) = self.digests.others_at(digest, self.roles.voters);
             for peer in differ {
-                first[peer].get_or_insert(taken_at(digest));
+                first_difference[peer].get_or_insert(taken_at(digest));
             }
             if together >= needed && outvoted.is_none() {
                 outvoted = Some(taken_at(digest));
             }
         }
+
         if let Some(until) = outvoted {
             let after =
                 self.digests.peers.iter().map(|peer| peer.agreed).filter(|agreed| *agreed < until);
             let after = after.max().unwrap_or_default();
             return self.stop(StopReason::NotDeterministic { after, until });
         }
-        for (index, until) in first.into_iter().enumerate() {
-            let (Some(until), peer) = (until, &mut self.digests.peers[index]) else { continue };
+
+        for (index, until) in first_difference.into_iter().enumerate() {
+            let Some(until) = until else { continue };
+            let peer = &mut self.digests.peers[index];
             let after = peer.agreed.min(OpNumber(until.0 - 1));
             if !core::mem::replace(&mut peer.alarmed, true) {
                 self.observe(Event::DigestsDiffer { from: self.id_of(index), after, until });

@@ -26,14 +26,14 @@ pub(crate) struct Execution {
     is_continued: bool,
     /// Requests that have left the queue, and how many of them have a result.
     taken: Option<(Arc<Run>, usize)>,
-    /// Counts the work that the host was given.
+    /// The number of the latest work that the host was given.
     works: u64,
     lent: Option<Lent>,
     /// Results that wait for room in the pipeline, with their timestamps.
     results: VecDeque<(Run, u64)>,
 }
 
-/// The work that the host has.
+/// The work that the host is executing.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Lent {
     since: Time,
@@ -100,15 +100,20 @@ impl Replica {
             None => (Arc::new(self.build_run()?), 0),
         };
         let (left, skipped, may_evict) = self.plan_work(&run, done);
+
         let timestamp = self.replicated_now();
         self.compare_clocks(timestamp);
-        let (since, keeps) =
-            (self.now.monotonic, self.switched_off(RuleSwitch::KeepUnloggedResults));
+
+        let since = self.now.monotonic;
+        let keeps = self.switched_off(RuleSwitch::KeepUnloggedResults);
         let execution = self.execution()?;
         execution.taken = Some((run.clone(), done));
         execution.lent = Some(Lent { since, may_evict });
         execution.works += 1;
+        // The host may still hold results of an earlier view that were never logged. The first work
+        // of a view tells it to discard them (rule L2).
         let starts_over = !core::mem::replace(&mut execution.is_continued, true) && !keeps;
+
         Some(Work {
             number: execution.works,
             view: self.view,
@@ -136,7 +141,10 @@ impl Replica {
         let is_full = self.sessions.len() + primary.queue.registering.len()
             > self.config.replicated.sessions_max as usize
             && !self.switched_off(RuleSwitch::ExecutePastEviction);
-        let (mut end, mut skipped, mut may_evict) = (start, Vec::new(), false);
+
+        let mut end = start;
+        let mut skipped = Vec::new();
+        let mut may_evict = false;
         while end < run.len() {
             match run.origin(end) {
                 Origin::Register { .. } => {
@@ -158,24 +166,36 @@ impl Replica {
     ///
     /// The results of an earlier view are dropped, and their clients resend the requests (rule L2).
     pub fn executed(&mut self, work: Work) {
-        let (limits, log_end) = (&self.config.limits, self.log.op());
+        let limits = &self.config.limits;
+        let log_end = self.log.op();
         let Mode::Primary(primary) = &mut self.mode else { return };
         let execution = &mut primary.execution;
         let is_awaited = work.view == self.view && work.number == execution.works;
         let Some(lent) = execution.lent.take_if(|_| is_awaited) else { return };
+
         let Work { run, left, timestamp, bytes, items, .. } = work;
         let Some(last) = items.len().checked_sub(1) else { return };
         self.time.follow(timestamp.saturating_add(last as u64), lent.since);
+
+        // Later requests may belong to a session that this registration evicts, so they wait until
+        // it is applied (rule L3).
         if lent.may_evict
-            && items.iter().any(|(_, index)| index.is_some_and(|it| is_registration(&run, it)))
+            && items
+                .iter()
+                .any(|(_, index)| index.is_some_and(|index| is_registration(&run, index)))
         {
             execution.barrier = OpNumber(log_end.0 + items.len() as u64);
         }
+
+        // The extra parts of large results take op-numbers too, which moves the forwarded requests
+        // to later ones.
         if primary.forwarded_through > log_end {
             primary.forwarded_through.0 +=
                 items.iter().filter(|(_, index)| index.is_none()).count() as u64;
         }
-        let (mut rest, mut body) = (&items[..], &bytes[..]);
+
+        let mut rest = &items[..];
+        let mut body = &bytes[..];
         while !rest.is_empty() {
             let (count, length) = next_entry(rest, limits.entry_ops_max, limits.entry_bytes_max);
             let heads = rest[..count].iter().map(|(length, index)| match *index {
@@ -186,8 +206,10 @@ impl Replica {
             execution
                 .results
                 .push_back((Run::new(Bytes::copy_from_slice(&body[..length]), heads), timestamp));
-            (rest, body) = (&rest[count..], &body[length..]);
+            rest = &rest[count..];
+            body = &body[length..];
         }
+
         execution.taken = (left.start < run.len()).then_some((run, left.start));
     }
 
@@ -198,13 +220,15 @@ impl Replica {
         let Some(execution) = self.execution() else { return };
         let waiting: usize = execution.results.iter().map(|(run, _)| run.len()).sum();
         execution.barrier = OpNumber(log_end.0 + waiting as u64);
-        (execution.is_continued, execution.lent) = (false, None);
+        execution.is_continued = false;
+        execution.lent = None;
     }
 
     /// Proposes the waiting results, as far as the pipeline, the log and the storage have capacity.
     pub(crate) fn propose_results(&mut self) {
         while self.next_results_fit() && !self.has_no_room() {
-            let Some((run, timestamp)) = self.execution().and_then(|it| it.results.pop_front())
+            let Some((run, timestamp)) =
+                self.execution().and_then(|execution| execution.results.pop_front())
             else {
                 return;
             };
@@ -214,7 +238,8 @@ impl Replica {
 
     fn next_results_fit(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
-        let (limits, uncommitted) = (&self.config.limits, self.log.op().0 - self.commit.0);
+        let limits = &self.config.limits;
+        let uncommitted = self.log.op().0 - self.commit.0;
         primary.execution.results.front().is_some_and(|(run, _)| {
             primary.may_propose()
                 && uncommitted + run.len() as u64 <= limits.pipeline_ops_max
@@ -233,12 +258,14 @@ fn next_entry(
     ops_max: usize,
     bytes_max: usize,
 ) -> (usize, usize) {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     for (length, _) in items.iter().take(ops_max) {
         if count > 0 && bytes + length > bytes_max {
             break;
         }
-        (count, bytes) = (count + 1, bytes + length);
+        count += 1;
+        bytes += length;
     }
     (count, bytes)
 }

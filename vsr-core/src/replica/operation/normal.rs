@@ -19,6 +19,7 @@ use crate::{
 use alloc::{boxed::Box, vec, vec::Vec};
 use core::cmp::Ordering;
 
+/// The state that only a primary has. It ends with the view.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Primary {
     /// Whether the view is durable and `StartView` was sent. Only then may the primary propose (rule C7).
@@ -44,7 +45,7 @@ pub(crate) struct Primary {
     pub(crate) probes: Probes,
     /// The end of the lease.
     pub(crate) leased_until: Time,
-    /// Counts broadcasts.
+    /// The number of the latest broadcast, by which backups recognize a delayed one (rule B11).
     pub(crate) beat: u64,
     pub(crate) queue: RequestQueue,
     pub(crate) execution: Execution,
@@ -57,7 +58,7 @@ pub(crate) struct Primary {
     pub(crate) commit_sent: OpNumber,
     /// Bytes of the uncommitted entries.
     pub(crate) pipeline_bytes: usize,
-    /// No operation of this view is older (rule B8).
+    /// The lowest timestamp that an operation of this view may have (rule B8).
     pub(crate) timestamp_floor: u64,
     /// The last reported relation of the wall clock to replicated time.
     pub(crate) clock_reported: Ordering,
@@ -68,23 +69,29 @@ pub(crate) struct Primary {
     pub(crate) acks_counted: usize,
 }
 
+/// What the primary knows about one replica in this view.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
+    /// The highest op-number that the replica has acknowledged.
     pub(crate) acked: OpNumber,
+    /// When the replica last answered.
     pub(crate) heard: Option<Time>,
-    /// The primary has asked for a sign of life since `heard` (rule R11).
+    /// Whether the primary has asked for a sign of life since `heard` (rule R11).
     pub(crate) owes_answer: bool,
-    /// How much log it must have according to its acknowledgements, unless it reports a loss (rule F13).
+    /// The op-number that the replica's log must reach, given its acknowledgements. A shorter log
+    /// without a reported loss means that its storage was rolled back (rule F13).
     pub(crate) must_hold: OpNumber,
-    /// When it was last reminded of that.
+    /// When the replica was last reminded of `must_hold`.
     pub(crate) reminded: Option<Time>,
-    /// Its latest state request, and when it first sent it.
+    /// The op-number and offset of the replica's latest state request, and when that request first
+    /// arrived.
     pub(crate) question: Option<(OpNumber, u64, Time)>,
 }
 
 impl Progress {
     pub(crate) fn hear(&mut self, now: Time) {
-        (self.heard, self.owes_answer) = (Some(now), false);
+        self.heard = Some(now);
+        self.owes_answer = false;
     }
 }
 
@@ -95,11 +102,12 @@ impl core::hash::Hash for Progress {
     }
 }
 
+/// The state that only a backup has. It ends with the view.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Backup {
     /// The newest broadcast seen. An older one does not show that the primary is alive (rule B11).
     beat: u64,
-    /// Answer the primary at the end of the turn.
+    /// Whether to answer the primary at the end of the turn.
     pub(crate) ack_due: bool,
     /// The last broadcast that was answered with [`WRITING`], because nothing could be acknowledged yet.
     excused: u64,
@@ -138,6 +146,8 @@ impl Primary {
     ) -> OpNumber {
         let voters = &self.progress[..voters];
         let acked = |index: usize| if index == me { own } else { voters[index].acked };
+
+        // An acknowledgement is cumulative, so a voter counts for every op-number up to its own.
         let mut highest = known;
         for op in (0..voters.len()).map(acked) {
             if op > highest
@@ -162,9 +172,15 @@ impl Backup {
 }
 
 impl Replica {
+    /// Becomes the primary of the current view, whose log must be installed. The primary proposes
+    /// nothing until the view is durable and announced (rule C7).
     pub(crate) fn become_primary(&mut self, timestamp_floor: u64, announce_from: Point) {
         let now = self.now.monotonic;
         self.time.learn(timestamp_floor, now);
+
+        // Clients resend their requests when a view starts. The session table does not know those
+        // that are logged but not applied, so the queue must, or they would be proposed twice
+        // (rule B1).
         let mut queue = RequestQueue::new(self.places());
         let sessions_max = self.config.replicated.sessions_max;
         let forgets = self.mutated(Mutation::ProposeLoggedAgain);
@@ -173,12 +189,19 @@ impl Replica {
                 queue.note_logged(head.origin, sessions_max, self.commits.emitted());
             }
         }
+
+        // A result depends on all earlier ones, so nothing is executed until the inherited log is
+        // applied (rule L1).
         let is_hasty = self.switched_off(RuleSwitch::ExecuteBeforeInherited);
         let inherited = if is_hasty { OpNumber(0) } else { self.log.op() };
+
         self.credits = crate::replica::Credits::default();
         self.votes.clear();
         self.timers.failure_at = None;
         self.timers.normal_since = now;
+
+        // Every backup starts with nothing acknowledged, because an acknowledgement from an earlier
+        // view may refer to entries that were replaced since (rule B4).
         self.set_mode(Mode::Primary(Box::new(Primary {
             announced: false,
             abdicated: false,
@@ -208,12 +231,16 @@ impl Replica {
         })));
     }
 
-    /// Commits what a quorum has (rule B5). The local log counts as far as it is durable (rule A4).
+    /// Commits the operations that a quorum has acknowledged (rule B5). The local log counts only
+    /// as far as it is durable, because a crash would lose the rest (rule A4).
     pub(crate) fn advance_commit(&mut self) {
         if !matches!(&self.mode, Mode::Primary(primary) if primary.announced) {
             return;
         }
-        let (own, quorum, me) = (self.own_acknowledgement(), self.commit_quorum(), self.roles.me);
+
+        let own = self.own_acknowledgement();
+        let quorum = self.commit_quorum();
+        let me = self.roles.me;
         let voters =
             if self.mutated(Mutation::LearnersCount) { self.places() } else { self.roles.voters };
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -221,10 +248,15 @@ impl Replica {
         if self.gossip.awaits_quorum() {
             self.note_entered();
         }
+
         let Mode::Primary(primary) = &self.mode else { return };
         if self.commit == self.log.op() {
             return;
         }
+
+        // Entries from earlier views commit in the same way. Unlike in Raft, they need no new entry
+        // on top: a backup acknowledges only once its `log_view` is this view, and a view change
+        // prefers the highest `log_view` (rules C6 and C9).
         let op = primary.acknowledged_by((quorum, voters), (me, own), self.commit);
         if self.mutated(Mutation::CommitOwnViewOnly)
             && self.log.entry_with(op).is_some_and(|entry| entry.view() < self.view)
@@ -234,6 +266,7 @@ impl Replica {
         let inside = self.mutated(Mutation::CommitInsideEntry)
             && self.log.entry_with(op).is_some_and(|entry| entry.len() > 1);
         let op = OpNumber(op.0 - u64::from(inside));
+
         if op > self.commit {
             self.observe_step(Event::QuorumReached { op });
             let committed =
@@ -257,16 +290,22 @@ impl Replica {
         if self.log.op() == self.commit {
             return 0;
         }
-        let (voters, own) = ((self.commit_quorum(), self.replicas()), self.own_acknowledgement());
-        let acknowledged = primary.acknowledged_by(voters, (self.roles.me, own), self.commit);
+
+        let quorum = self.commit_quorum();
+        let voters = self.replicas();
+        let own = self.own_acknowledgement();
+        let acknowledged =
+            primary.acknowledged_by((quorum, voters), (self.roles.me, own), self.commit);
         self.log.newest().take_while(|entry| entry.last() > acknowledged).count()
     }
 
-    /// The quorum depends on the membership, not on which replicas are connected (rule A6).
+    /// Returns the quorum for a commit. It depends on the membership and not on which replicas are
+    /// connected, or both sides of a partition could commit (rule A6).
     fn commit_quorum(&self) -> usize {
         if self.mutated(Mutation::QuorumOfConnected) { self.heard() / 2 + 1 } else { self.quorum() }
     }
 
+    /// Appends an entry to the log in memory, and adds it to the next write.
     pub(crate) fn append(&mut self, entry: Entry) {
         self.observe_step(Event::Appended { first: entry.first(), last: entry.last() });
         self.remember_at_append_if_mutated(&entry);
@@ -288,11 +327,17 @@ impl Replica {
         if !entry.is_intact() || commit > entry.last() {
             return Err(Ignored::Malformed);
         }
+
+        // Only a backup with the log of exactly this view gets past this step, because a log from
+        // another view may differ at the same op-numbers (rule B3).
         self.thaw_if_mutated(view, &entry);
         self.on_primary_broadcast(from, view, beat, HeartbeatInfo::default())?;
+
         let end = self.log.end();
-        let (first, last) = (entry.first(), entry.last());
+        let first = entry.first();
+        let last = entry.last();
         self.observe_step(Event::PrepareReceived { from: self.id_of(from), first, last, commit });
+
         let mut result = Ok(());
         if first == end.op.next() {
             if entry.parent() != end.hash {
@@ -308,19 +353,24 @@ impl Replica {
                 self.append(entry);
             }
         } else if last <= end.op && !self.mutated(Mutation::AckOnce) {
+            // The primary repeats an entry when the acknowledgement is lost, so a duplicate is
+            // acknowledged again.
             self.owe_acknowledgement();
         } else if self.mutated(Mutation::AppendOverGap) {
             self.append(entry);
         }
+
         self.learn_commit(commit);
         self.follow();
+
+        // An entry after a gap is not kept. A state transfer fetches the missing entries (rule D1).
         if first > end.op.next() {
             self.fetch_missing(from, OpNumber(first.0 - 1));
         }
         result
     }
 
-    /// Handles a heartbeat, and always answers it (rule P2).
+    /// Handles a heartbeat or a commit notification.
     pub(crate) fn on_commit(
         &mut self,
         from: usize,
@@ -332,14 +382,20 @@ impl Replica {
         self.check_primary(from, view)?;
         let fresh = self.on_primary_broadcast(from, view, beat, info)?;
         self.observe_step(Event::CommitReceived { from: self.id_of(from), commit, fresh });
+
+        // A backup answers even without new entries, or an idle primary would conclude that it has
+        // lost its quorum, and step down (rule C11).
         if !self.mutated(Mutation::NoHeartbeatAnswer) {
             self.owe_acknowledgement();
         }
+
         self.learn_commit(commit);
         self.follow();
         if fresh {
             self.probe_links();
         }
+
+        // If the last `Prepare` was lost, no later one shows the gap, but the commit-number does.
         if commit > self.log.op() {
             self.fetch_missing(from, commit);
         }
@@ -348,8 +404,8 @@ impl Replica {
 
     /// Checks that the sender is the primary of `view` (rule A2).
     pub(crate) fn check_primary(&self, from: usize, view: ViewNumber) -> Result<(), Ignored> {
-        let fine = from == self.primary_of(view) || self.mutated(Mutation::AcceptFromAnybody);
-        if fine { Ok(()) } else { Err(Ignored::NotFromPrimary) }
+        let is_primary = from == self.primary_of(view) || self.mutated(Mutation::AcceptFromAnybody);
+        if is_primary { Ok(()) } else { Err(Ignored::NotFromPrimary) }
     }
 
     /// Handles what all of a primary's broadcasts imply: that it is alive, or that a new view has started
@@ -364,12 +420,17 @@ impl Replica {
         if view < self.view {
             return Err(Ignored::OldView);
         }
-        // A learner that lost its log accepts the log of its own or any later view (rule R8).
-        let between = matches!(self.mode, Mode::ViewChange(_) | Mode::Recovering(_));
-        if (view > self.view || between) && !self.takes_any_view(view) {
+
+        // The view has started without this replica, which must first fetch that view's log. A
+        // learner that lost its log does the same for its own or any later view (rule R8).
+        let is_between_views = matches!(self.mode, Mode::ViewChange(_) | Mode::Recovering(_));
+        if (view > self.view || is_between_views) && !self.takes_any_view(view) {
             self.learn_of_view(view, from);
             return Err(Ignored::NewerView);
         }
+
+        // Only a new broadcast restarts the timeout. A delayed or duplicated one could make a dead
+        // primary look alive (rule B11).
         let Mode::Backup(backup) = &mut self.mode else { return Err(Ignored::NotFromPrimary) };
         let fresh = beat > backup.beat;
         backup.beat = backup.beat.max(beat);
@@ -378,6 +439,8 @@ impl Replica {
             self.note_peers_of_primary(from, info.heard);
             self.forget_attempts_if_view_lasts();
             self.restart_failure_timer();
+            // The primary is alive after all, so a vote against it must not help to form a quorum
+            // later (rule P2).
             if !self.mutated(Mutation::KeepOwnVote) {
                 self.cancel_vote();
             }
@@ -398,24 +461,33 @@ impl Replica {
             backup.commit_target = backup.commit_target.max(commit);
             let known = backup.commit_target.min(op);
             let is_news = known > self.commit || self.mutated(Mutation::LowerCommit);
-            // A commit-number must be the end of an entry. One from beyond a gap may fall inside the last
-            // local entry.
+
+            // A commit-number must be the end of an entry, because an entry commits as a whole
+            // (rule P18).
             if is_news && self.log.ends_at(known) {
                 self.set_commit(known);
             }
         }
     }
 
-    /// Sends one cumulative acknowledgement per turn, for the durable log (rules B2 and F1).
+    /// Sends one cumulative acknowledgement per turn. It covers only the durable log, because the
+    /// primary commits on the strength of it (rules B2 and F1).
     pub(crate) fn acknowledge(&mut self) {
-        let (eager, is_member) = (self.mutated(Mutation::AckBeforePersisted), self.is_member());
+        let eager = self.mutated(Mutation::AckBeforePersisted);
+        let is_member = self.is_member();
         let Mode::Backup(backup) = &mut self.mode else { return };
         if !backup.ack_due || !is_member {
             return;
         }
-        let (view, op) = (self.view, if eager { self.log.op() } else { self.durability.op() });
+
+        // The stored log must also belong to this view. Otherwise, after a crash, the replica would
+        // report an older `log_view` in a view change, and its log could lose to a log that lacks
+        // the acknowledged entries.
+        let view = self.view;
+        let op = if eager { self.log.op() } else { self.durability.op() };
         let durable =
             (eager || self.durability.log_view() == Some(view)) && self.durability.view() == view;
+
         // The hash can be missing if a snapshot that is still being written has replaced the durable log.
         if durable && let Some(hash) = self.log.hash_at(op) {
             backup.ack_due = false;
@@ -423,6 +495,8 @@ impl Replica {
             self.observe_step(Event::PrepareOkSent { to: self.id_of(to), op });
             self.send(to, Body::PrepareOk { op, hash });
         } else if backup.excused < backup.beat && self.durability.view() == view {
+            // The backup cannot acknowledge yet. It answers each broadcast once anyway, or the
+            // primary would count it as unreachable and might step down (rule C17).
             backup.excused = backup.beat;
             let Point { op: after, hash, .. } = self.log.end();
             if !self.mutated(Mutation::RequestIsNoLife) {
@@ -443,9 +517,12 @@ impl Replica {
         let any_view = self.mutated(Mutation::AckAcrossViews);
         let any_log = any_view || self.mutated(Mutation::AckWithoutHash);
         let voters = self.roles.voters;
+
+        // An acknowledgement from another view says nothing about the log of this view.
         if view < self.view && !any_view {
             if view.in_epoch() == 0 && from < voters && self.calls_all_voters() {
-                // It has entered the epoch after this replica's call, and would wait for the next one.
+                // The sender has entered the epoch after this replica called all voters into a
+                // later view. Without an answer it would wait for the next call.
                 self.answer_left_behind(from);
             }
             return Err(Ignored::OldView);
@@ -453,31 +530,38 @@ impl Replica {
         if view > self.view {
             return Err(Ignored::NewerView);
         }
-        let found = self.log.hash_at(op);
+
+        let own_hash = self.log.hash_at(op);
         let now = self.now.monotonic;
         // A backup with another log in this view cannot help to commit anything, and must not keep this
         // primary from abdicating (rule R17).
-        let follows = found == Some(hash)
+        let follows = own_hash == Some(hash)
             || op < self.log.base()
             || self.switched_off(RuleSwitch::OtherLogIsAlive);
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
         if follows {
             primary.progress[from].hear(now);
         }
-        if found != Some(hash) && !(any_log && op <= self.log.op()) {
-            // An acknowledgement of what was trimmed since is late, not wrong.
+
+        // The hash proves that the backup has the same entries up to `op`, and not just as many
+        // (rule B13).
+        if own_hash != Some(hash) && !(any_log && op <= self.log.op()) {
+            // An acknowledgement of entries that were trimmed since is late, not wrong.
             return if op < self.log.base() {
                 Err(Ignored::NothingNew)
             } else {
                 Err(Ignored::UnknownOp)
             };
         }
+
+        // Only the highest op-number of each sender is kept, so a duplicate never counts twice.
         let fresh = op > primary.progress[from].acked;
         if fresh {
             primary.progress[from].acked = op;
             // A learner may come back with a shorter log, because no quorum relies on it.
             primary.progress[from].must_hold = if from < voters { op } else { OpNumber(0) };
         }
+
         if op == self.log.op() {
             self.note_all_acknowledged(self.id_of(from));
         }
@@ -486,6 +570,9 @@ impl Replica {
         if fresh {
             return Ok(());
         }
+
+        // A lower op-number than before is usually a delayed message, but it can also mean that the
+        // backup's storage was rolled back (rule F13).
         self.remind_if_behind(from, op);
         Err(Ignored::NothingNew)
     }

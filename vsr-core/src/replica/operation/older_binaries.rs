@@ -49,6 +49,7 @@ impl Replica {
         if self.awaits_older_binary() {
             self.advance_version();
         }
+
         let Mode::Primary(primary) = &self.mode else { return };
         let is_older = |place: &usize| {
             self.reported_version(*place).is_some_and(|version| version < self.config.version)

@@ -38,7 +38,8 @@ impl Replica {
         self.pause.is_held = is_held;
     }
 
-    /// A hold ends with a snapshot, so it must not apply while the start of an epoch prevents one.
+    /// Whether applying waits for the host's memory. Only a snapshot ends a hold, and none can be
+    /// taken until the entry that began the epoch is applied, so a hold does not count before that.
     pub(crate) fn is_applying_held(&self) -> bool {
         self.pause.is_held && self.commits.emitted() >= self.since()
     }

@@ -14,6 +14,8 @@ use crate::{
 use core::{cmp::Ordering, time::Duration};
 
 impl Primary {
+    /// Whether the primary may add entries: its view is announced (rule C7), and it is not stepping
+    /// down, ending its epoch (rule R1) or handing over (rule R12).
     pub(crate) fn may_propose(&self) -> bool {
         self.announced && !self.abdicated && !self.closing && self.successor.is_none()
     }
@@ -27,6 +29,7 @@ impl Replica {
         if self.log.op() == OpNumber(0) {
             self.advance_version();
         }
+
         if self.logs_results() {
             return self.propose_results();
         }
@@ -44,6 +47,9 @@ impl Replica {
         self.propose_run_at(run, timestamp);
     }
 
+    /// Appends `run` as the next entry, and sends it to the backups without waiting for the local
+    /// write. That is safe because the primary's own copy counts only once it is durable (rule A4),
+    /// and a primary that crashes never resumes its view (rule C10).
     pub(crate) fn propose_run_at(&mut self, run: Run, timestamp: u64) {
         let end = self.log.end();
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -52,8 +58,11 @@ impl Replica {
         primary.beat += 1;
         primary.commit_sent = self.commit;
         let beat = primary.beat;
+
         self.append(entry.clone());
-        let (first, last, commit) = (entry.first(), entry.last(), self.commit);
+        let first = entry.first();
+        let last = entry.last();
+        let commit = self.commit;
         self.observe_step(Event::PrepareSent { first, last, commit });
         for to in self.others() {
             self.send_entry(to, &entry, beat);
@@ -62,8 +71,10 @@ impl Replica {
 
     /// Takes as many queued requests as the entry, the pipeline, the log and the storage have capacity for.
     pub(crate) fn build_run(&mut self) -> Option<Run> {
-        let wanted =
-            matches!(&self.mode, Mode::Primary(it) if it.may_propose() && it.queue.has_admitted());
+        let wanted = match &self.mode {
+            Mode::Primary(primary) => primary.may_propose() && primary.queue.has_admitted(),
+            _ => false,
+        };
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
@@ -71,14 +82,17 @@ impl Replica {
     }
 
     fn take_ready(&mut self) -> Option<Run> {
-        let (me, first) = (self.roles.me, self.log.op().next());
+        let me = self.roles.me;
+        let first = self.log.op().next();
         let (ops, bytes) = self.room_for_run();
         let Mode::Primary(primary) = &mut self.mode else { return None };
         if ops == 0 {
             return None;
         }
+
         let (body, taken) = primary.queue.take(ops, bytes);
         let operations = (first.0..).zip(taken).map(|(op, ready)| {
+            // A backup answers its own clients, so it must learn of this commit at once (rule P17).
             if ready.from != me {
                 primary.forwarded_through = OpNumber(op);
             }
@@ -100,11 +114,15 @@ impl Replica {
     /// Returns the number and total size of the queued requests that fit in the next entry.
     fn room_for_run(&self) -> (usize, usize) {
         let Mode::Primary(primary) = &self.mode else { return (0, 0) };
-        let (limits, no_bounds) = (&self.config.limits, self.mutated(Mutation::UnboundedPipeline));
+        let limits = &self.config.limits;
+        let no_bounds = self.mutated(Mutation::UnboundedPipeline);
         let uncommitted = self.log.op().0 - self.commit.0;
-        let (mut ops, mut bytes) = (0, 0);
+
+        let mut ops = 0;
+        let mut bytes = 0;
         for next in primary.queue.ready() {
             let with_next = bytes + next.bytes;
+            // Each byte limit lets at least one operation pass, or a large one would wait forever.
             let entry_full =
                 ops >= limits.entry_ops_max || (ops > 0 && with_next > limits.entry_bytes_max);
             let pipeline_ops = uncommitted + ops as u64;
@@ -114,7 +132,8 @@ impl Replica {
             if entry_full || pipeline_full && !no_bounds {
                 break;
             }
-            (ops, bytes) = (ops + 1, with_next);
+            ops += 1;
+            bytes = with_next;
         }
         (ops, bytes)
     }
@@ -130,6 +149,7 @@ impl Replica {
     pub(crate) fn replicated_now(&self) -> u64 {
         let Mode::Primary(primary) = &self.mode else { return 0 };
         let floor = self.log.end().timestamp.saturating_add(1).max(primary.timestamp_floor);
+
         let unix = self.now.unix;
         let time = if self.mutated(Mutation::TimeGoesBack) {
             return unix;
@@ -154,6 +174,7 @@ impl Replica {
         let skipped = self.time.skipped(self.now).map(Duration::from_nanos);
         let by = Duration::from_nanos(timestamp.abs_diff(self.now.unix));
         let clock = if by > FAR { self.now.unix.cmp(&timestamp) } else { Ordering::Equal };
+
         let Mode::Primary(primary) = &mut self.mode else { return };
         let is_news = core::mem::replace(&mut primary.clock_reported, clock) != clock;
         if let Some(by) = skipped.filter(|by| *by > FAR && self.log.op() > OpNumber(0)) {
@@ -169,7 +190,8 @@ impl Replica {
     /// Queues a tick if the time that the state machine asked for has come (rule P16).
     fn want_tick(&mut self) {
         let Some(at) = self.wanted_tick() else { return };
-        let (me, due) = (self.roles.me, at <= self.replicated_now());
+        let me = self.roles.me;
+        let due = at <= self.replicated_now();
         if let Mode::Primary(primary) = &mut self.mode
             && due
             && primary.announced

@@ -20,9 +20,9 @@ use bytes::{Buf, Bytes, BytesMut};
 /// Requests that wait at the primary.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct RequestQueue {
-    /// Admitted: they will be proposed in this order.
+    /// The admitted requests, in the order in which they will be proposed.
     ready: VecDeque<Ready>,
-    /// Their operations, concatenated as in an entry.
+    /// The operations of `ready`, concatenated as in an entry.
     operations: BytesMut,
     /// Requests that were admitted together into an empty queue, and the replica whose client sent them.
     /// Usually they become the next entry unchanged, which saves a copy. Otherwise [`unpack`](Self::unpack)
@@ -52,6 +52,7 @@ pub(crate) struct Ready {
     pub(crate) from: usize,
 }
 
+/// A request that waits for a lower number of its session.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct HeldRequest {
     pub(crate) request: Request,
@@ -59,12 +60,15 @@ pub(crate) struct HeldRequest {
     pub(crate) since: Time,
 }
 
+/// The number and total size of the queued requests from one replica.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 struct Waiting {
     ops: usize,
     bytes: usize,
 }
 
+/// Whether a request is within the window that starts at the first request whose reply the client
+/// has not acknowledged.
 pub(crate) fn is_in_window(
     request: RequestNumber,
     acked_below: RequestNumber,
@@ -140,6 +144,7 @@ impl RequestQueue {
             *highest = request.max(*highest);
             return;
         }
+
         let slot = session.slot as usize;
         if self.admitted.len() <= slot {
             self.admitted.resize(slot + 1, None);
@@ -149,7 +154,8 @@ impl RequestQueue {
         self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
     }
 
-    /// The highest number of a session in the table (`last`), the log or this queue.
+    /// Returns the highest request number of a session in the table (`last`), the log or this
+    /// queue.
     pub(crate) fn highest(&self, session: SessionId, last: RequestNumber) -> RequestNumber {
         match self.admitted.get(session.slot as usize) {
             Some(Some((found, admitted))) if *found == session => last.max(*admitted),
@@ -203,9 +209,12 @@ impl RequestQueue {
         me: usize,
         config: &Config,
     ) -> usize {
-        let (limits, window) = (&config.limits, u64::from(config.replicated.window));
+        let limits = &config.limits;
+        let window = u64::from(config.replicated.window);
+
         let before = self.waiting[me];
-        let (mut waiting, mut highest) = (before, self.highest(session, last));
+        let mut waiting = before;
+        let mut highest = self.highest(session, last);
         for Request { origin, operation, .. } in requests {
             let Origin::Request { session: of, request, acked_below, .. } = *origin else { break };
             let is_next = of == session && request.0 == highest.0 + 1;
@@ -217,13 +226,17 @@ impl RequestQueue {
             waiting.add(operation.len());
             highest = request;
         }
-        let (admitted, bytes) =
-            (&requests[..waiting.ops - before.ops], waiting.bytes - before.bytes);
+
+        let admitted = &requests[..waiting.ops - before.ops];
+        let bytes = waiting.bytes - before.bytes;
         if admitted.is_empty() {
             return 0;
         }
+
         self.waiting[me] = waiting;
         self.note_admitted(session, highest);
+
+        // Requests that can become an entry on their own are packed as one now, which saves a copy.
         if !self.has_admitted()
             && admitted.len() <= limits.entry_ops_max
             && bytes <= limits.entry_bytes_max
@@ -249,9 +262,11 @@ impl RequestQueue {
 
     /// Admits the requests that were held until `request` arrived. Returns the highest admitted number.
     fn admit_held(&mut self, session: SessionId, request: RequestNumber) -> RequestNumber {
+        // A held copy of the request that was just admitted is no longer needed.
         if let Some(earlier) = self.held.remove(&(session, request)) {
             self.waiting[earlier.from].remove(earlier.request.operation.len());
         }
+
         let mut last = request;
         while let Some(next) = self.held.remove(&(session, RequestNumber(last.0 + 1))) {
             self.push_ready(&next.request, next.from);
@@ -282,6 +297,7 @@ impl RequestQueue {
             self.unpack();
             return None;
         };
+
         self.waiting[from].ops -= run.len();
         self.waiting[from].bytes -= run.body().len();
         Some(run)
@@ -305,6 +321,7 @@ impl RequestQueue {
                 waiting[ready.from].remove(ready.bytes);
             }
         });
+
         // Copy to an exact allocation, because entries live long and the buffer is reused.
         let body = Bytes::copy_from_slice(&operations[..bytes]);
         if bytes == operations.len() && operations.capacity() > BUFFER_KEPT_MAX {
@@ -362,6 +379,7 @@ impl RequestQueue {
                 requests.push(Request { origin, operation, trace });
             }
         }
+
         let held = self.held.into_values().filter(|held| held.from == replica);
         requests.extend(held.map(|held| held.request));
         requests
@@ -381,7 +399,7 @@ impl RequestQueue {
         limits.queue_bytes_max.saturating_sub(self.waiting[me].bytes)
     }
 
-    /// How many more requests the clients of the primary `me` may have waiting.
+    /// Returns how many more requests the clients of the primary `me` may have waiting.
     pub(crate) fn room(&self, me: usize, limits: &Limits) -> usize {
         let waiting = self.waiting[me];
         if waiting.bytes >= limits.queue_bytes_max {
@@ -395,7 +413,8 @@ impl RequestQueue {
 mod tests {
     use super::*;
 
-    /// An entry is kept for long, and a state machine may keep a slice of it for longer.
+    /// An entry lives long, and a state machine may keep a slice of it even longer, so it must not
+    /// keep the queue's buffer alive.
     #[test]
     fn a_batch_taken_from_the_queue_shares_no_memory_with_queued_requests() {
         let mut queue = RequestQueue::new(1);
@@ -403,10 +422,12 @@ mod tests {
             let origin = Origin::Register { client: ClientId(byte.into()) };
             queue.admit(&Request::new(origin, Bytes::from(vec![byte; 100])), 0);
         }
+
         queue.push_tick(0);
         let (first, taken) = queue.take(3, 200);
         assert_eq!(taken.map(|ready| ready.bytes).collect::<Vec<_>>(), [0, 100, 100]);
         assert_eq!(first, [[1; 100], [2; 100]].concat());
+
         let (second, taken) = queue.take(1, 100);
         assert_eq!(taken.count(), 1);
         assert_eq!(second, [3; 100].as_slice());

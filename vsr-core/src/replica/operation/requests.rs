@@ -26,10 +26,11 @@ use alloc::{collections::BTreeMap, vec::Vec};
 /// A backup's forwarding credits, which match the capacity that the primary reserves for it.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Credits {
-    /// Forwarded and not seen committed, with size and time.
+    /// The size and forwarding time of each request that was forwarded and is not committed here
+    /// yet.
     used: BTreeMap<Asked, (usize, Time)>,
     bytes: usize,
-    /// To be forwarded at the end of the turn.
+    /// The requests to forward at the end of the turn.
     pending: RunBuilder,
 }
 
@@ -58,13 +59,13 @@ impl Credits {
 
 /// What the primary does with a request.
 enum Admission {
-    /// It is the next one of its session, or a registration.
+    /// The request is the next one of its session, or a registration.
     Next,
-    /// A lower number of its session is missing.
+    /// The request must wait, because a lower number of its session is missing.
     Held,
-    /// It is the next one of its session, but the queue is full.
+    /// The request is the next one of its session, but the queue is full.
     NoRoom,
-    /// It is already queued or in the log.
+    /// The request is already queued or in the log.
     Nowhere,
 }
 
@@ -78,7 +79,7 @@ fn asked(origin: Origin) -> Option<Asked> {
 }
 
 impl Replica {
-    /// [`on_request`](Self::on_request) for each of them.
+    /// Does the same as [`on_request`](Self::on_request) for each of `requests`.
     pub(crate) fn on_requests(&mut self, mut requests: &[Request]) {
         while let Some(first) = requests.first() {
             self.postpone_repeat_if_idle();
@@ -97,6 +98,7 @@ impl Replica {
         if !self.appended.is_empty() {
             return 0;
         }
+
         let (
             Some(&Request { origin: Origin::Request { session, .. }, .. }),
             Mode::Primary(primary),
@@ -105,18 +107,23 @@ impl Replica {
             return 0;
         };
         let Some(last) = self.sessions.last(session) else { return 0 };
+
+        // An admitted request may release held ones, which only the slow path does.
         if primary.abdicated || !primary.queue.held.is_empty() {
             return 0;
         }
         primary.queue.admit_consecutive(session, last, requests, self.roles.me, &self.config)
     }
 
-    /// A request of one of this replica's own clients.
+    /// Handles a request from one of this replica's own clients.
     pub(crate) fn on_request(&mut self, request: &Request) {
         let Some(of) = asked(request.origin) else { return };
         if request.operation.len() > self.config.limits.operation_bytes_max {
             return self.refuse(of, Refusal::TooLarge);
         }
+
+        // A client repeats a request whose reply was lost. It gets the stored reply, and the
+        // request is not executed again (rule H4).
         if let Some(answer) = self.known_answer(request.origin) {
             if answer == Answer::Conflict {
                 self.observe(Event::Conflict { of });
@@ -125,6 +132,7 @@ impl Replica {
             }
             return self.answer(of, answer);
         }
+
         match &self.mode {
             Mode::Primary(primary) if !primary.abdicated => {
                 if let Err(refusal) = self.enqueue(request, self.roles.me) {
@@ -138,7 +146,8 @@ impl Replica {
         }
     }
 
-    /// Handles requests forwarded by a backup. They are never forwarded again (rule B9).
+    /// Handles requests forwarded by a backup. They are never forwarded again, or two replicas that
+    /// disagree on the primary could pass them back and forth endlessly (rule B9).
     pub(crate) fn on_forwarded(
         &mut self,
         from: usize,
@@ -159,6 +168,7 @@ impl Replica {
         if !run.is_well_formed() {
             return Err(Ignored::Malformed);
         }
+
         if matches!(self.mode, Mode::Backup(_)) && self.mutated(Mutation::ForwardForwarded) {
             let to = self.primary_of(self.view);
             let to = if to == from { (to + 1) % self.replicas() } else { to };
@@ -167,15 +177,18 @@ impl Replica {
             }
             return Ok(());
         }
+
         let Mode::Primary(primary) = &self.mode else { return Err(Ignored::NotPrimary) };
         if view != self.view || primary.abdicated {
             return Err(Ignored::NotPrimary);
         }
+
         let mut result = Ok(());
         for mut request in run.requests() {
             if self.mutated(Mutation::ForgetTrace) {
                 request.trace = None;
             }
+
             // The client's replica answers duplicates itself, because it has or will have the same session
             // table.
             if matches!(request.origin, Origin::Tick | Origin::Change)
@@ -187,6 +200,7 @@ impl Replica {
                 result = Err(Ignored::TooLarge);
                 continue;
             }
+
             match self.enqueue(&request, from) {
                 Ok(()) => {}
                 Err(Refusal::Overloaded) => result = Err(Ignored::Full),
@@ -212,7 +226,8 @@ impl Replica {
         }
     }
 
-    /// Held requests give way, or they would keep out the very request that they wait for (rule P6).
+    /// Drops a held request to make room. Otherwise held requests could fill the queue and keep out
+    /// the very request that they wait for (rule P6).
     #[cold]
     fn drop_a_held_request(&mut self, from: usize) -> Result<(), Refusal> {
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
@@ -238,6 +253,7 @@ impl Replica {
                 admission => break admission,
             }
         };
+
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
         let queue = &mut primary.queue;
         match (admission, request.origin) {
@@ -260,25 +276,31 @@ impl Replica {
         Ok(())
     }
 
-    /// Where a request belongs in the queue.
+    /// Decides where a request belongs in the queue. A session's requests enter the log in order
+    /// and without gaps, so its highest number is enough to recognize a duplicate (rule P6).
     fn admission(&self, asked: &Request, from: usize) -> Result<Admission, Refusal> {
         let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
-        let (queue, own) = (&primary.queue, from == self.roles.me);
+        let queue = &primary.queue;
+        let own = from == self.roles.me;
         let has_room = || {
             queue.has_room(from, own, &self.config.limits) || self.mutated(Mutation::UnboundedQueue)
         };
-        let again = self.mutated(Mutation::ForgetSessions);
+        let admits_duplicates = self.mutated(Mutation::ForgetSessions);
+
         let (session, request, acked_below) = match asked.origin {
             Origin::Request { session, request, acked_below, .. } => {
                 (session, request, acked_below)
             }
-            Origin::Register { client } if queue.registering.contains(&client) && !again => {
+            Origin::Register { client }
+                if queue.registering.contains(&client) && !admits_duplicates =>
+            {
                 return Ok(Admission::Nowhere);
             }
             Origin::Register { .. } if has_room() => return Ok(Admission::Next),
             Origin::Register { .. } => return Err(Refusal::Overloaded),
             Origin::Tick | Origin::Change => return Ok(Admission::Nowhere),
         };
+
         let any_window = self.mutated(Mutation::ExceedWindow);
         let window =
             if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
@@ -286,18 +308,20 @@ impl Replica {
             .sessions
             .last(session)
             .or_else(|| self.is_opening(session).then_some(RequestNumber(0)));
-        // The session is not known here yet: the client tries again.
+        // The session is not known here yet, so the client must try again.
         let Some(last) = last else { return Err(Refusal::NoPrimary) };
         #[cfg(feature = "inject")]
         let last = self.appended.get(&session).map_or(last, |appended| last.max(*appended));
         if !is_in_window(request, acked_below, window) {
             return Err(Refusal::OutsideWindow);
         }
+
         let highest = queue.highest(session, last);
         let too_early = request.0 > highest.0 + 1;
-        let under_way =
+        let is_in_flight =
             request <= highest || too_early && queue.held.contains_key(&(session, request));
-        if under_way && !again {
+
+        if is_in_flight && !admits_duplicates {
             Ok(Admission::Nowhere)
         } else if !has_room() {
             let is_refused = too_early || self.switched_off(RuleSwitch::HeldFillsQueue);
@@ -326,6 +350,8 @@ impl Replica {
             && self.log.entry_with(op).is_some_and(registers)
     }
 
+    /// Adds a request to this turn's message to the primary. A copy of a request in flight uses the
+    /// credit of the original.
     fn add_to_forward(&mut self, of: Asked, request: &Request) {
         let bytes = request.operation.len();
         if self.credits.used.contains_key(&of) {
@@ -441,7 +467,9 @@ impl Replica {
         }
     }
 
-    /// Refuses the requests that were never proposed or forwarded, because the view has ended.
+    /// Refuses the requests that were never proposed or forwarded, because the view has ended. A
+    /// proposed or forwarded request may still commit in the next view, so it must not be refused
+    /// (rule P8).
     pub(crate) fn drop_requests(&mut self, queue: Option<RequestQueue>) {
         let credits = core::mem::take(&mut self.credits);
         for (origin, from) in queue.iter().flat_map(RequestQueue::origins) {
@@ -449,6 +477,7 @@ impl Replica {
                 self.refuse(of, Refusal::NoPrimary);
             }
         }
+
         if self.mutated(Mutation::RefuseForwarded) {
             credits.used.keys().for_each(|of| self.refuse(*of, Refusal::NoPrimary));
         }

@@ -42,7 +42,7 @@ impl Replica {
             if let Mode::Primary(primary) = &mut replica.mode
                 && is_primary
             {
-                primary.progress.iter_mut().for_each(|it| it.owes_answer = true);
+                primary.progress.iter_mut().for_each(|progress| progress.owes_answer = true);
                 replica.gossip.confirmed_since = replica.now.monotonic;
                 replica.broadcast_commit(true);
             }
@@ -54,6 +54,7 @@ impl Replica {
         let progress = &primary.progress[place];
         let is_recent =
             |heard: Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
+
         if place == self.roles.me || progress.heard.is_some_and(is_recent) && !progress.owes_answer
         {
             Presence::Here
@@ -73,12 +74,11 @@ impl Replica {
         now: &Membership,
         next: Membership,
     ) -> Result<Membership, ChangeError> {
-        let is_admitted = |it: Member| next.lists(it) && !now.lists(it);
-        let silent = self
-            .outsiders()
-            .into_iter()
-            .find(|it| is_admitted(it.member) && it.heard < self.gossip.confirmed_since);
-        silent.map_or(Ok(next), |it| Err(ChangeError::NotHeard { id: it.member.id }))
+        let is_admitted = |member: Member| next.lists(member) && !now.lists(member);
+        let silent = self.outsiders().into_iter().find(|outsider| {
+            is_admitted(outsider.member) && outsider.heard < self.gossip.confirmed_since
+        });
+        silent.map_or(Ok(next), |outsider| Err(ChangeError::NotHeard { id: outsider.member.id }))
     }
 
     /// Checks that the next voters can serve at once. If that depends on members whose presence is
@@ -92,12 +92,16 @@ impl Replica {
         if now.members == next.members {
             return Ok(());
         }
+
         let result = self.check_quorum(now, next);
-        let unconfirmed = self.others().filter(|it| self.presence(*it) == Presence::Unconfirmed);
-        let ids: Vec<ReplicaId> = unconfirmed.map(|it| self.id_of(it)).collect();
+        let unconfirmed =
+            self.others().filter(|place| self.presence(*place) == Presence::Unconfirmed);
+        let ids: Vec<ReplicaId> = unconfirmed.map(|place| self.id_of(place)).collect();
+
         if result.is_err() {
             self.wake_up();
         }
+        // The check may pass once these members have answered, so the caller should retry.
         if result.is_err() && !ids.is_empty() {
             Err(ChangeError::Unconfirmed { ids })
         } else {
@@ -108,28 +112,39 @@ impl Replica {
     /// A quorum of the next voters must be reachable and nearly up to date. A lagging new voter may only
     /// replace one that is gone.
     fn check_quorum(&self, now: &Membership, next: &Membership) -> Result<(), ChangeError> {
-        let place_of = |it: &Member| now.everybody().position(|known| known == *it);
-        let ready = |it: &Member| {
-            place_of(it).filter(|place| {
+        let place_of = |member: &Member| now.everybody().position(|known| known == *member);
+        let ready = |member: &Member| {
+            place_of(member).filter(|place| {
                 self.presence(*place) == Presence::Here && self.has_caught_up(*place)
             })
         };
-        // A new storage under the same id shows that the old one is gone.
-        let has_heir = |it: &Member| next.members.iter().any(|new| new.id == it.id && new != it);
-        let is_silent =
-            |it: &Member| place_of(it).is_some_and(|place| self.presence(place) == Presence::Gone);
-        let is_gone = |it: &&Member| !next.members.contains(it) && (is_silent(it) || has_heir(it));
+
+        // A new incarnation under the same id shows that the old one is gone.
+        let is_replaced =
+            |member: &Member| next.members.iter().any(|new| new.id == member.id && new != member);
+        let is_silent = |member: &Member| {
+            place_of(member).is_some_and(|place| self.presence(place) == Presence::Gone)
+        };
+        let is_gone = |member: &&Member| {
+            !next.members.contains(member) && (is_silent(member) || is_replaced(member))
+        };
         let gone = now.members.iter().filter(is_gone).count();
+
+        // A voter that lags cannot acknowledge new entries, so it must not take the place of one
+        // that can.
         let late: Vec<_> = next
             .members
             .iter()
-            .filter(|it| !now.members.contains(it) && ready(it).is_none())
+            .filter(|member| !now.members.contains(member) && ready(member).is_none())
             .collect();
         if late.len() > gone {
             let ops =
                 place_of(late[0]).and_then(|place| self.lack_of(place)).unwrap_or(self.log.op().0);
             return Err(ChangeError::Behind { id: late[0].id, ops });
         }
+
+        // Without a working quorum, the next epoch could commit nothing, not even a change that
+        // undoes this one.
         let here: Vec<usize> = next.members.iter().filter_map(ready).collect();
         let needed = quorum(next.members.len());
         if here.len() < needed {
@@ -149,6 +164,7 @@ impl Replica {
         {
             return Ok(());
         }
+
         let unlinked = here.iter().find(|other| !self.are_linked(here[0], **other));
         let other =
             *unlinked.expect("the first one does not reach a quorum, so it misses one of them");
@@ -159,17 +175,20 @@ impl Replica {
     /// needs no snapshot.
     fn has_caught_up(&self, place: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
-        let (acked, limits) = (primary.progress[place].acked, &self.config.limits);
+        let acked = primary.progress[place].acked;
+        let limits = &self.config.limits;
         if place == self.roles.me {
             return true;
         }
+
         if self.log.op().0.saturating_sub(acked.0) > limits.pipeline_ops_max {
             return false;
         }
+
         let missing_bytes = || -> usize {
             self.log
                 .entries_after(acked)
-                .take_while(|it| it.last() <= self.commit)
+                .take_while(|entry| entry.last() <= self.commit)
                 .map(Entry::bytes)
                 .sum()
         };

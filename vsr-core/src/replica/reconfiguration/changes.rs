@@ -55,20 +55,27 @@ impl Replica {
             let knows_one = matches!(self.mode, Mode::Backup(_)) && primary != self.config.replica;
             return Err(ChangeError::NotPrimary { primary: knows_one.then_some(primary) });
         };
+
+        // The boundary of an earlier change must stay the last entry of its epoch (rule R1).
         if self.epoch_is_closing() {
             return Err(ChangeError::UnderWay);
         }
+
         let next = change
             .apply(&now, &self.outsiders())
             .and_then(|next| self.check_applicants(&now, next));
         // A new group may log results from its first operation on, without a version.
         let begins_results = next.as_ref().is_ok_and(|next| self.begins_to_log_results(next));
+        // This comes before the epoch is compared, so that repeating a finished change succeeds.
         if next.as_ref() == Ok(&now) && !begins_results {
             return Ok(now.epoch);
         }
+
+        // The caller based the change on a membership that another change has since replaced.
         if change.from() != now.epoch {
             return Err(ChangeError::OtherEpoch { now: now.epoch });
         }
+
         if let Err(ChangeError::NotHeard { id }) = next {
             self.wake_up();
             if self
@@ -82,6 +89,7 @@ impl Replica {
             self.send_to(id, gossip);
         }
         let mut next = next?;
+
         // Both checks ask their questions before either fails, so that one retry is enough.
         let versions = self.check_versions();
         if !self.mutated(Mutation::AnyNewcomers) {
@@ -94,16 +102,22 @@ impl Replica {
         if self.has_no_room() {
             return Err(ChangeError::NoRoom);
         }
+
         self.put_first(&mut next);
         next.limits.extras.logs_results |= begins_results;
         next.epoch = EpochNumber(now.epoch.0 + 1);
-        (next.since, next.since_hash) = (OpNumber(0), Hash::default());
+        // An entry cannot contain its own hash, so `Entry::decides` fills these in.
+        next.since = OpNumber(0);
+        next.since_hash = Hash::default();
         let epoch = next.epoch;
         let bytes = encode_value(&next);
+
         let Mode::Primary(primary) = &mut self.mode else { return Err(ChangeError::UnderWay) };
         primary.closing = !self.config.mutated(Mutation::ProposeBehindBoundary);
         let boundary = [(Origin::Change, bytes.len(), None)];
         self.propose_run(Run::new(bytes, boundary.into_iter()));
+
+        // Only the proposer may lead the first view of the next epoch (rule R17).
         self.gossip.proposed = Some(self.log.end().hash);
         Ok(epoch)
     }
@@ -130,11 +144,11 @@ impl Replica {
     /// passes the role on to the second (rule R17), so the second is the one with most of the log.
     fn put_first(&self, next: &mut Membership) {
         let Some(now) = &self.membership else { return };
-        let lack = |it: &crate::Member| {
-            let place = now.everybody().position(|known| known == *it);
+        let lack = |member: &crate::Member| {
+            let place = now.everybody().position(|known| known == *member);
             let place = place.filter(|place| self.presence(*place) == Presence::Here);
             (
-                it.id != self.config.replica,
+                member.id != self.config.replica,
                 place.and_then(|place| self.lack_of(place)).unwrap_or(u64::MAX),
             )
         };
@@ -142,6 +156,7 @@ impl Replica {
             let best = (0..voters.len()).min_by_key(|place| lack(&voters[*place]))?;
             Some(voters.remove(best))
         };
+
         let Some(leader) = take_best(&mut next.members) else { return };
         let first =
             if leader.id == self.config.replica { None } else { take_best(&mut next.members) };
@@ -158,8 +173,12 @@ impl Replica {
             let id = replica.id_of(*place);
             replica.is_awaited(*place) && replica.version_of(id, KNOWS_EPOCHS_TIMEOUTS).is_none()
         };
-        let ids: Vec<ReplicaId> =
-            self.others().filter(|it| silent(self, it)).map(|it| self.id_of(it)).collect();
+
+        let ids: Vec<ReplicaId> = self
+            .others()
+            .filter(|place| silent(self, place))
+            .map(|place| self.id_of(place))
+            .collect();
         ids.iter().for_each(|id| self.ask_for_build(*id));
         if ids.is_empty() { Ok(()) } else { Err(ChangeError::OldVersion { ids }) }
     }
@@ -169,15 +188,16 @@ impl Replica {
         &mut self,
         from: usize,
         nonce: Nonce,
-        (time, said): (OpNumber, Hash),
+        (time, report): (OpNumber, Hash),
     ) -> Result<(), Ignored> {
         if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
             self.time.hear(time.0 - HAS_TIME, self.now.monotonic);
         }
-        self.note_release(self.id_of(from), said.0 & HAS_WINDOWS != 0);
-        self.on_row(from, nonce, said);
+
+        self.note_release(self.id_of(from), report.0 & HAS_WINDOWS != 0);
+        self.on_row(from, nonce, report);
         if nonce != QUESTION {
-            self.on_build(self.id_of(from), said);
+            self.on_build(self.id_of(from), report);
         } else if self.durability.view() < self.view {
             return Err(Ignored::NotDurable);
         } else {

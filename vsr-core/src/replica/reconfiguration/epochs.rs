@@ -54,22 +54,30 @@ impl Roles {
         incarnation: Incarnation,
     ) -> Self {
         let own = Member { id: config.replica, incarnation };
-        if let Some(now) = membership.filter(|it| it.epoch > EpochNumber(0) || config.joins) {
-            config.members = now.everybody().map(|it| it.id).collect();
-            let (voters, members) = (now.members.len(), config.members.len());
+        if let Some(now) =
+            membership.filter(|membership| membership.epoch > EpochNumber(0) || config.joins)
+        {
+            config.members = now.everybody().map(|member| member.id).collect();
+            let voters = now.members.len();
+            let members = config.members.len();
             let by_id = config.mutated(Mutation::MemberById);
-            let me = now.everybody().position(|it| it == own || by_id && it.id == own.id);
+            // The incarnation must match too, because an empty storage under an old id has
+            // forgotten that id's promises (rule R5).
+            let me =
+                now.everybody().position(|member| member == own || by_id && member.id == own.id);
             if me.is_none() {
                 config.members.push(own.id);
             }
             return Self { voters, members, me: me.unwrap_or(members) };
         }
+
         if config.joins {
             config.members.retain(|id| *id != own.id);
             let members = config.members.len();
             config.members.push(own.id);
             return Self { voters: members, members, me: members };
         }
+
         let members = config.members.len();
         let me = config.members.iter().position(|id| *id == own.id).unwrap_or_default();
         Self { voters: members, members, me }
@@ -89,12 +97,12 @@ impl Replica {
         self.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch)
     }
 
-    /// The operation that the epoch began with.
+    /// Returns the op-number of the boundary that began this epoch.
     pub(crate) fn since(&self) -> OpNumber {
         self.membership.as_ref().map_or(OpNumber(0), |membership| membership.since)
     }
 
-    /// Whether this replica votes, in its epoch (rule R5).
+    /// Whether this replica is a voter in its epoch (rule R5).
     pub(crate) fn has_vote(&self) -> bool {
         self.roles.me < self.roles.voters
     }
@@ -115,8 +123,11 @@ impl Replica {
         self.ends_epoch = false;
         let boundary =
             self.log.newest().find(|entry| entry.is_boundary() && entry.last() <= self.commit);
-        let next = boundary.filter(|it| it.last() > self.since()).and_then(Entry::decides);
+        let next = boundary.filter(|entry| entry.last() > self.since()).and_then(Entry::decides);
         let Some(next) = next else { return };
+
+        // Replicas may commit the boundary in different views. All enter the first view of the
+        // epoch, so they agree on its primary without a vote (rule R3).
         let view = if self.mutated(Mutation::KeepView) { self.view.in_epoch() } else { 0 };
         let view = ViewNumber(ViewNumber::first_of(next.epoch).0 + u64::from(view));
         let since = next.since;
@@ -127,7 +138,8 @@ impl Replica {
     /// Stops this replica if its binary does not support the state machine version of `next` (rule R14).
     /// Returns whether it stopped.
     pub(crate) fn stops_at(&mut self, next: &Membership) -> bool {
-        let (version, known) = (next.version, self.config.version);
+        let version = next.version;
+        let known = self.config.version;
         let own = Member { id: self.config.replica, incarnation: self.incarnation };
         let reason = if version > known {
             Some(StopReason::OldBuild { version, known })
@@ -135,6 +147,7 @@ impl Replica {
             (next.logs_results() && !self.config.can_log_results)
                 .then_some(StopReason::CannotLogResults)
         };
+
         let reason = reason.filter(|_| next.lists(own) && !self.mutated(Mutation::RunAnyVersion));
         reason.map(|reason| self.stop(reason)).is_some()
     }
@@ -146,31 +159,40 @@ impl Replica {
         if self.stops_at(&next) {
             return;
         }
-        let (epoch, since) = (next.epoch, next.since);
+        let epoch = next.epoch;
+        let since = next.since;
         let votes_at_once = self.first_primary_was_left(&next);
         let proposed = self.gossip.proposed == Some(next.since_hash)
             || self.switched_off(RuleSwitch::LeadFirstViewAgain);
         let was_away = !self.is_primary() && !self.follows_a_primary();
         let bound_until = self.timers.bound_until;
+
+        // The next epoch exists only if its boundary is committed.
         if self.log.point_at(since).is_some() {
             self.set_commit(since);
         }
+
         let waiting = self.take_waiting();
         self.become_backup();
         self.observe(Event::EpochEntered { epoch, since });
         self.follow_members(next);
-        (self.view, self.log_view, self.start_op) = (view, view, start_op);
+        self.view = view;
+        self.log_view = view;
+        self.start_op = start_op;
         self.ends_epoch = false;
         self.transfer = None;
+
         // A lease granted in the previous epoch ends here, because only its holder or a later view can commit
         // the boundary (rule R9).
         self.timers.bound_until =
             if self.mutated(Mutation::KeepLease) { bound_until } else { Time(0) };
         self.timers.attempts = 0;
+
         if self.durability.wanted_formation() < Formation::Formed {
             self.durability.set_formation(Formation::Formed);
         }
         self.durability.record_changed();
+
         if self.primary_of(view) == self.roles.me && view.in_epoch() > 0 {
             // This replica has led the view and forgotten it. No replica may lead a view twice (rule C10).
             self.skip_own_view(true);
@@ -183,6 +205,8 @@ impl Replica {
         } else if votes_at_once {
             self.cast_vote();
         }
+
+        // The requests that waited behind the boundary belong to the new epoch (rule R1).
         waiting.iter().for_each(|request| self.on_request(request));
         if !self.is_member() && self.mutated(Mutation::StopWhenCommitted) {
             self.leave_permanently(epoch);
@@ -194,13 +218,14 @@ impl Replica {
     /// the last start rules that out.
     fn skip_own_view(&mut self, was_away: bool) {
         if was_away && self.replicas() > 2 && !self.switched_off(RuleSwitch::OfferSuspectLog) {
-            // After a rollback its log would displace one that has what it lost. So the other voters get time
-            // to start a view without it.
+            // After a rollback, this replica's log could displace one that has the entries it lost.
+            // So the other voters get time to start a view without it.
             self.timers.bound_until =
                 self.now.monotonic.after(self.config.heartbeat_timeout * SUSPECT_TIMEOUTS);
         }
+
         self.enter_view(self.view.next());
-        // The other voters wait for this one, and would otherwise need a timeout to move on.
+        // The other voters wait for this replica, and would otherwise need a timeout to move on.
         self.call_all_voters();
     }
 
@@ -211,10 +236,12 @@ impl Replica {
         let proposed_in = self.log.entry_with(next.since).map(Entry::view);
         let left =
             proposed_in.filter(|view| follows && *view < self.view && view.epoch() == self.epoch());
+
         let any = self.mutated(Mutation::VoteAtAnyInherited);
-        let is_first =
-            |view| next.members.first().map(|it| it.id) == Some(self.id_of(self.primary_of(view)));
-        let votes = next.members.iter().any(|it| it.id == self.config.replica);
+        let is_first = |view| {
+            next.members.first().map(|voter| voter.id) == Some(self.id_of(self.primary_of(view)))
+        };
+        let votes = next.members.iter().any(|voter| voter.id == self.config.replica);
         votes
             && left.is_some_and(|view| any || is_first(view))
             && !self.mutated(Mutation::WaitForGivenUp)
@@ -222,14 +249,18 @@ impl Replica {
 
     /// Adopts the new membership. Member indices shift, so all state that is kept by index is reset.
     fn follow_members(&mut self, next: Membership) {
-        let before = self.membership.as_ref().filter(|it| it.epoch.0 + 1 == next.epoch.0);
-        let is_gone = |id: &ReplicaId| next.everybody().all(|it| it.id != *id);
-        self.gossip.former = before
-            .map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
+        let before =
+            self.membership.as_ref().filter(|membership| membership.epoch.0 + 1 == next.epoch.0);
+        let is_gone = |id: &ReplicaId| next.everybody().all(|member| member.id != *id);
+        self.gossip.former = before.map_or_else(Vec::new, |before| {
+            before.everybody().map(|member| member.id).filter(is_gone).collect()
+        });
+
         self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
         if self.replicas() > 1 {
             self.gossip.expected.clear();
         }
+
         self.votes = Votes::new(self.places());
         self.peers = Peers::default();
         self.links = Links::new(self.places());
@@ -241,10 +272,14 @@ impl Replica {
     /// Marks the epoch as formed once a quorum has acknowledged the boundary. Removed replicas may then stop
     /// (rule R7).
     pub(crate) fn note_entered(&mut self) {
-        let (since, quorum) = (self.since(), self.quorum());
+        let since = self.since();
+        let quorum = self.quorum();
         let Mode::Primary(primary) = &self.mode else { return };
-        let entered =
-            primary.progress[..self.roles.voters].iter().filter(|it| it.acked >= since).count();
+        let entered = primary.progress[..self.roles.voters]
+            .iter()
+            .filter(|progress| progress.acked >= since)
+            .count();
+
         if entered >= quorum && self.gossip.forms() {
             self.observe(Event::EpochFormed { epoch: self.epoch() });
             self.gossip_to_all();

@@ -73,7 +73,7 @@ impl Hash for Gossip {
             proposed,
         } = self;
         (newer, formed, due, former, told, builds, proposed).hash(hasher);
-        outside.iter().for_each(|it| it.member.hash(hasher));
+        outside.iter().for_each(|outsider| outsider.member.hash(hasher));
     }
 }
 
@@ -133,7 +133,7 @@ impl Replica {
 
     /// Returns the newest known epoch and whether it is formed. A replica replies to senders that know less.
     fn knowledge(&self) -> (Option<EpochNumber>, bool) {
-        let newest = self.newest().map(|it| it.epoch);
+        let newest = self.newest().map(|membership| membership.epoch);
         let formed = match newest {
             None | Some(EpochNumber(0)) => self.durability.formation() == Formation::Formed,
             Some(_) => self.gossip.formed,
@@ -152,12 +152,18 @@ impl Replica {
 
     /// Returns all other replicas that this one knows of.
     fn known_replicas(&self) -> Vec<ReplicaId> {
-        let newer = self.gossip.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
+        let newer = self
+            .gossip
+            .newer
+            .iter()
+            .flat_map(|membership| membership.everybody())
+            .map(|member| member.id);
         let all = self.config.members[..self.roles.members]
             .iter()
             .chain(&self.gossip.former)
             .copied()
             .chain(newer);
+
         let mut known: Vec<ReplicaId> = all.filter(|id| *id != self.config.replica).collect();
         known.sort_unstable();
         known.dedup();
@@ -171,11 +177,14 @@ impl Replica {
             let all = self.config.members[..self.roles.members].to_vec();
             return (all, self.id_of(self.primary_of(view)));
         }
-        let voters = self.newest().map_or(&[][..], |it| &it.members);
-        let primary = voters.get(view.in_epoch() as usize % voters.len().max(1)).map(|it| it.id);
+
+        let voters = self.newest().map_or(&[][..], |newest| &newest.members);
+        let primary =
+            voters.get(view.in_epoch() as usize % voters.len().max(1)).map(|voter| voter.id);
         (self.known_replicas(), primary.unwrap_or(self.config.replica))
     }
 
+    /// Whether the view and the incarnation that a message names are durable (rule F1).
     pub(crate) fn may_gossip(&self) -> bool {
         self.durability.view() >= self.view && self.durability.formation() > Formation::Unknown
     }
@@ -187,17 +196,21 @@ impl Replica {
         }
     }
 
-    /// Contacts the replicas outside the group that a new history must find. A group that an earlier release
-    /// forced has only its places to go by.
+    /// Contacts the replicas outside the group that a new history must find. A group that an
+    /// earlier release forced knows them only from the addresses in its membership.
     pub(crate) fn gossip_to_previous_members(&mut self) {
-        let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else {
+        let Some(now) =
+            self.membership.as_ref().filter(|membership| membership.epoch > EpochNumber(0))
+        else {
             return;
         };
-        let is_outside = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
+
+        let is_outside = |id: &ReplicaId| now.everybody().all(|member| member.id != *id);
         let known = now.places.iter().map(|(id, _)| id).chain(&self.gossip.expected).copied();
         let mut outside: Vec<_> = known.filter(is_outside).collect();
         outside.sort_unstable();
         outside.dedup();
+
         if now.history().is_some() {
             // Earlier releases can read this, and a replica answers any message of another epoch with its
             // membership.
@@ -221,29 +234,38 @@ impl Replica {
         if self.membership.is_none() && !asks_for_admission {
             return;
         }
+
+        // Every message of another epoch gets this reply, so a busy sender would otherwise cause a
+        // flood.
         let is_quiet = self.gossip.told.contains(&to) || self.gossip.told.len() >= TOLD_MAX;
         if !self.may_gossip() || is_quiet && !self.mutated(Mutation::NewsForEachMessage) {
             return;
         }
+
         // Rivals answer each other, so they need the limit in any epoch.
         let has_rivals = !self.foreign_replicas.is_empty();
         if asks_for_admission
             || has_rivals
-            || self.newest().is_some_and(|it| it.epoch > EpochNumber(0))
+            || self.newest().is_some_and(|newest| newest.epoch > EpochNumber(0))
         {
             self.gossip.told.push(to);
         }
+
         let body = self.gossip_body();
         self.send_to(to, body);
     }
 
-    /// A heartbeat interval has passed.
+    /// Lifts the limit on replies, and asks again for the log of a newer epoch. Runs at every
+    /// heartbeat interval.
     pub(crate) fn repeat_gossip(&mut self) {
         self.gossip.told.clear();
         self.watch_rivals();
-        let Some(newer) = self.gossip.newer.as_ref().map(|it| it.epoch) else { return };
-        let asks = self.transfer.as_ref().is_some_and(|it| it.view.epoch() >= newer);
-        if !asks && !self.mutated(Mutation::AskOnce) {
+
+        let Some(newer) = self.gossip.newer.as_ref().map(|newer| newer.epoch) else { return };
+        let is_fetching =
+            self.transfer.as_ref().is_some_and(|transfer| transfer.view.epoch() >= newer);
+        if !is_fetching && !self.mutated(Mutation::AskOnce) {
+            // Any replica may be down, so each attempt asks a random one.
             let known = self.known_replicas();
             let turn = self.rng.next() as usize % known.len().max(1);
             known.get(turn).into_iter().for_each(|source| self.consider(*source));
@@ -257,24 +279,28 @@ impl Replica {
         reason: Ignored,
     ) -> Result<(), Ignored> {
         let Message { epoch, from, incarnation, view, body, .. } = message;
-        let between_groups = !matches!(
+        let is_foreign = !matches!(
             reason,
             Ignored::OtherEpoch(_)
                 | Ignored::NotAMember
                 | Ignored::OtherIncarnation
                 | Ignored::Bootstrapping
         );
-        if between_groups || from == self.config.replica && incarnation == self.incarnation {
+        if is_foreign || from == self.config.replica && incarnation == self.incarnation {
             return Err(reason);
         }
+
         if self.replaces_storage(incarnation) {
             self.on_predecessor(from, false);
             return Err(reason);
         }
+
+        // Replicas in different epochs exchange only memberships and the log that an epoch begins
+        // with (rule R6).
         match body {
             Body::Bootstrap(body) => self.on_gossip(from, incarnation, *body),
             Body::NewState(body)
-                if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) =>
+                if self.transfer.as_ref().is_some_and(|transfer| transfer.nonce == body.nonce) =>
             {
                 self.on_new_state(from, view, *body)
             }
@@ -309,11 +335,15 @@ impl Replica {
         if body.membership.is_none() {
             self.note_outsider(sender);
         }
-        match body.membership.as_ref().map(|it| (self.relation_to(it, sender), it)) {
+
+        // Epochs can be compared only within one history, so the relation is settled first (rule
+        // R10).
+        match body.membership.as_ref().map(|theirs| (self.relation_to(theirs, sender), theirs)) {
             None => {}
             Some((Relation::Same, theirs)) => self.prefer_group_that_lists_it(theirs)?,
             Some((Relation::Successor, theirs)) => {
-                let (replica, epoch) = (self.config.replica, theirs.epoch);
+                let replica = self.config.replica;
+                let epoch = theirs.epoch;
                 self.stop_permanently(theirs.clone(), StopReason::Removed { replica, epoch });
                 return Ok(());
             }
@@ -326,14 +356,17 @@ impl Replica {
                 return Ok(());
             }
         }
-        let (theirs, mine) =
-            ((body.membership.as_ref().map(|it| it.epoch), body.formed), self.knowledge());
+
+        // Only a sender that knows less gets a reply, so replies never loop.
+        let theirs = (body.membership.as_ref().map(|theirs| theirs.epoch), body.formed);
+        let mine = self.knowledge();
         if theirs < mine {
             self.gossip_to(from);
         }
         let Some(membership) = body.membership.filter(|_| theirs > mine) else {
             return Err(Ignored::AlreadyFormed);
         };
+
         if self.membership.is_none() && !self.switched_off(RuleSwitch::KeepOwnLimits) {
             // With different limits, this replica's state would diverge from the group's (rule P10).
             self.config.replicated = membership.limits;
@@ -345,6 +378,7 @@ impl Replica {
         } else {
             self.gossip.formed |= body.formed;
         }
+
         self.gossip.version += 1;
         self.consider(from);
         Ok(())
@@ -368,20 +402,26 @@ impl Replica {
 
     /// Remembers a replica that asks to join. Only such a replica can be added (rule R11).
     fn note_outsider(&mut self, member: Member) {
-        if self.membership.as_ref().is_none_or(|it| it.lists(member)) {
+        if self.membership.as_ref().is_none_or(|membership| membership.lists(member)) {
             return;
         }
+
         let heard = self.now.monotonic;
-        if let Some(known) = self.gossip.outside.iter_mut().find(|it| it.member.id == member.id) {
+        if let Some(known) =
+            self.gossip.outside.iter_mut().find(|outsider| outsider.member.id == member.id)
+        {
             *known = Outsider { member, heard };
             return;
         }
+
         if self.gossip.outside.len() == OUTSIDERS_MAX {
-            let longest = self.gossip.outside.iter().enumerate().min_by_key(|(_, it)| it.heard);
+            let longest =
+                self.gossip.outside.iter().enumerate().min_by_key(|(_, outsider)| outsider.heard);
             longest.map(|(place, _)| place).into_iter().for_each(|place| {
                 self.gossip.outside.remove(place);
             });
         }
+
         self.gossip.outside.push(Outsider { member, heard });
         self.gossip.version += 1;
         self.observe(Event::Outside { replica: member.id });
@@ -401,11 +441,12 @@ impl Replica {
         self.gossip.newer.is_none() && (self.knowledge().1 || self.has_committed_in_epoch())
     }
 
-    /// A commit proves a quorum. A backup that has restarted is not told otherwise.
+    /// Whether an operation after the boundary is committed, which proves that a quorum has entered
+    /// the epoch. A restarted backup has no other way to learn that.
     fn has_committed_in_epoch(&self) -> bool {
-        self.membership
-            .as_ref()
-            .is_some_and(|it| it.epoch > EpochNumber(0) && self.commit > it.since)
+        self.membership.as_ref().is_some_and(|membership| {
+            membership.epoch > EpochNumber(0) && self.commit > membership.since
+        })
     }
 
     /// Returns a membership that this replica knows of but has not entered. Its transport must be able to
@@ -419,40 +460,52 @@ impl Replica {
     #[must_use]
     pub fn outsiders(&self) -> Vec<Outsider> {
         let timeout = self.config.heartbeat_timeout * 4;
-        let is_here = |it: &&Outsider| self.now.monotonic < it.heard.after(timeout);
+        let is_here = |outsider: &&Outsider| self.now.monotonic < outsider.heard.after(timeout);
         self.gossip.outside.iter().filter(is_here).copied().collect()
     }
 
     /// Acts on the newest known membership: enters its epoch, fetches its log, stops, or does nothing.
     fn consider(&mut self, source: ReplicaId) {
         let Some(newest) = self.newest() else { return };
-        let (own, epoch) = (self.own(), newest.epoch);
+        let own = self.own();
+        let epoch = newest.epoch;
         let belongs = newest.lists(own)
-            || self.mutated(Mutation::MemberById) && newest.everybody().any(|it| it.id == own.id);
+            || self.mutated(Mutation::MemberById)
+                && newest.everybody().any(|member| member.id == own.id);
         let was_member = self.membership.is_some();
+
         if was_member && epoch > self.epoch() && self.has_forked_from(newest) {
             return self.stop_forked(newest.clone());
         }
+
+        // A removed replica stops only when the new epoch is formed. Until then it may be needed to
+        // supply that epoch's log (rule R7).
         if !belongs && was_member && self.gossip.formed {
             return self.leave_permanently(epoch);
         }
+
         if !belongs && !was_member {
             return self.refuse_to_found(source, epoch);
         }
         if !was_member && epoch == EpochNumber(0) && !self.mutated(Mutation::MemberById) {
-            // Wiped founders have taken this replica for one of them. Only a membership change admits a
-            // replica that joins.
+            // Founders that were wiped have mistaken this replica for one of them. A joining
+            // replica is admitted only by a reconfiguration.
             return self.gossip.forget_newer();
         }
+
         let Some(newer) = &self.gossip.newer else { return };
         let recovers = matches!(self.mode, Mode::Recovering(_));
+        // The hash must match, because the local entry at that op-number may be from a view that
+        // never committed it (rule R6).
         let has_boundary = match self.log.hash_at(newer.since) {
             Some(hash) => hash == newer.since_hash || self.mutated(Mutation::BoundaryByNumber),
             None => belongs && self.mutated(Mutation::EnterWithoutLog),
         };
         if has_boundary && !recovers {
-            let (next, view) = ((**newer).clone(), ViewNumber::first_of(epoch));
+            let next = (**newer).clone();
+            let view = ViewNumber::first_of(epoch);
             let since = next.since.min(self.log.op());
+            // The first view of an epoch starts with a log that ends at the boundary (rule R3).
             if self.log.op() > since {
                 self.observe(Event::Truncated { above: since, until: self.log.op() });
                 self.log.truncate_above(since);
@@ -460,6 +513,7 @@ impl Replica {
             }
             return self.enter_epoch(next, view, since);
         }
+
         let view = self.view_to_fetch(ViewNumber::first_of(epoch));
         if (belongs || recovers) && self.begin_transfer(view, source) {
             self.fetch();
@@ -472,13 +526,16 @@ impl Replica {
         if self.config.joins {
             return;
         }
+
         let replica = self.config.replica;
-        let seat = self.newest().and_then(|it| it.everybody().find(|it| it.id == replica));
+        let seat =
+            self.newest().and_then(|newest| newest.everybody().find(|member| member.id == replica));
         if epoch == EpochNumber(0) && !(seat.is_some() && self.gossip.formed) {
             // The membership belongs to an unrelated group, so it is no later state of the group that this
             // replica is founding.
             return self.gossip.forget_newer();
         }
+
         self.stop(match seat {
             Some(Member { incarnation: expected, .. }) => {
                 StopReason::StrangeIncarnation { peer, replica, expected, found: self.incarnation }
@@ -513,6 +570,7 @@ impl Replica {
         if self.epoch() == EpochNumber(0) || !is_whole {
             return Err(Ignored::NotDurable);
         }
+
         self.observe(Event::GetStateReceived {
             from: to,
             view: ViewNumber::first_of(self.epoch()),
@@ -523,40 +581,51 @@ impl Replica {
         }
 
         let since = self.since();
-        let first = (ViewNumber::first_of(self.epoch()), since, since);
-        let own = (self.log_view, self.start_op, self.commit);
+        // A response names the view that its log belongs to, with that view's start and
+        // commit-number.
+        let first_view = (ViewNumber::first_of(self.epoch()), since, since);
+        let own_view = (self.log_view, self.start_op, self.commit);
         let has_entries = after >= self.log.base() && !self.snapshot_replaces_requests(after);
         let start = has_entries.then(|| self.log.point_at(after)).flatten();
         // A replica that has begun to fetch a later view's log must continue with it.
-        let start = start.filter(|it| it.hash == hash && after < since && wanted == first.0);
-        let (of, part) = if let Some(start) = start {
+        let start =
+            start.filter(|point| point.hash == hash && after < since && wanted == first_view.0);
+
+        let (served_view, part) = if let Some(start) = start {
+            // Entries after the boundary belong to some view of the new epoch, and must not pass
+            // for the log that it began with.
             let until =
                 if self.mutated(Mutation::CarryBeyondBoundary) { self.log.op() } else { since };
             let suffix = self.log.suffix(start, until, self.config.limits.transfer_bytes_max);
             self.observe(Event::NewStateSent { to, after, op: suffix.op() });
             self.keep_for(to, after, None);
-            (first, Part::Entries(suffix))
+            (first_view, Part::Entries(suffix))
         } else if let Some(piece) = self.piece_for(to, (after, hash), held) {
             self.observe(Event::PieceSent { to, op: piece.header.op, offset: piece.offset });
-            (if piece.header.op <= since { first } else { own }, Part::Snapshot(piece))
+            (if piece.header.op <= since { first_view } else { own_view }, Part::Snapshot(piece))
         } else {
-            (own, Part::Entries(self.entries_for(to, after, hash, true)?))
+            (own_view, Part::Entries(self.entries_for(to, after, hash, true)?))
         };
-        let (view, start_op, commit) = of;
+
+        let (view, start_op, commit) = served_view;
         self.send_state(to, NewState { view, nonce, normal: true, start_op, commit, part });
         Ok(())
     }
 
     /// Returns the newer membership if it belongs to `epoch`.
     pub(crate) fn take_newer(&mut self, epoch: EpochNumber) -> Option<Membership> {
-        self.gossip.newer.as_ref().filter(|it| it.epoch == epoch).map(|it| (**it).clone())
+        self.gossip
+            .newer
+            .as_ref()
+            .filter(|newer| newer.epoch == epoch)
+            .map(|newer| (**newer).clone())
     }
 
     /// Whether a snapshot with this membership may be installed. It must be the current or the newer known
     /// membership, or belong to an older epoch.
     pub(crate) fn may_install(&self, theirs: &Membership) -> bool {
         let known = [self.gossip.newer.as_deref(), self.membership.as_ref()];
-        let same = known.into_iter().flatten().any(|it| it == theirs);
-        same || theirs.epoch < self.newest().map_or(EpochNumber(0), |it| it.epoch)
+        let same = known.into_iter().flatten().any(|membership| membership == theirs);
+        same || theirs.epoch < self.newest().map_or(EpochNumber(0), |membership| membership.epoch)
     }
 }

@@ -32,10 +32,12 @@ const HOLDS: u128 = 1 << 32;
 /// The bit of a binary that can log results.
 const CAN_LOG_RESULTS: u128 = 1 << 33;
 
-/// The bit of such a binary whose next start would still execute logged requests.
+/// The bit of a binary that can log results, but whose next start would still execute logged
+/// requests.
 const REPLAYS_REQUESTS: u128 = 1 << 34;
 
-/// The bit of such a binary whose release is later than `7e24123`, and so reads more kinds of results.
+/// The bit of a binary that logs results, and whose release is later than `7e24123`. It reads more
+/// kinds of results.
 const READS_LATER_RESULTS: u128 = 1 << 35;
 
 /// The bit of a binary that has flow control (rule W7).
@@ -103,8 +105,8 @@ impl Replica {
             | flag(REPLAYS_REQUESTS, self.replays_requests())
     }
 
-    /// Whether the log behind the durable snapshot has requests, or will get some, although this binary
-    /// could log results.
+    /// Whether the log after the durable snapshot has requests, or will get some, although this
+    /// binary could log results.
     fn replays_requests(&self) -> bool {
         // In a new group, the first operation sets the version.
         let covered = self.snapshot.as_ref().map_or(OpNumber(1), |snapshot| snapshot.op());
@@ -112,17 +114,19 @@ impl Replica {
     }
 
     /// Records another replica's version report.
-    pub(crate) fn on_build(&mut self, id: ReplicaId, said: Hash) {
-        let version = said.0 as u32;
-        let flags = said.0 & (HOLDS | REPLAYS_REQUESTS | RESULT_FLAGS);
+    pub(crate) fn on_build(&mut self, id: ReplicaId, report: Hash) {
+        let version = report.0 as u32;
+        let flags = report.0 & (HOLDS | REPLAYS_REQUESTS | RESULT_FLAGS);
         let build = Build { id, version, flags, heard: self.now.monotonic };
-        let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
+
+        let known = self.gossip.builds.iter_mut().find(|build| build.id == id);
         let is_news =
             known.as_ref().is_none_or(|known| (known.version, known.flags) != (version, flags));
         match known {
             Some(known) => *known = build,
             None => self.gossip.builds.push(build),
         }
+
         self.gossip.version += u64::from(is_news);
         self.propose_common_version();
     }
@@ -132,7 +136,7 @@ impl Replica {
     #[must_use]
     pub fn builds(&self) -> Vec<(ReplicaId, u32)> {
         let own = (self.config.replica, self.config.version);
-        let others = self.gossip.builds.iter().map(|it| (it.id, it.version));
+        let others = self.gossip.builds.iter().map(|build| (build.id, build.version));
         let mut all: Vec<_> =
             others.chain([own]).filter(|(id, _)| self.config.members.contains(id)).collect();
         all.sort_unstable();
@@ -165,7 +169,8 @@ impl Replica {
     }
 
     fn members_with(&self, flag: u128) -> Vec<ReplicaId> {
-        let others = self.gossip.builds.iter().filter(|it| it.has(flag)).map(|it| it.id);
+        let others =
+            self.gossip.builds.iter().filter(|build| build.has(flag)).map(|build| build.id);
         let own = (self.own_flags() & flag != 0).then_some(self.config.replica);
         let mut all: Vec<_> =
             others.chain(own).filter(|id| self.config.members.contains(id)).collect();
@@ -191,6 +196,7 @@ impl Replica {
     /// because the receiver's handlers may have changed since (rule L4).
     pub(crate) fn snapshot_replaces_requests(&self, after: OpNumber) -> bool {
         let Some(end) = self.snapshot.as_ref().map(|snapshot| snapshot.op()) else { return false };
+
         // The first operation of a group sets its version.
         let after = after.max(OpNumber(1));
         if after >= end || !self.logs_results_at(end.next()) {
@@ -200,7 +206,8 @@ impl Replica {
             return !self.logs_results_at(after.next());
         }
 
-        // After a restart only the log can tell. Its first epoch with results may be the one that began them.
+        // After a restart only the log can tell. Its first membership that logs results may be the
+        // one that made the switch.
         let entries =
             self.log.entries_after(self.log.base()).take_while(|entry| entry.last() <= end);
         let first = entries.filter_map(crate::Entry::decides).find(Membership::logs_results);
@@ -208,7 +215,12 @@ impl Replica {
     }
 
     fn activation_at(&self, op: OpNumber) -> Activation {
-        self.versions.iter().rev().find(|it| it.since < op).copied().unwrap_or_default()
+        self.versions
+            .iter()
+            .rev()
+            .find(|activation| activation.since < op)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Makes the version of `membership` execute the operations after `since`.
@@ -229,22 +241,23 @@ impl Replica {
     /// Whether `next` is the first membership to log results (rule L4). A member that is down and cannot do
     /// that stops when it returns.
     pub(crate) fn begins_to_log_results(&self, next: &Membership) -> bool {
-        let can = |place: usize| {
-            let said = self.gossip.builds.iter().find(|it| it.id == self.id_of(place));
-            match said.filter(|it| !self.is_outdated(it)) {
+        let is_able = |place: usize| {
+            let report = self.gossip.builds.iter().find(|build| build.id == self.id_of(place));
+            match report.filter(|build| !self.is_outdated(build)) {
                 Some(build) => build.has(CAN_LOG_RESULTS),
                 None => !self.is_awaited(place),
             }
         };
+
         self.config.can_log_results
             && !self.logs_results()
             && (next.version > self.version() || self.log.op() == OpNumber(0))
-            && (self.others().all(can) || self.switched_off(RuleSwitch::AssumeResults))
+            && (self.others().all(is_able) || self.switched_off(RuleSwitch::AssumeResults))
     }
 
     /// Returns the active version.
     pub(crate) fn version(&self) -> u32 {
-        self.membership.as_ref().map_or(0, |it| it.version)
+        self.membership.as_ref().map_or(0, |membership| membership.version)
     }
 
     /// Whether the binary may have been replaced since this report.
@@ -255,22 +268,27 @@ impl Replica {
     /// Proposes the version that all members support, or asks those that have not reported one. Runs at the
     /// primary's heartbeat, and while a new group waits for its version.
     pub(crate) fn advance_version(&mut self) {
-        let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
+        let now = self.now.monotonic;
+        let interval = self.config.heartbeat_interval;
         let was_asked = self.gossip.asked_at.is_some_and(|at| now < at.after(interval));
         if !self.has_versions() || !self.is_primary() || was_asked {
             return;
         }
+
         self.gossip.asked_at = Some(now);
         if self.propose_common_version() {
             return;
         }
-        let wants_news = self.config.version > self.version() || self.log.op() == OpNumber(0);
+
+        // A binary may have been replaced since its report, so old reports are renewed while a
+        // later version could be activated.
+        let needs_recent = self.config.version > self.version() || self.log.op() == OpNumber(0);
         let knows = |id| {
-            let known = self.gossip.builds.iter().find(|it| it.id == id);
-            known.is_some_and(|it| !wants_news || !self.is_outdated(it))
+            let known = self.gossip.builds.iter().find(|build| build.id == id);
+            known.is_some_and(|build| !needs_recent || !self.is_outdated(build))
         };
         let unknown: Vec<_> =
-            self.others().map(|it| self.id_of(it)).filter(|id| !knows(*id)).collect();
+            self.others().map(|place| self.id_of(place)).filter(|id| !knows(*id)).collect();
         unknown.into_iter().for_each(|id| self.ask_for_build(id));
     }
 
@@ -282,6 +300,7 @@ impl Replica {
         if !may_advance || !self.is_primary() || is_busy || self.epoch_is_closing() {
             return false;
         }
+
         let next = self.common_version().filter(|next| self.is_worth_activating(*next));
         let change =
             self.membership.as_ref().zip(next).map(|(now, next)| now.change().version(next));
@@ -304,25 +323,31 @@ impl Replica {
         if self.mutated(Mutation::AssumeVersion) {
             return Some(self.config.version);
         }
+
         let Mode::Primary(primary) = &self.mode else { return None };
         let is_new = self.log.op() == OpNumber(0);
         let timeout = self.config.heartbeat_timeout * SILENT_TIMEOUTS;
         let is_silent = self.now.monotonic >= primary.listening_since.after(timeout);
-        let heeds = !is_new && !self.mutated(Mutation::IgnoreHold);
-        let held = self.config.holds_version && heeds;
+        let heeds_holds = !is_new && !self.mutated(Mutation::IgnoreHold);
+        let held = self.config.holds_version && heeds_holds;
         let mut common = Some(self.config.version).filter(|_| !held)?;
+
         for place in self.others() {
             let id = self.id_of(place);
-            let said = self.gossip.builds.iter().find(|it| it.id == id && !self.is_outdated(it));
+            let report =
+                self.gossip.builds.iter().find(|build| build.id == id && !self.is_outdated(build));
+            // A voter that is down must be able to execute the log when it returns, so it blocks a
+            // later version. An unreachable learner or founder does not.
             let may_be_missing = (is_new || place >= self.roles.voters) && !self.is_awaited(place);
-            common = match said {
-                Some(build) if build.has(HOLDS) && heeds => return None,
+            common = match report {
+                Some(build) if build.has(HOLDS) && heeds_holds => return None,
                 Some(build) => common.min(build.version),
                 None if may_be_missing => common,
                 None if is_new && is_silent => 0,
                 None => return None,
             };
         }
+
         Some(common)
     }
 
@@ -334,10 +359,10 @@ impl Replica {
             && !self.mutated(Mutation::BeginWithoutVersion)
     }
 
-    /// The version that a member has reported within the last `timeouts`. Its binary may have been replaced
-    /// since an earlier report.
+    /// Returns the version that a member has reported within the last `timeouts`. Its binary may
+    /// have been replaced since an earlier report.
     pub(crate) fn version_of(&self, id: ReplicaId, timeouts: u32) -> Option<u32> {
-        let build = self.gossip.builds.iter().find(|it| it.id == id)?;
+        let build = self.gossip.builds.iter().find(|build| build.id == id)?;
         let is_recent =
             self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
         (is_recent || self.switched_off(RuleSwitch::TrustOldVersions)).then_some(build.version)
@@ -347,9 +372,11 @@ impl Replica {
     /// may be upgraded later.
     pub(crate) fn check_builds(&mut self, version: u32) -> Result<(), ChangeError> {
         let knows = |id: ReplicaId| self.version_of(id, 1).is_some_and(|known| known >= version);
-        let heard = self.others().filter(|it| self.is_awaited(*it)).map(|it| self.id_of(it));
+        let heard =
+            self.others().filter(|place| self.is_awaited(*place)).map(|place| self.id_of(place));
         let mut ids: Vec<_> = heard.filter(|id| !knows(*id)).collect();
         ids.iter().for_each(|id| self.ask_for_build(*id));
+
         if self.config.version < version {
             ids.push(self.config.replica);
         }

@@ -23,10 +23,11 @@ const PINS_MAX: usize = 80;
 /// unreachable does not count, because it may be restoring its snapshot.
 const GRACE_TIMEOUTS: u32 = 10;
 
-/// A transfer may pause for one more timeout after each time this many bytes.
+/// A transfer may pause for one more timeout for every this many bytes that it has moved.
 const BYTES_PER_TIMEOUT: u64 = 16 << 20;
 
-/// The entries for a transfer of actors on disk may take this share of their size, which can be far beyond memory.
+/// A transfer of actors on disk keeps entries up to the size of the whole state divided by this,
+/// because the state can be far larger than memory.
 const WHOLE_SHARE: u64 = 8;
 
 /// The approximate memory of an entry without its operations.
@@ -99,9 +100,10 @@ impl Replica {
         from: OpNumber,
         snapshot: Option<(Arc<Snapshot>, u64)>,
     ) {
-        let snapshot =
-            snapshot.map(|(it, offset)| (it, self.now.monotonic.after(self.patience(offset))));
+        let snapshot = snapshot
+            .map(|(snapshot, offset)| (snapshot, self.now.monotonic.after(self.patience(offset))));
         let pin = Pin { to, from, snapshot, has_asked: true, until: self.end_of_grace() };
+
         self.served.pins.retain(|pin| pin.to != to);
         if !self.mutated(Mutation::TrimWhatIsFetched) && self.served.pins.len() < PINS_MAX {
             self.served.pins.push(pin);
@@ -116,6 +118,7 @@ impl Replica {
         let failed =
             self.served.pins.iter().find(|pin| pin.to == to).and_then(|pin| pin.snapshot.clone());
         let Some((failed, _)) = failed else { return };
+
         for pin in &mut self.served.pins {
             pin.snapshot.take_if(|(snapshot, _)| Arc::ptr_eq(snapshot, &failed));
         }
@@ -137,6 +140,8 @@ impl Replica {
         let trimmed = &self.served.trimmed;
         let is_kept =
             OpNumber(0) < after && after < trimmed.op() && trimmed.op() == self.log.base();
+
+        // Equal op-numbers do not prove equal logs, so the hash must match too (rule D7).
         let start = is_kept.then(|| trimmed.point_at(after))??;
         (start.hash == hash).then_some((trimmed, start))
     }
@@ -145,20 +150,24 @@ impl Replica {
     pub(crate) fn trim_and_keep(&mut self, through: OpNumber) {
         self.renew_pins();
         self.pin_for_absent_members();
+
         let base = self.log.base();
         let needed = self.served.pins.iter().map(|pin| pin.from.max(base)).min();
         if let Some(start) = needed.filter(|op| *op < through).and_then(|op| self.log.point_at(op))
         {
             let served = &mut self.served;
+            // The kept entries must be one chain, so older ones that end elsewhere are dropped.
             if (served.trimmed.op(), served.trimmed.end().hash) != (start.op, start.hash) {
                 served.trimmed.restart(start);
                 served.bytes = 0;
             }
+
             let entries =
                 || self.log.entries_after(start.op).take_while(|entry| entry.last() <= through);
             served.bytes += memory(entries());
             entries().for_each(|entry| served.trimmed.append(entry.clone()));
         }
+
         self.log.trim_through(through);
         self.release_unneeded();
     }
@@ -178,18 +187,24 @@ impl Replica {
     }
 
     fn renew_pins(&mut self) {
-        let (now, until) = (self.now.monotonic, self.end_of_grace());
-        let (mut pins, mut given_up) =
-            (core::mem::take(&mut self.served.pins), core::mem::take(&mut self.served.given_up));
+        let now = self.now.monotonic;
+        let until = self.end_of_grace();
+        let mut pins = core::mem::take(&mut self.served.pins);
+        let mut given_up = core::mem::take(&mut self.served.given_up);
+
         pins.retain_mut(|pin| {
             pin.snapshot.take_if(|(_, until)| *until <= now);
+            // An unreachable receiver may be busy restoring its snapshot, so its grace period
+            // starts again.
             if self.is_absent(pin.to) {
                 pin.until = until;
             }
             pin.until > now
         });
+
         given_up.retain(|id| self.is_absent(*id));
-        (self.served.pins, self.served.given_up) = (pins, given_up);
+        self.served.pins = pins;
+        self.served.given_up = given_up;
     }
 
     /// A member that is restarting should not need a snapshot when it returns.
@@ -199,11 +214,15 @@ impl Replica {
         {
             return;
         }
-        let (from, until) = (self.log.base(), self.end_of_grace());
+
+        let from = self.log.base();
+        let until = self.end_of_grace();
+
         let Served { pins, given_up, .. } = &self.served;
         let is_new =
             |id: &ReplicaId| !given_up.contains(id) && pins.iter().all(|pin| pin.to != *id);
         let absent = self.others().map(|place| self.id_of(place)).filter(|id| !self.is_up(*id));
+
         let pin = |to| Pin { to, from, snapshot: None, has_asked: false, until };
         let new: Vec<_> = absent.filter(is_new).map(pin).collect();
         self.served.pins.extend(new);
@@ -211,32 +230,36 @@ impl Replica {
 
     /// Returns the most memory for the entries that a replica needs after its transfer.
     pub(crate) fn catch_up_bytes_max(&self) -> u64 {
-        let allowance =
-            |it: &Arc<Snapshot>| it.header().bytes().max(it.whole().header().bytes() / WHOLE_SHARE);
+        let allowance = |snapshot: &Arc<Snapshot>| {
+            snapshot.header().bytes().max(snapshot.whole().header().bytes() / WHOLE_SHARE)
+        };
         self.config.limits.log_bytes_max.max(self.snapshot.as_ref().map_or(0, allowance))
     }
 
     /// Releases the entries below all pins, and then the lowest pins until the entries are within their limit.
     fn release_unneeded(&mut self) {
+        // The kept entries are useless once they no longer lead up to the log.
         if self.served.trimmed.op() != self.log.base() {
             self.served.release_through(OpNumber(u64::MAX));
         }
+
         while self.served.bytes > 0 {
             let lowest = self.served.pins.iter().enumerate().min_by_key(|(_, pin)| pin.from);
             let Some((index, &Pin { to, from, has_asked, .. })) = lowest else {
                 return self.served.release_through(OpNumber(u64::MAX));
             };
             self.served.release_through(from);
+
             let bytes = self.served.bytes;
-            if bytes
-                <= if has_asked {
-                    self.catch_up_bytes_max()
-                } else {
-                    self.config.limits.absent_bytes()
-                }
-            {
+            let bytes_max = if has_asked {
+                self.catch_up_bytes_max()
+            } else {
+                self.config.limits.absent_bytes()
+            };
+            if bytes <= bytes_max {
                 return;
             }
+
             self.served.pins.swap_remove(index);
             self.served.given_up.push(to);
             if has_asked {

@@ -75,6 +75,7 @@ impl RecoveringPeers {
         self.heard_in_round = ReplicaSet::default();
         let replicas = self.now.len();
         self.before = core::mem::replace(&mut self.now, vec![None; replicas]);
+
         let (lost, rounds) = self.verdict.as_mut()?;
         if *rounds == 0 {
             return Some(core::mem::take(lost));
@@ -89,12 +90,17 @@ impl RecoveringPeers {
         if self.verdict.is_some() {
             return None;
         }
+
         let replicas = self.now.len();
         let before = if one_round { &self.now } else { &self.before };
+        // A peer counts only if it was recovering in two rounds of one boot, because it may have
+        // recovered between two reports otherwise.
         let report = |peer: usize| {
-            let (before, now) = (before[peer].as_ref()?, self.now[peer].as_ref()?);
+            let before = before[peer].as_ref()?;
+            let now = self.now[peer].as_ref()?;
             (before.boot == now.boot).then_some(before)
         };
+
         let has_heard = |of: usize, peer: usize| {
             of == me
                 || peer == me
@@ -103,6 +109,9 @@ impl RecoveringPeers {
                     .zip(report(peer))
                     .is_some_and(|(of, peer_report)| of.heard.contains(&(peer, peer_report.boot)))
         };
+
+        // Drop each replica that could still collect enough responses. It may then recover and
+        // answer the others, so repeat until the set is stable.
         let mut lost: Vec<usize> =
             (0..replicas).filter(|of| *of == me || report(*of).is_some()).collect();
         loop {
@@ -115,6 +124,7 @@ impl RecoveringPeers {
                 break;
             }
         }
+
         let count = lost.len();
         (count > 0).then(|| {
             self.verdict = Some((lost, ROUNDS_FOR_THE_OTHERS));
@@ -127,11 +137,10 @@ impl RecoveringPeers {
 mod tests {
     use super::*;
 
-    /// Reports of replicas 1 to 3 of five, each from the boot with its own number, that have heard of some
-    /// others.
+    /// Records one round of reports. Each peer's boot equals its index.
     fn round(peers: &mut RecoveringPeers, reports: &[(usize, &[usize])]) {
         for (peer, heard) in reports {
-            let heard = heard.iter().map(|it| (*it, *it as u64)).collect();
+            let heard = heard.iter().map(|other| (*other, *other as u64)).collect();
             peers.report(*peer, Report { boot: *peer as u64, heard });
         }
     }
@@ -144,6 +153,7 @@ mod tests {
         round(&mut peers, ALL);
         assert_eq!(peers.judge(0, 3, false), None, "one round is not one moment");
         assert_eq!(peers.next_round(), None);
+
         round(&mut peers, ALL);
         assert_eq!(peers.judge(0, 3, false), Some(3));
         assert_eq!(peers.judge(0, 3, false), None, "it is told once");
@@ -166,6 +176,7 @@ mod tests {
     fn reports_from_different_boots_of_a_peer_do_not_count_as_two_rounds() {
         let mut peers = RecoveringPeers::new(3);
         peers.report(1, Report { boot: 7, heard: vec![(0, 0)] });
+
         assert_eq!(peers.next_round(), None);
         peers.report(1, Report { boot: 8, heard: vec![(0, 0)] });
         assert_eq!(peers.judge(0, 2, false), None);
@@ -176,6 +187,7 @@ mod tests {
         let mut peers = RecoveringPeers::new(5);
         // Replica 1 does not know that 2 is recovering, so an earlier response from 2 may still reach it.
         let reports: &[(usize, &[usize])] = &[(1, &[0]), (2, &[0, 1])];
+
         round(&mut peers, reports);
         peers.next_round();
         round(&mut peers, reports);
@@ -186,6 +198,7 @@ mod tests {
     fn a_fourth_recovering_replica_does_not_hide_that_three_are_lost() {
         let mut peers = RecoveringPeers::new(5);
         let reports: &[(usize, &[usize])] = &[(1, &[0, 2]), (2, &[0, 1]), (3, &[0])];
+
         round(&mut peers, reports);
         peers.next_round();
         round(&mut peers, reports);

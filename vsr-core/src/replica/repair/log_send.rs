@@ -26,16 +26,20 @@ impl Replica {
         nonce: Nonce,
         held: Option<&Held>,
     ) -> Result<(), Ignored> {
+        // Reminders and version messages are state requests with a reserved nonce.
         if nonce == REMINDER {
             return self.on_reminder(from, view, after);
         }
         if nonce.0 < RESERVED_NONCES {
             return self.on_version_message(from, nonce, (after, hash));
         }
+
         self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
+        // A response names this replica's view, which must survive a crash (rule F1).
         if self.durability.view() < self.view {
             return Err(Ignored::NotDurable);
         }
+
         let normal = view == self.view && self.serves_its_view();
         let writes = nonce == WRITING;
         if view == self.view && !self.mutated(Mutation::AskingIsNoAnswer) {
@@ -43,14 +47,16 @@ impl Replica {
             let offset = if writes { u64::MAX } else { held.map_or(0, |held| held.offset) };
             self.heard_question(from, after, offset);
         }
+        // These two nonces only show that the sender is alive, and ask for no data.
         if writes || nonce == FETCHING {
             return Ok(());
         }
+
         if nonce == WANTS_TO_LEAD && view < self.view {
             return Err(Ignored::OldView);
         }
         if nonce == WANTS_TO_LEAD && self.rank_of_binary(from) > self.config.version {
-            // It would hand the role back at once (rule L5).
+            // The sender has a newer binary, and would hand the role back at once (rule L5).
             return Ok(());
         }
         if nonce == WANTS_TO_LEAD {
@@ -59,23 +65,29 @@ impl Replica {
                 .map(drop)
                 .map_err(|_| Ignored::NotPrimary);
         }
+
         if view == self.view {
             self.remind_if_behind(from, after);
         }
         let to = self.id_of(from);
+
+        // A repeated request must not restart an answer that is still on its way (rule W2).
         if self.feed_covers(to, (view, nonce), after, held) {
             return Ok(());
         }
 
         let part = match self.piece_for(to, (after, hash), held) {
             Some(piece) => {
-                let (op, offset) = (piece.header.op, piece.offset);
+                let op = piece.header.op;
+                let offset = piece.offset;
                 self.observe(Event::PieceSent { to, op, offset });
                 Part::Snapshot(piece)
             }
             None => Part::Entries(self.entries_for(to, after, hash, normal)?),
         };
-        let (start_op, commit) = (self.start_op, self.commit);
+
+        let start_op = self.start_op;
+        let commit = self.commit;
         self.send_state(to, NewState { view, nonce, normal, start_op, commit, part });
         Ok(())
     }
@@ -88,11 +100,14 @@ impl Replica {
         normal: bool,
     ) -> Result<Suffix, Ignored> {
         let (log, start) = self.log_behind(after, hash).ok_or(Ignored::ChainBroken)?;
+        // Outside the requested view, the uncommitted entries may differ from that view's (rule
+        // D4).
         let until = if normal { self.log.op() } else { self.commit };
         let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
         if !normal && suffix.entries.is_empty() {
             return Err(Ignored::NothingNew);
         }
+
         self.observe(Event::NewStateSent { to, after, op: suffix.op() });
         self.keep_for(to, after, None);
         Ok(suffix)
@@ -101,8 +116,11 @@ impl Replica {
     /// Returns the log that continues one which ends at `after`, and that point in it.
     pub(crate) fn log_behind(&self, after: OpNumber, hash: Hash) -> Option<(&Log, Point)> {
         let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
-        let any = self.mutated(Mutation::AnswerAnyHash);
-        let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
+
+        // The hash proves that the receiver's log is a prefix of this one (rule D7).
+        let any_hash = self.mutated(Mutation::AnswerAnyHash);
+        let start =
+            start.filter(|point| point.hash == hash || any_hash).map(|start| (&self.log, start));
         start.or_else(|| self.trimmed_log(after, hash))
     }
 

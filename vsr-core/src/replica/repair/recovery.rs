@@ -84,9 +84,11 @@ impl Replica {
             self.durability.record_changed();
             return self.rejoin();
         }
+
         let recovering =
             Recovering { forgot_views: rolled_back, ..Recovering::new(self.replicas()) };
         self.mode = Mode::Recovering(Box::new(recovering));
+        // The other voters are too few to give enough responses, so waiting would never end.
         if self.has_vote() && self.recovery_needs() > self.replicas() - 1 {
             return self.stop_for_memory_loss(&[self.roles.me]);
         }
@@ -100,22 +102,26 @@ impl Replica {
 
     /// Starts a new round. It aborts any transfer, whose view may have ended.
     pub(crate) fn begin_round(&mut self) {
-        let (nonce, replicas) = (self.draw_identity(), self.replicas());
+        // A fresh nonce keeps responses from before the loss out of this round (rule F8).
+        let nonce = self.draw_identity();
+        let replicas = self.replicas();
         let nonce = if self.mutated(Mutation::ReuseNonce) { 1 } else { nonce };
         self.abort_transfer();
+
         let Mode::Recovering(recovering) = &mut self.mode else { return };
         recovering.nonce = Nonce(nonce);
         recovering.answers = vec![None; replicas];
         if let Some(lost) = recovering.peers.next_round() {
             return self.stop_for_memory_loss(&lost);
         }
+
         self.observe(Event::RecoveryStarted { view: self.view });
         self.restart_failure_timer();
         self.timers.repeat_at = self.now.monotonic.after(self.config.heartbeat_interval);
         self.send_recovery();
     }
 
-    /// At every heartbeat interval, until the round ends.
+    /// Repeats the pending request. Runs at every heartbeat interval until the round ends.
     pub(crate) fn ask_again(&mut self) {
         if self.transfer.is_some() {
             self.fetch_again();
@@ -127,12 +133,15 @@ impl Replica {
     fn send_recovery(&mut self) {
         let Mode::Recovering(recovering) = &self.mode else { return };
         let nonce = recovering.nonce;
+        // The request names this replica's view, which must survive a crash (rule F1).
         if self.durability.view() < self.view {
             return;
         }
+
         if !self.has_vote() {
             return self.ask_for_any_log();
         }
+
         let boot = self.durability.boot();
         self.broadcast(|| Body::Recovery { nonce, boot });
     }
@@ -155,6 +164,7 @@ impl Replica {
         boot: u64,
     ) -> Result<(), Ignored> {
         self.observe(Event::RecoveryReceived { from: self.id_of(from), view });
+
         if matches!(self.mode, Mode::Recovering(_)) {
             self.note_recovering_peer(from, boot);
             // A replica that is already fetching needs no more responses, so it must not be counted as lost.
@@ -163,14 +173,20 @@ impl Replica {
             }
             return self.answer_recovering_peer(from, nonce);
         }
+
         self.votes.remove(from);
         self.reset_progress(from);
+
+        // The sender cannot recover into a view below its own, so this replica moves up to that
+        // view (rule F10).
         let ignore_view = self.mutated(Mutation::IgnoreRecoveryView)
             || self.mutated(Mutation::RecoverFromAnyPrimary);
         if view > self.view && !ignore_view {
             self.follow_into(view)?;
         }
         self.note_lost_log(from);
+
+        // Between views, a replica cannot tell which log the next view will have.
         let answers = self.serves_its_view() || self.mutated(Mutation::AnswerBetweenViews);
         if answers {
             let standing = match &self.mode {
@@ -179,11 +195,13 @@ impl Replica {
             };
             self.send(from, Body::RecoveryResponse(Box::new(RecoveryResponse { nonce, standing })));
         }
+
         // A silent primary may have been rolled back to a record older than the view that it led (rule F13).
-        let waits = matches!(self.mode, Mode::ViewChange(_)) || self.votes.has(self.roles.me);
-        if (view == self.view || waits) && from == self.primary_of(self.view) {
+        let is_leaving = matches!(self.mode, Mode::ViewChange(_)) || self.votes.has(self.roles.me);
+        if (view == self.view || is_leaving) && from == self.primary_of(self.view) {
             self.leave_lost_primary(from);
         }
+
         if answers { Ok(()) } else { Err(Ignored::NotNormal) }
     }
 
@@ -206,6 +224,7 @@ impl Replica {
         if body.nonce != recovering.nonce {
             return Err(Ignored::StaleNonce);
         }
+
         let op = match body.standing {
             Standing::Recovering { boot, heard } => {
                 return self.on_recovering_peer(from, view, boot, &heard);
@@ -213,13 +232,15 @@ impl Replica {
             Standing::Primary { op } => Some(op),
             Standing::Backup => None,
         };
-        // It may have been sent before its sender lost its log as well.
+
+        // This response may have been sent before its sender lost its log too.
         if recovering.peers.heard_in_round(from) {
             return Err(Ignored::Recovering);
         }
         if self.transfer.is_some() {
             return Err(Ignored::NothingNew);
         }
+
         recovering.answers[from] = Some(RecoveryAnswer { view, op });
         self.observe(Event::RecoveryResponseReceived { from: sender, view, op });
         self.begin_recovery();
@@ -231,18 +252,24 @@ impl Replica {
         let Mode::Recovering(recovering) = &self.mode else { return };
         let answers = || recovering.answers.iter().flatten();
         let Some(highest) = answers().map(|answer| answer.view).max() else { return };
+        // A view below this replica's own may lack entries that it has acknowledged (rule F10).
         if answers().count() < self.recovery_needs() || highest < self.view {
             return;
         }
-        let any = self.mutated(Mutation::RecoverFromAnyPrimary);
+
+        let any_primary = self.mutated(Mutation::RecoverFromAnyPrimary);
         if recovering.forgot_views && !self.mutated(Mutation::TrustOldRecord) {
             return self.leave_forgotten_views(highest);
         }
+
+        // Only the primary of the highest view is sure to have everything that this replica
+        // acknowledged. A deposed primary may not (rule F8).
         let best = answers()
-            .filter(|answer| answer.view == highest || any)
+            .filter(|answer| answer.view == highest || any_primary)
             .filter_map(|answer| answer.op.map(|op| (answer.view, op)))
             .max();
         let Some((view, op)) = best else { return };
+
         self.observe(Event::RecoveryTargetKnown { view, op });
         self.restart_failure_timer();
         if self.begin_transfer(view, self.id_of(self.primary_of(view)))
@@ -265,14 +292,17 @@ impl Replica {
         let voters = &self.config.members[..self.roles.voters];
         let position = |id: &ReplicaId| voters.iter().position(|member| member == id);
         let heard = heard.iter().filter_map(|(id, boot)| Some((position(id)?, *boot))).collect();
-        let (me, needs) = (self.roles.me, self.recovery_needs());
+
+        let me = self.roles.me;
+        let needs = self.recovery_needs();
         let one_round = self.mutated(Mutation::StopAfterOneRound);
-        let count = self.mutated(Mutation::CountRecovering);
+        let counts_recovering = self.mutated(Mutation::CountRecovering);
+
         let Mode::Recovering(recovering) = &mut self.mode else { return Err(Ignored::StaleNonce) };
         recovering.peers.report(from, Report { boot, heard });
         if let Some(replicas) = recovering.peers.judge(me, needs, one_round) {
             self.observe(Event::MemoryLossProven { replicas });
-        } else if count {
+        } else if counts_recovering {
             recovering.answers[from] = Some(RecoveryAnswer { view, op: None });
             self.begin_recovery();
         }
@@ -281,7 +311,8 @@ impl Replica {
 
     fn stop_for_memory_loss(&mut self, lost: &[usize]) {
         let recovering = lost.iter().map(|index| self.id_of(*index)).collect();
-        let (needed, replicas) = (self.recovery_needs(), self.replicas());
+        let needed = self.recovery_needs();
+        let replicas = self.replicas();
         self.stop(StopReason::MemoryLost { recovering, needed, replicas });
     }
 
@@ -295,6 +326,7 @@ impl Replica {
         if self.durability.view() < self.view {
             return Err(Ignored::NotDurable);
         }
+
         let Mode::Recovering(recovering) = &self.mode else { return Err(Ignored::NotNormal) };
         let heard = recovering.peers.heard().map(|(peer, boot)| (self.id_of(peer), boot)).collect();
         let standing = Standing::Recovering { boot: self.durability.boot(), heard };

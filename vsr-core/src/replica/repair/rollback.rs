@@ -40,21 +40,26 @@ pub(crate) fn is_rolled_back(restored: &Restored) -> bool {
     let snapshot = restored.snapshot.as_ref().map(|snapshot| snapshot.op());
     let end = end.max(snapshot).unwrap_or_default();
     restored.log != LogState::Lost
-        && restored.record.as_ref().is_some_and(|it| it.formed && it.start_op > end)
+        && restored.record.as_ref().is_some_and(|record| record.formed && record.start_op > end)
 }
 
 impl Replica {
     /// Sends a reminder if a backup reports that its log ends at `op`, below what it has acknowledged.
     pub(crate) fn remind_if_behind(&mut self, from: usize, op: OpNumber) {
-        let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
+        let now = self.now.monotonic;
+        let interval = self.config.heartbeat_interval;
         let Mode::Primary(primary) = &mut self.mode else { return };
         let progress = &mut primary.progress[from];
         let after = progress.must_hold;
+        // A delayed message also looks like a rollback, so reminders are limited to one per
+        // interval.
         if op >= after || progress.reminded.is_some_and(|at| now < at.after(interval)) {
             return;
         }
+
         progress.reminded = Some(now);
-        let (view, hash) = (self.view, Hash::default());
+        let view = self.view;
+        let hash = Hash::default();
         self.send(from, Body::GetState { view, after, hash, nonce: REMINDER, held: None });
     }
 
@@ -75,11 +80,13 @@ impl Replica {
         if from != self.primary_of(view) {
             return Err(Ignored::NotFromPrimary);
         }
+
         // A log only grows within a view, and a later view's log contains everything committed in this one.
-        let has_it = self.log_view > view || self.log_view == view && self.log.op() >= op;
-        if has_it || self.mutated(Mutation::IgnoreReminder) {
+        let has_entries = self.log_view > view || self.log_view == view && self.log.op() >= op;
+        if has_entries || self.mutated(Mutation::IgnoreReminder) {
             return Err(Ignored::NothingNew);
         }
+
         self.observe(Event::RolledBack { view, op });
         self.recover_from_rollback();
         Ok(())
@@ -92,13 +99,16 @@ impl Replica {
             self.log.truncate_above(self.commit);
             self.durability.truncated(self.commit);
         }
+
         self.votes.clear();
         let recovering = Mode::Recovering(Box::new(Recovering::after_rollback(self.replicas())));
         let before = core::mem::replace(&mut self.mode, recovering);
         self.observe(Event::StatusChanged { from: before.name(), to: StatusName::Recovering });
+
         self.drop_requests(None);
         self.cancel_reads();
-        // The record now marks the log as missing.
+
+        // The record marks the log as missing, so that a restart continues the recovery.
         self.durability.disown_log();
         self.durability.record_changed();
         self.begin_round();
@@ -108,11 +118,14 @@ impl Replica {
     /// up to `highest`. The new view has the same primary as `highest`, which has the log.
     pub(crate) fn leave_forgotten_views(&mut self, highest: ViewNumber) {
         let replicas = self.replicas() as u64;
-        // Half of an even group may have left the views of those who had lost their logs (rule C13), each
-        // with one vote less than a quorum.
+        // In an even group, half of the voters can leave a view whose primary has lost its log
+        // (rule C13). That is one vote less than a quorum, so each lost log allows one more view.
         let left = if replicas.is_multiple_of(2) { replicas / 2 } else { 0 };
+
+        // A multiple of the group's size keeps the same primary.
         let beyond = (VIEWS_AHEAD + left + 1).div_ceil(replicas) * replicas;
         let view = ViewNumber(highest.0 + beyond);
+
         self.observe(Event::ViewEntered { from: self.view, to: view });
         self.view = view;
         if let Mode::Recovering(recovering) = &mut self.mode {

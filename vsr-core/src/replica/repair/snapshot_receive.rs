@@ -27,7 +27,8 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
 
-/// How often a replica that has the log is asked again, before a snapshot from another one is accepted.
+/// How often a replica that has the log is asked again before another replica's snapshot is
+/// accepted.
 const OFFERS_DECLINED: u8 = 3;
 
 /// A partly received snapshot.
@@ -103,12 +104,15 @@ impl Replica {
         if piece.header.op <= reached {
             return Err(Ignored::NothingNew);
         }
+
         self.forget_incoming(|incoming| incoming.header.op <= reached);
         self.check_piece(piece)?;
         self.prefer_log_source(from)?;
         self.make_room_for(piece)?;
         self.take_piece(from, piece)?;
+
         self.note_progress(view);
+        // If the host is storing this chunk, `on_staged` asks for the next one afterwards.
         if !self.incoming.as_ref().is_some_and(Incoming::is_under_way) {
             self.fetch();
         }
@@ -150,12 +154,11 @@ impl Replica {
             self.incoming.is_none() && !self.switched_off(RuleSwitch::TakeAnySnapshot);
         let preferred =
             self.log_source.take().filter(|(source, left)| *source != from && *left > 0);
-        let (Some((source, left)), Some(transfer), true) =
-            (preferred, &mut self.transfer, may_decline)
-        else {
-            return Ok(());
-        };
-        (self.log_source, transfer.source) = (Some((source, left - 1)), source);
+        let Some((source, left)) = preferred.filter(|_| may_decline) else { return Ok(()) };
+        let Some(transfer) = &mut self.transfer else { return Ok(()) };
+
+        self.log_source = Some((source, left - 1));
+        transfer.source = source;
         self.fetch();
         Err(Ignored::OtherSnapshot)
     }
@@ -180,8 +183,9 @@ impl Replica {
         let announced =
             header.protocol_bytes.checked_add(header.state_bytes).ok_or(Ignored::Malformed)?;
         let end = offset.checked_add(bytes.len()).ok_or(Ignored::Malformed)?;
-        let crosses = *offset < header.protocol_bytes && end > header.protocol_bytes;
-        if !bytes.is_complete() || bytes.is_empty() || end > announced || crosses {
+        let crosses_parts = *offset < header.protocol_bytes && end > header.protocol_bytes;
+
+        if !bytes.is_complete() || bytes.is_empty() || end > announced || crosses_parts {
             Err(Ignored::Malformed)
         } else if announced > self.config.limits.snapshot_bytes_max {
             Err(Ignored::TooLarge)
@@ -195,10 +199,11 @@ impl Replica {
     fn make_room_for(&mut self, piece: &Piece) -> Result<(), Ignored> {
         let now = self.now.monotonic;
         let mixed = self.mutated(Mutation::MixSnapshots);
-        let other = |incoming: &&Incoming| {
+        let is_other = |incoming: &&Incoming| {
             incoming.header != piece.header && !(mixed && piece.offset == incoming.held())
         };
-        if let Some(incoming) = self.incoming.as_ref().filter(other) {
+
+        if let Some(incoming) = self.incoming.as_ref().filter(is_other) {
             if incoming.is_under_way() || now < incoming.since.after(self.patience(incoming.held()))
             {
                 return Err(Ignored::OtherSnapshot);
@@ -210,9 +215,11 @@ impl Replica {
 
     fn take_piece(&mut self, from: ReplicaId, piece: &Piece) -> Result<(), Ignored> {
         let now = self.now.monotonic;
+        // A snapshot can only begin with its first chunk.
         if self.incoming.is_none() && piece.offset > 0 {
             return Err(Ignored::NothingNew);
         }
+
         let two_at_once = self.mutated(Mutation::StageTwoAtOnce);
         let incoming = self.incoming.get_or_insert_with(|| Incoming {
             header: piece.header,
@@ -221,11 +228,16 @@ impl Replica {
             from,
             since: now,
         });
+
+        // Chunks are taken in order and one at a time, so a slow disk cannot fill the memory with
+        // them.
         let busy = !matches!(incoming.state, Staging::Through(_)) && !two_at_once;
         if piece.offset != incoming.held() || busy {
             return Err(Ignored::NothingNew);
         }
-        (incoming.from, incoming.since) = (from, now);
+
+        incoming.from = from;
+        incoming.since = now;
         if piece.offset < incoming.header.protocol_bytes {
             incoming
                 .protocol
@@ -241,33 +253,40 @@ impl Replica {
     fn stage_part(&mut self, piece: &Piece) {
         let Some(incoming) = &mut self.incoming else { return };
         self.staged.0 += 1;
-        let (id, through) = (self.staged, incoming.state.through());
+        let id = self.staged;
+        let through = incoming.state.through();
         incoming.state = Staging::UnderWay { id, through, end: through + piece.bytes.len() };
-        let (header, bytes) = (piece.header, piece.bytes.clone());
+
+        let header = piece.header;
+        let bytes = piece.bytes.clone();
         self.out.push(Effect::Stage(Box::new(StagePart { id, header, offset: through, bytes })));
     }
 
     /// Handles the result of storing a chunk.
     pub(crate) fn on_staged(&mut self, id: StageId, result: Result<Staged, BlobError>) {
-        let any = self.mutated(Mutation::StagedOfAnyName);
-        let keep = self.mutated(Mutation::KeepFailedStage);
+        let any_id = self.mutated(Mutation::StagedOfAnyName);
+        let keeps_failed = self.mutated(Mutation::KeepFailedStage);
         let now = self.now.monotonic;
+
         let Some(incoming) = &mut self.incoming else { return };
         let Staging::UnderWay { id: asked, end, .. } = incoming.state else { return };
-        if asked != id && !any {
+        // The result may be for a chunk of a snapshot that has since been dropped.
+        if asked != id && !any_id {
             return;
         }
+
         match result {
             Ok(Staged::Part) => incoming.state = Staging::Through(end),
             Ok(Staged::Whole(state)) => incoming.state = Staging::Whole(state),
             Err(reason) => {
                 let op = incoming.header.op;
-                incoming.state = Staging::Through(if keep { end } else { 0 });
-                self.incoming.take_if(|_| !keep);
+                incoming.state = Staging::Through(if keeps_failed { end } else { 0 });
+                self.incoming.take_if(|_| !keeps_failed);
                 // Retry at the next interval, not immediately, because a full disk stays full for a while.
                 return self.observe(Event::StagingFailed { op, reason });
             }
         }
+
         incoming.since = now;
         self.note_arrived();
         if let Some((view, _)) = self.fetched_so_far() {
@@ -278,11 +297,15 @@ impl Replica {
 
     fn note_arrived(&mut self) {
         let Some(incoming) = &mut self.incoming else { return };
+        // An empty state has no chunk, so the host will never report it as whole.
         if incoming.held() == incoming.header.protocol_bytes && incoming.header.state_bytes == 0 {
             incoming.state = Staging::Whole(Bytes::new().into());
         }
-        let (from, op, held, bytes) =
-            (incoming.from, incoming.header.op, incoming.held(), incoming.header.bytes());
+
+        let from = incoming.from;
+        let op = incoming.header.op;
+        let held = incoming.held();
+        let bytes = incoming.header.bytes();
         self.observe(Event::PieceReceived { from, op, held, bytes });
     }
 
@@ -290,13 +313,16 @@ impl Replica {
     pub(crate) fn use_whole_snapshot(&mut self) -> bool {
         let Some((_, reached)) = self.fetched_so_far() else { return false };
         self.forget_incoming(|incoming| incoming.header.op <= reached);
+
         let partial = self.mutated(Mutation::InstallPartialSnapshot);
         let is_whole = |incoming: &mut Incoming| match incoming.state {
             Staging::Whole(_) => true,
             _ => partial && incoming.held() >= incoming.header.protocol_bytes,
         };
         let Some(incoming) = self.incoming.take_if(is_whole) else { return false };
-        let (from, op) = (incoming.from, incoming.header.op);
+
+        let from = incoming.from;
+        let op = incoming.header.op;
         match self.assemble_snapshot(incoming) {
             Ok(arrived) => {
                 self.note_log_source(from);
@@ -321,6 +347,7 @@ impl Replica {
             let replicated = snapshot.replicated().ok_or(Ignored::Malformed)?;
             return Ok(Arrived { snapshot: Arc::new(snapshot), replicated });
         }
+
         let Staging::Whole(state) = state else { return Err(Ignored::Malformed) };
         let snapshot = Snapshot::assemble(header, protocol, state).ok_or(Ignored::Malformed)?;
         let replicated = snapshot.replicated().ok_or(Ignored::Malformed)?;
@@ -349,7 +376,9 @@ impl Replica {
     /// Discards everything fetched so far, so that another log can be fetched, even an older one.
     pub(crate) fn forget_what_was_fetched(&mut self) {
         self.forget_incoming(|_| true);
-        (self.arrived, self.fetched, self.fetched_view) = (None, Suffix::default(), ViewNumber(0));
+        self.arrived = None;
+        self.fetched = Suffix::default();
+        self.fetched_view = ViewNumber(0);
     }
 
     /// Discards incoming snapshots at or below the commit-number.
@@ -393,7 +422,7 @@ mod tests {
         Membership { epoch, members: (0..3).map(member).collect(), limits, ..Membership::default() }
     }
 
-    /// One that belongs to the group of incarnation 1.
+    /// Returns a replica of the group whose members have incarnation 1.
     fn replica() -> Replica {
         let mut config = Config::new(ReplicaId(0), (0..3).map(ReplicaId).collect());
         config.limits.snapshot_bytes_max = 1 << 30;
@@ -411,14 +440,14 @@ mod tests {
         Snapshot::new(at, protocol, Bytes::from_static(b"state").into())
     }
 
-    /// Takes pieces in, as those that a transfer asked for.
+    /// Passes a chunk to the replica as if a transfer had asked for it.
     fn take(replica: &mut Replica, from: u32, piece: &Piece) -> Result<(), Ignored> {
         replica.check_piece(piece)?;
         replica.make_room_for(piece)?;
         replica.take_piece(ReplicaId(from), piece)
     }
 
-    /// The part that was handed to the host.
+    /// Returns the chunk that was last handed to the host.
     fn part(replica: &mut Replica) -> StagePart {
         match replica.out.pop() {
             Some(Effect::Stage(part)) => *part,
@@ -453,6 +482,7 @@ mod tests {
         assert_eq!(take(&mut replica, 1, &piece), Ok(()));
         let incoming = replica.incoming.take().expect("it has begun");
         assert!(incoming.protocol.capacity() < 1 << 10);
+
         piece.header.state_bytes += 1;
         assert_eq!(take(&mut replica, 1, &piece), Err(Ignored::TooLarge));
         piece.header.state_bytes = u64::MAX;
@@ -466,11 +496,13 @@ mod tests {
         let bytes = whole.header().bytes();
         let mut beyond = whole.piece(bytes - 2, 10);
         beyond.offset += 1;
+
         assert_eq!(take(&mut replica, 1, &beyond), Err(Ignored::Malformed));
         beyond.offset = u64::MAX;
         assert_eq!(take(&mut replica, 1, &beyond), Err(Ignored::Malformed));
         beyond.offset = whole.header().protocol_bytes - 1;
         assert_eq!(take(&mut replica, 1, &beyond), Err(Ignored::Malformed));
+
         assert_eq!(take(&mut replica, 1, &whole.piece(bytes, 10)), Err(Ignored::Malformed));
         assert_eq!(take(&mut replica, 1, &whole.piece(5, 10)), Err(Ignored::NothingNew));
         assert!(replica.incoming.is_none());
@@ -481,27 +513,32 @@ mod tests {
         let mut replica = replica();
         let whole = snapshot(1);
         let start = whole.header().protocol_bytes;
+
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         assert_eq!(take(&mut replica, 1, &whole.piece(start, 2)), Ok(()));
         let first = part(&mut replica);
         assert_eq!((first.offset, first.bytes.len(), first.is_last()), (0, 2, false));
+
         assert_eq!(take(&mut replica, 1, &whole.piece(start, 2)), Err(Ignored::NothingNew));
         assert_eq!(take(&mut replica, 1, &whole.piece(start + 2, 2)), Err(Ignored::NothingNew));
         replica.on_staged(StageId(first.id.0 + 1), Ok(Staged::Part));
         assert_eq!(take(&mut replica, 1, &whole.piece(start + 2, 2)), Err(Ignored::NothingNew));
+
         replica.on_staged(first.id, Ok(Staged::Part));
         assert_eq!(take(&mut replica, 1, &whole.piece(start + 2, 100)), Ok(()));
         assert!(part(&mut replica).is_last());
     }
 
-    /// A slow disk would never get to the end of any.
+    /// Otherwise a replica with a slow disk would never finish any snapshot.
     #[test]
     fn another_snapshot_waits_for_the_part_that_is_being_kept() {
         let mut replica = replica();
-        let (whole, other) = (snapshot(1), snapshot(2).piece(0, 1 << 20));
+        let whole = snapshot(1);
+        let other = snapshot(2).piece(0, 1 << 20);
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         assert_eq!(take(&mut replica, 1, &whole.piece(whole.header().protocol_bytes, 2)), Ok(()));
         let part = part(&mut replica);
+
         let much_later = replica.now.monotonic.after(replica.transfer_timeout() * 10);
         replica.now.monotonic = much_later;
         assert_eq!(take(&mut replica, 2, &other), Err(Ignored::OtherSnapshot));
@@ -511,6 +548,7 @@ mod tests {
             Err(Ignored::OtherSnapshot),
             "it was worked on just now"
         );
+
         replica.now.monotonic = much_later.after(replica.transfer_timeout());
         assert_eq!(take(&mut replica, 2, &other), Ok(()));
     }
@@ -518,11 +556,13 @@ mod tests {
     #[test]
     fn both_ends_of_a_transfer_that_has_got_far_outlast_a_pause() {
         const CHUNK: usize = 32 << 20;
-        let (mut replica, small) = (replica(), snapshot(1));
+        let mut replica = replica();
+        let small = snapshot(1);
         let at = Point { op: OpNumber(7), hash: LogHash(8), timestamp: 9 };
         let protocol = small.replicated().expect("it is valid").encode();
         let large =
             Arc::new(Snapshot::new(at, protocol, Bytes::from(alloc::vec![0; CHUNK + 1]).into()));
+
         assert_eq!(take(&mut replica, 1, &large.piece(0, CHUNK)), Ok(()));
         assert_eq!(
             take(&mut replica, 1, &large.piece(large.header().protocol_bytes, CHUNK)),
@@ -530,6 +570,7 @@ mod tests {
         );
         let part = part(&mut replica);
         replica.on_staged(part.id, Ok(Staged::Part));
+
         replica.keep_for(ReplicaId(1), at.op, Some((large.clone(), CHUNK as u64)));
         for (timeouts, is_kept) in [(2, true), (1, false)] {
             replica.now.monotonic =
@@ -548,8 +589,10 @@ mod tests {
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         assert_eq!(take(&mut replica, 1, &whole.piece(start, 2)), Ok(()));
         let first = part(&mut replica);
+
         replica.on_staged(first.id, Err(BlobError::new("no room")));
         assert!(matches!(replica.out.pop(), Some(Effect::Observe(Event::StagingFailed { .. }))));
+
         assert_eq!(take(&mut replica, 1, &whole.piece(start, 2)), Err(Ignored::NothingNew));
         assert!(take_all(&mut replica, &whole).is_ok());
     }
@@ -561,6 +604,7 @@ mod tests {
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         replica.forget_incoming(|_| true);
         assert!(!matches!(replica.out.pop(), Some(Effect::Unstage)), "the host has nothing of it");
+
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         assert_eq!(take(&mut replica, 1, &whole.piece(whole.header().protocol_bytes, 2)), Ok(()));
         replica.forget_incoming(|_| true);

@@ -39,11 +39,17 @@ impl Replica {
             let snapshot = self.snapshot_with(held.digest)?;
             (held.offset < snapshot.header().bytes()).then(|| (snapshot.clone(), held.offset))
         });
+
         let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none()
             || self.snapshot_replaces_requests(after);
-        let newest =
-            || self.snapshot.as_ref().filter(|_| is_trimmed).map(|it| (it.whole().clone(), 0));
+        let newest = || {
+            self.snapshot
+                .as_ref()
+                .filter(|_| is_trimmed)
+                .map(|snapshot| (snapshot.whole().clone(), 0))
+        };
         let (snapshot, offset) = begun.or_else(newest)?;
+
         let piece = snapshot.piece(offset, self.config.limits.transfer_bytes_max);
         self.keep_for(from, snapshot.op(), Some((snapshot, offset)));
         Some(piece)

@@ -27,12 +27,13 @@ impl Replica {
     /// Starts to fetch the log of a view that has started without this replica, and changes nothing else
     /// (rules B3 and D2).
     pub(crate) fn learn_of_view(&mut self, view: ViewNumber, source: usize) {
-        let known = self.transfer.as_ref().is_some_and(|transfer| transfer.view >= view)
+        let is_fetching = self.transfer.as_ref().is_some_and(|transfer| transfer.view >= view)
             && !self.mutated(Mutation::FetchPerMessage);
         if self.mutated(Mutation::IgnoreNewerView) {
             return;
         }
-        if !known && self.begin_transfer(view, self.id_of(source)) {
+
+        if !is_fetching && self.begin_transfer(view, self.id_of(source)) {
             self.jump_if_mutated(view);
             self.fetch();
         }
@@ -45,6 +46,7 @@ impl Replica {
         {
             return;
         }
+
         if let Some(transfer) = &mut self.transfer {
             transfer.target = transfer.target.max(target);
             if transfer.asked_at.is_none() {
@@ -66,6 +68,7 @@ impl Replica {
         {
             return transfer.view == view;
         }
+
         self.abort_transfer();
         let asked_last = self.asked_last.filter(|_| !self.mutated(Mutation::AskFromTheFirst));
         let mut transfer = Transfer {
@@ -82,9 +85,12 @@ impl Replica {
             bytes: 0,
             compares: false,
         };
+
         self.forget_overtaken_snapshots();
         let arrived = self.arrived.as_ref().map(|arrived| arrived.snapshot.point());
         transfer.restart_at(arrived.unwrap_or_else(|| self.committed_point()));
+        // Reuse the committed entries of an aborted transfer, so that a long catch-up does not
+        // start again with every view.
         transfer.add(&self.log, &core::mem::take(&mut self.fetched));
         self.transfer = Some(transfer);
         true
@@ -100,7 +106,10 @@ impl Replica {
         let Some(Transfer { view, mut staged, commit, other, .. }) = self.transfer.take() else {
             return;
         };
+
         self.asked_last = Some(other);
+        // Uncommitted entries are valid only for their view. The base of the chosen log is its
+        // owner's commit-number.
         let committed = if view == self.view { chosen.unwrap_or(commit) } else { commit };
         staged.entries.retain(|entry| entry.last() <= committed);
         if staged.op() > self.fetched.op() && !self.mutated(Mutation::FetchFromTheStart) {
@@ -110,17 +119,24 @@ impl Replica {
 
     /// Asks the source for the next entries or chunk.
     pub(crate) fn fetch(&mut self) {
+        // The request names this replica's view, which must survive a crash (rule F1).
         if self.durability.view() < self.view || self.use_whole_snapshot() {
             return;
         }
+
         let now = self.now.monotonic;
         let end = self.log.end();
         let purpose = self.purpose();
         let has_room = self.has_room_to_stage() || self.mutated(Mutation::AskForLogWithoutRoom);
-        let fresh = self.mutated(Mutation::NonceEachRequest).then(|| self.draw_transfer_nonce());
+        let fresh_nonce =
+            self.mutated(Mutation::NonceEachRequest).then(|| self.draw_transfer_nonce());
+
         let Some(transfer) = &mut self.transfer else { return };
         transfer.asked_at = Some(now);
-        transfer.nonce = fresh.unwrap_or(transfer.nonce);
+        transfer.nonce = fresh_nonce.unwrap_or(transfer.nonce);
+
+        // A gap is filled at the end of the local log. Another view's log continues what is staged,
+        // because the local entries above the commit-number may not belong to it.
         let (after, hash) = if purpose == Some(Purpose::FillGap) {
             (end.op, end.hash)
         } else if has_room && !transfer.compares {
@@ -129,9 +145,13 @@ impl Replica {
             // Ask as if the log were empty: without capacity for more entries, only a snapshot helps.
             (OpNumber(0), Hash::default())
         };
-        let (to, view, nonce) = (transfer.source, transfer.view, transfer.nonce);
+
+        let to = transfer.source;
+        let view = transfer.view;
+        let nonce = transfer.nonce;
         let held = self.held_above(after).map(Box::new);
         self.observe(Event::GetStateSent { to, view, after });
+
         let primary = self.id_of(self.primary_of(self.view));
         let question = |nonce, held| Body::GetState { view, after, hash, nonce, held };
         let joins = view == self.view && purpose == Some(Purpose::JoinView);
@@ -140,40 +160,53 @@ impl Replica {
             // (rule C17).
             self.send_to(primary, question(FETCHING, held.clone()));
         }
+
         self.send_to(to, question(nonce, held));
     }
 
     /// Repeats the request, at most once per heartbeat interval.
     pub(crate) fn fetch_again(&mut self) {
-        let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
-        let is_due =
-            |it: &Transfer| it.asked_at.is_none_or(|asked_at| now >= asked_at.after(interval));
+        let now = self.now.monotonic;
+        let interval = self.config.heartbeat_interval;
+        let is_due = |transfer: &Transfer| {
+            transfer.asked_at.is_none_or(|asked_at| now >= asked_at.after(interval))
+        };
         if !self.transfer.as_ref().is_some_and(is_due) {
             return;
         }
+
         if self.purpose() != Some(Purpose::FillGap) {
             // The log may have capacity by now.
             self.use_what_is_staged(false);
         }
-        let doubtful =
+
+        // After a rollback, the kept entries may be unknown to the group, and then no replica
+        // answers. So while nothing arrives, every second request starts from op 0.
+        let doubts_own_log =
             matches!(&self.mode, Mode::Recovering(recovering) if recovering.keeps_committed);
-        let Some(mut transfer) = self.transfer.take_if(|it| is_due(it)) else { return };
-        transfer.compares = doubtful && !transfer.compares && transfer.staged.entries.is_empty();
+        let Some(mut transfer) = self.transfer.take_if(|transfer| is_due(transfer)) else { return };
+        transfer.compares =
+            doubts_own_log && !transfer.compares && transfer.staged.entries.is_empty();
+
         let host_is_busy = self.host_is_busy() && !self.mutated(Mutation::GiveUpBusyHost);
         let feeder = self.feeder();
         if transfer.view.epoch() > self.epoch() && !host_is_busy && feeder.is_none() {
             transfer.failed_attempts += 1;
             if transfer.failed_attempts > 4 * self.places() {
-                // No replica may have that view's log any more, but some replica has the log that its epoch
-                // began with.
+                // That view's log may be gone from every replica. Start again with the log that its
+                // epoch began with, which some replica has.
                 return self.forget_what_was_fetched();
             }
         }
+
+        // Stay with a replica that is feeding this one, because another would send the same data
+        // again.
         if let Some(feeder) = feeder {
             transfer.source = feeder;
         } else if transfer.asked_at.is_some() {
             self.ask_another(&mut transfer);
         }
+
         self.transfer = Some(transfer);
         self.fetch();
     }
@@ -187,10 +220,12 @@ impl Replica {
             transfer.source = primary;
             return;
         }
-        let last = all.iter().position(|it| *it == transfer.other).unwrap_or_default();
-        let mut after = (1..=all.len()).map(|step| all[(last + step) % all.len()]);
-        if let Some(other) = after.find(|it| *it != me && *it != primary) {
-            (transfer.source, transfer.other) = (other, other);
+
+        let last = all.iter().position(|id| *id == transfer.other).unwrap_or_default();
+        let mut candidates = (1..=all.len()).map(|step| all[(last + step) % all.len()]);
+        if let Some(other) = candidates.find(|id| *id != me && *id != primary) {
+            transfer.source = other;
+            transfer.other = other;
         }
     }
 
@@ -201,6 +236,7 @@ impl Replica {
         body: NewState,
     ) -> Result<(), Ignored> {
         let Some(transfer) = &self.transfer else { return Err(Ignored::StaleNonce) };
+
         // A replica outside the epoch accepts the log of any view in it, and then enters that view (rule R6).
         let from_outside = transfer.view.epoch() > self.epoch() || !self.has_vote();
         let is_later =
@@ -211,14 +247,18 @@ impl Replica {
         if matches!(&body.part, Part::Entries(suffix) if !suffix.is_intact()) {
             return Err(Ignored::Malformed);
         }
+
         if is_later {
             self.begin_transfer(body.view, from);
         }
-        let of_view = (body.normal && (view == body.view || from_outside))
+
+        // Only a replica that is normal in the view has that view's log (rule P5). A new primary
+        // needs only committed entries, which any replica can supply.
+        let is_log_of_view = (body.normal && (view == body.view || from_outside))
             || self.mutated(Mutation::StageOtherViews);
         let purpose = self.purpose();
         let completes = purpose == Some(Purpose::CompleteChoice);
-        if !of_view && !completes {
+        if !is_log_of_view && !completes {
             return Err(Ignored::NotServable);
         }
         if completes && view > self.view && !self.mutated(Mutation::LeadLateView) {
@@ -227,10 +267,12 @@ impl Replica {
             self.follow_into(view)?;
             return Err(Ignored::NewerView);
         }
+
         let NewState { start_op, commit, normal, part, .. } = body;
         if !completes {
             self.note_view(Some(start_op).filter(|_| normal), commit);
         }
+
         match (part, purpose) {
             (Part::Snapshot(piece), _) => self.on_piece(from, &piece),
             (Part::Entries(suffix), Some(Purpose::FillGap)) => {
@@ -316,11 +358,13 @@ impl Replica {
             if entry.first() != end.op.next() || entry.parent() != end.hash {
                 return Err(Ignored::ChainBroken);
             }
+            // The rest is fetched again once the log has room (rule B12).
             if self.has_no_room() {
                 break;
             }
             self.append(entry);
         }
+
         let op = self.log.op();
         if op > before {
             self.observe(Event::NewStateReceived { from, after, op });
@@ -338,6 +382,7 @@ impl Replica {
         if self.transfer.take_if(|transfer| op >= transfer.target).is_some() {
             self.log_source = None;
         }
+
         if fetch && self.transfer.is_some() {
             self.fetch();
         }
@@ -349,22 +394,30 @@ impl Replica {
         let Some(transfer) = &mut self.transfer else { return Err(Ignored::StaleNonce) };
         let before = transfer.staged.op();
         let added = transfer.add(&self.log, suffix);
-        let (view, op) = (transfer.view, transfer.staged.op());
+        let view = transfer.view;
+        let op = transfer.staged.op();
+
+        // If nothing was staged, the source contradicts entries that this replica has committed,
+        // and no retry can repair that.
         if added == Added::Contradiction && !self.restart_staging() {
             self.stop(StopReason::Divergence { op: committed.op });
             return Ok(());
         }
+
         if op > before {
             self.observe(Event::NewStateReceived { from, after: before, op });
             self.note_log_source(from);
             self.note_progress(view);
             self.acknowledge_staged_if_mutated();
         }
+
+        // Entries that are not needed to enter the view must not keep the replica out of it.
         if !self.has_room_to_stage()
             && let Some(transfer) = &mut self.transfer
         {
             transfer.keep_what_is_needed();
         }
+
         self.use_what_is_staged(op > before);
         if op > before { Ok(()) } else { Err(Ignored::NothingNew) }
     }
@@ -376,6 +429,7 @@ impl Replica {
             transfer.failed_attempts = 0;
         }
         self.fetched_view = self.fetched_view.max(view);
+
         let waits_for_it = view == self.view || matches!(self.mode, Mode::Recovering(_));
         if waits_for_it && !self.mutated(Mutation::TransferIsNoLife) {
             self.restart_failure_timer();
@@ -391,6 +445,7 @@ impl Replica {
         if transfer.staged.entries.is_empty() && self.arrived.is_none() {
             return false;
         }
+
         transfer.restart_at(committed);
         self.arrived = None;
         true
@@ -425,18 +480,25 @@ impl Replica {
     fn install_view(&mut self) -> bool {
         let partial = self.mutated(Mutation::InstallPartialView);
         let too_little = self.mutated(Mutation::RecoverTooLittle);
-        let whole = self.transfer.as_ref().is_some_and(|transfer| {
+
+        // Installing a part of the log would be unsafe: the replica would claim this `log_view` in
+        // the next view change, and its short log could displace one with committed entries (rule
+        // P4). A recovering replica also needs all that it may have acknowledged, up to `target`.
+        let is_whole = self.transfer.as_ref().is_some_and(|transfer| {
             let Some(start_op) = transfer.start_op else { return false };
             let needed = if too_little { start_op } else { start_op.max(transfer.target) };
             (transfer.staged.op() >= needed || partial) && self.has_room_to_stage()
         });
-        let Some(transfer) = self.transfer.take_if(|_| whole) else { return false };
-        let (view, start_op, commit) =
-            (transfer.view, transfer.start_op.unwrap_or_default(), transfer.commit);
+        let Some(transfer) = self.transfer.take_if(|_| is_whole) else { return false };
+        let view = transfer.view;
+        let start_op = transfer.start_op.unwrap_or_default();
+        let commit = transfer.commit;
+
         let next = if view.epoch() > self.epoch() {
             // Another epoch's log is only usable if it contains the boundary that the newer membership names.
-            let next =
-                self.take_newer(view.epoch()).filter(|it| transfer.has(it.since, it.since_hash));
+            let next = self
+                .take_newer(view.epoch())
+                .filter(|membership| transfer.has(membership.since, membership.since_hash));
             if next.as_ref().is_none_or(|next| self.stops_at(next)) {
                 return true;
             }
@@ -444,8 +506,9 @@ impl Replica {
         } else {
             None
         };
-        // A view starts with everything committed before it. Otherwise it was started by replicas that lost
-        // committed entries.
+
+        // A view starts with everything committed before it. One that does not was started by
+        // replicas that lost committed entries, so this replica must not join it (rule P13).
         if start_op < self.commit
             && self.log_view < view
             && !self.mutated(Mutation::JoinViewThatLacks)
@@ -453,10 +516,12 @@ impl Replica {
             self.stop(StopReason::Divergence { op: self.commit });
             return true;
         }
+
         if !self.install_log(transfer) {
             return true;
         }
-        let (recovered, keeps) = match &self.mode {
+
+        let (recovered, keeps_committed) = match &self.mode {
             Mode::Recovering(recovering) => (true, recovering.keeps_committed),
             _ => (false, false),
         };
@@ -464,15 +529,19 @@ impl Replica {
             self.enter_epoch(next, view, start_op);
         } else {
             self.become_backup();
-            (self.view, self.log_view, self.start_op) = (view, view, start_op);
+            self.view = view;
+            self.log_view = view;
+            self.start_op = start_op;
             self.durability.record_changed();
         }
+
         if recovered {
-            if !keeps {
+            if !keeps_committed {
                 self.durability.reset();
             }
             self.observe(Event::Recovered { view, op: self.log.op() });
         }
+
         if self.mutated(Mutation::LowerCommit) {
             self.set_commit(commit.min(self.log.op()));
         }
@@ -486,8 +555,10 @@ impl Replica {
             // still stay within its limit.
             self.set_commit(known);
         }
+
         self.follow();
-        let (op, primary) = (self.log.op(), self.id_of(self.primary_of(view)));
+        let op = self.log.op();
+        let primary = self.id_of(self.primary_of(view));
         self.observe(Event::ViewInstalled { view, op });
         self.observe(Event::ViewStarted { view, primary, start_op });
         true
@@ -498,10 +569,12 @@ impl Replica {
     /// and a source may have kept more entries than any log holds. So at twice its limits it waits for a
     /// snapshot.
     pub(crate) fn has_room_to_stage(&self) -> bool {
-        let Some(transfer) = self.transfer.as_ref().filter(|it| it.reached() > self.log.op())
+        let Some(transfer) =
+            self.transfer.as_ref().filter(|transfer| transfer.reached() > self.log.op())
         else {
             return true;
         };
+
         let limits = &self.config.limits;
         let staged_ops = transfer.reached().0 - transfer.staged.base.0;
         // A received snapshot replaces the local log.
@@ -514,14 +587,18 @@ impl Replica {
         if ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max {
             return true;
         }
-        // A replica that has committed more than a whole log has a newer snapshot, or is about to write one.
+
+        // A source that has committed more than a whole log has a newer snapshot, or is about to
+        // write one.
         let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max)
             > limits.log_ops_max
             || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64)
                 > limits.log_bytes_max;
-        let fetches = has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);
-        let waits = keeps_log && (self.snapshot_in_progress() || self.snapshot_is_owed());
-        !(fetches || waits) || self.mutated(Mutation::JoinWithoutRoom)
+        let fetches_snapshot =
+            has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);
+        let awaits_own_snapshot =
+            keeps_log && (self.snapshot_in_progress() || self.snapshot_is_owed());
+        !(fetches_snapshot || awaits_own_snapshot) || self.mutated(Mutation::JoinWithoutRoom)
     }
 
     /// Completes the chosen log, which begins at its owner's commit-number. Missing entries below that come
@@ -531,11 +608,13 @@ impl Replica {
         let (Some(source), Some(chosen)) = (change.chosen, change.chosen_suffix().cloned()) else {
             return;
         };
+
         let committed = self.committed_point();
         let source = if source == self.roles.me { (source + 1) % self.replicas() } else { source };
         if !self.begin_transfer(self.view, self.id_of(source)) {
             return;
         }
+
         let ignores_others = self.mutated(Mutation::IgnoreOtherLogs);
         let (Some(transfer), Mode::ViewChange(change)) = (&mut self.transfer, &self.mode) else {
             return;
@@ -549,6 +628,7 @@ impl Replica {
             }
             added = transfer.add(&self.log, &chosen);
         }
+
         match added {
             Added::Entries | Added::Nothing if self.has_room_to_stage() => self.start_view(),
             Added::Entries | Added::Nothing | Added::Gap => self.fetch_after_piece(progress),
@@ -561,35 +641,49 @@ impl Replica {
     /// stops the replica and returns `false` (rule P13).
     pub(crate) fn install_log(&mut self, transfer: Transfer) -> bool {
         let Transfer { staged, .. } = transfer;
-        let lower = self.mutated(Mutation::SnapshotLowersCommit);
+        let lowers_commit = self.mutated(Mutation::SnapshotLowersCommit);
         let mut unproven = false;
-        if let Some(arrived) =
-            self.arrived.take().filter(|it| it.snapshot.op() > self.commit || lower)
+
+        // A snapshot at or below the commit-number would move the replica backwards (rule D6).
+        if let Some(arrived) = self
+            .arrived
+            .take()
+            .filter(|arrived| arrived.snapshot.op() > self.commit || lowers_commit)
         {
             self.replace_log(arrived);
             unproven = self.mutated(Mutation::KeepUnprovenLog);
         }
+
         if staged.op() < self.log.op() && (unproven || self.mutated(Mutation::KeepLongerLog)) {
             return true;
         }
+
+        // Find the last operation that both logs share. The hashes form a chain, so one equal hash
+        // proves that all earlier entries are equal too.
         let joined = self.log.hash_at(staged.base) == Some(staged.base_hash);
-        let mut same = if joined { staged.base } else { OpNumber(0) };
+        let mut common = if joined { staged.base } else { OpNumber(0) };
         for entry in &staged.entries {
             if self.log.hash_at(entry.last()) == Some(entry.hash()) {
-                same = same.max(entry.last());
+                common = common.max(entry.last());
             }
         }
-        if same < self.commit || self.log.point_at(same).is_none() {
+
+        // Committed entries are final, so a log that would replace one is never installed.
+        if common < self.commit || self.log.point_at(common).is_none() {
             self.stop(StopReason::Divergence { op: self.commit });
             return false;
         }
-        if same < self.log.op() {
-            self.observe(Event::Truncated { above: same, until: self.log.op() });
-            self.log.truncate_above(same);
-            self.durability.truncated(same);
+
+        // The tail goes even if the new log is shorter. Kept entries would count as part of this
+        // view in the next view change (rule C8).
+        if common < self.log.op() {
+            self.observe(Event::Truncated { above: common, until: self.log.op() });
+            self.log.truncate_above(common);
+            self.durability.truncated(common);
         }
+
         for entry in staged.entries {
-            if entry.first() > same {
+            if entry.first() > common {
                 self.append(entry);
             }
         }
@@ -608,6 +702,7 @@ impl Replica {
         if let Some(unproven) = unproven.filter(|log| log.op() > base.op) {
             self.log = unproven.rebased(base);
         }
+
         self.durability.snapshot_taken(arrived.snapshot.clone());
         self.observe_step(Event::CommitAdvanced { from: self.commit, to: base.op });
         self.commit = base.op;

@@ -54,9 +54,9 @@ pub(crate) struct Transfer {
 pub(crate) enum Added {
     Entries,
     Nothing,
-    /// It begins beyond what is staged.
+    /// The entries begin beyond what is staged.
     Gap,
-    /// It contradicts what is staged.
+    /// The entries contradict what is staged.
     Contradiction,
 }
 
@@ -72,15 +72,21 @@ impl Transfer {
             if !proven {
                 return Added::Gap;
             }
+
             own.entries_after(before)
-                .take_while(|it| it.last() <= piece.base)
-                .for_each(|it| self.push(it));
+                .take_while(|entry| entry.last() <= piece.base)
+                .for_each(|entry| self.push(entry));
         }
+
         if piece.base == self.staged.op() && piece.base_hash != self.staged.hash() {
             return Added::Contradiction;
         }
+
         for entry in &piece.entries {
-            let (op, hash) = (self.staged.op(), self.staged.hash());
+            let op = self.staged.op();
+            let hash = self.staged.hash();
+            // Entries that overlap the staged log add nothing, but they can reveal that the two
+            // logs differ.
             if entry.last() < op {
                 let committed = entry.last() <= self.staged.base;
                 if committed && own.hash_at(entry.last()).is_some_and(|own| own != entry.hash()) {
@@ -99,6 +105,7 @@ impl Transfer {
             }
             self.push(entry);
         }
+
         if self.staged.op() > before { Added::Entries } else { Added::Nothing }
     }
 
@@ -132,12 +139,13 @@ impl Transfer {
             Suffix { base: point.op, base_hash: point.hash, entries: alloc::vec::Vec::new() };
     }
 
-    /// Whether it has the boundary that an epoch begins with, or a snapshot beyond it (rule R6).
+    /// Whether the staged log has the boundary that an epoch begins with, or follows a snapshot
+    /// beyond it (rule R6).
     pub(crate) fn has(&self, op: OpNumber, hash: Hash) -> bool {
         let Suffix { base, base_hash, entries } = &self.staged;
         *base > op
             || (*base, *base_hash) == (op, hash)
-            || entries.iter().any(|it| (it.last(), it.hash()) == (op, hash))
+            || entries.iter().any(|entry| (entry.last(), entry.hash()) == (op, hash))
     }
 
     /// How far the staged log reaches.

@@ -12,12 +12,14 @@ use bytes::Bytes;
 
 const WINDOW: u32 = 6;
 
-/// Up to a dozen requests, most of which follow the one before in its session. The third session is not
-/// registered.
+/// Draws up to a dozen requests, most of which follow the previous one in their session. The third
+/// session is not registered.
 fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
     let ids = [0, 1, 2].map(|slot| SessionId { slot, number: OpNumber(u64::from(slot) + 1) });
-    let mut last = ids.map(|id| sessions.last(id).map_or(0, |it| it.0));
-    let (mut of, count) = (0, rng.next() % 12);
+    let mut last = ids.map(|id| sessions.last(id).map_or(0, |request| request.0));
+    let mut of = 0;
+    let count = rng.next() % 12;
+
     let mut below = |bound: u64| rng.next() % bound;
     let one = |_| {
         if below(5) == 0 {
@@ -36,6 +38,7 @@ fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
         let [request, acked_below] = [request, acked_below].map(RequestNumber);
         Origin::Request { session: ids[of], request, acked_below, checksum: below(3) }
     };
+
     (0..count).map(one).collect()
 }
 
@@ -74,12 +77,16 @@ fn start(adjust: impl FnOnce(&mut Limits)) -> Replica {
     let mut config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
     config.replicated.window = WINDOW;
     let limits = &mut config.limits;
-    (limits.queue_ops_max, limits.queue_bytes_max, limits.operation_bytes_max) = (7, 64, 18);
+    limits.queue_ops_max = 7;
+    limits.queue_bytes_max = 64;
+    limits.operation_bytes_max = 18;
     adjust(limits);
+
     let mut replica = Replica::start(Now::default(), config, Restored::default(), &mut Vec::new())
         .expect("it is new");
     replica.set_writes_at_once(true);
     settle(&mut replica);
+
     let register =
         |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
     replica.step_requests(Now::default(), &[register(1), register(2)], &mut Vec::new());
@@ -91,12 +98,15 @@ fn start(adjust: impl FnOnce(&mut Limits)) -> Replica {
 fn step_run_commits_the_requests_of_a_batch() {
     let mut replica = start(|_| {});
     settle(&mut replica);
-    let (session, acked_below) = (SessionId { slot: 0, number: OpNumber(1) }, RequestNumber(1));
+
+    let session = SessionId { slot: 0, number: OpNumber(1) };
+    let acked_below = RequestNumber(1);
     let mut batch = crate::Batch::new(session, RequestNumber(1), acked_below, 2);
     batch.push(11, 3);
     batch.push(12, 7);
     let run = Run::from_batch(batch, "onemore".into()).expect("the ends divide the body");
     replica.step_run(Now::default(), run, &mut Vec::new());
+
     let expected = [(1, 11, "one"), (2, 12, "more")].map(|(number, checksum, operation)| {
         let origin =
             Origin::Request { session, request: RequestNumber(number), acked_below, checksum };
@@ -111,7 +121,8 @@ fn step_run_commits_the_requests_of_a_batch() {
 
 #[test]
 fn the_fast_path_proposes_the_same_entries_as_single_requests() {
-    let (now, mut fast) = (Now::default(), 0);
+    let now = Now::default();
+    let mut fast = 0;
     for seed in 0..2000 {
         let mut rng = Rng::new(seed);
         let mut replica = start(|limits| match seed % 5 {
@@ -122,18 +133,22 @@ fn the_fast_path_proposes_the_same_entries_as_single_requests() {
             _ => {}
         });
         settle(&mut replica);
-        let (mut one_by_one, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
+
+        let mut one_by_one = replica.clone();
+        let mut expected = Vec::new();
+        let mut effects = Vec::new();
         let requests: Vec<_> = draw(&mut rng, replica.sessions())
             .into_iter()
-            .map(|it| Request {
+            .map(|origin| Request {
                 trace: TraceContext::new(rng.next().is_multiple_of(30).into(), 7, 1).map(Arc::new),
-                ..Request::new(it, vec![rng.next() as u8; 1 + rng.next() as usize % 19].into())
+                ..Request::new(origin, vec![rng.next() as u8; 1 + rng.next() as usize % 19].into())
             })
             .collect();
+
         for requests in requests.chunks(1 + rng.next() as usize % 5) {
-            requests
-                .iter()
-                .for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
+            requests.iter().for_each(|request| {
+                one_by_one.step(now, Input::Request(request.clone()), &mut expected)
+            });
             replica.step_requests(now, requests, &mut effects);
             assert_eq!(replica.room(), one_by_one.room(), "seed {seed}");
             if rng.next().is_multiple_of(2) {
@@ -145,6 +160,7 @@ fn the_fast_path_proposes_the_same_entries_as_single_requests() {
                 assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
             }
         }
+
         assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
         assert_eq!(
             format!("{effects:?} {replica:?}"),
@@ -152,12 +168,14 @@ fn the_fast_path_proposes_the_same_entries_as_single_requests() {
             "seed {seed}"
         );
     }
+
     assert!(fast > 300, "too few proposals took the fast path: {fast}");
 }
 
 #[test]
 fn requests_are_admitted_together_as_one_by_one() {
-    let (now, mut applied) = (Now::default(), 0);
+    let now = Now::default();
+    let mut applied = 0;
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
         let mut replica = start(|_| {});
@@ -166,23 +184,29 @@ fn requests_are_admitted_together_as_one_by_one() {
                 settle(&mut replica);
             }
             if let (8, Mode::Primary(primary)) = (round, &mut replica.mode) {
-                // It admits nothing any more.
+                // A primary that has stepped down admits nothing.
                 primary.abdicated = true;
             }
+
             let origins = draw(&mut rng, replica.sessions()).into_iter();
             let requests: Vec<_> = origins
-                .map(|it| Request::new(it, vec![rng.next() as u8; rng.next() as usize % 20].into()))
+                .map(|origin| {
+                    Request::new(origin, vec![rng.next() as u8; rng.next() as usize % 20].into())
+                })
                 .collect();
-            let (mut one_by_one, mut expected, mut effects) =
-                (replica.clone(), Vec::new(), Vec::new());
-            requests
-                .iter()
-                .for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
+
+            let mut one_by_one = replica.clone();
+            let mut expected = Vec::new();
+            let mut effects = Vec::new();
+            requests.iter().for_each(|request| {
+                one_by_one.step(now, Input::Request(request.clone()), &mut expected)
+            });
             replica.step_requests(now, &requests, &mut effects);
             if let Mode::Primary(primary) = &mut replica.mode {
                 // Only `step_requests` keeps requests as a run.
                 primary.queue.unpack();
             }
+
             assert_eq!(
                 format!("{effects:?} {replica:?}"),
                 format!("{expected:?} {one_by_one:?}"),
@@ -191,6 +215,7 @@ fn requests_are_admitted_together_as_one_by_one() {
         }
         applied += replica.status().applied.0;
     }
+
     assert!(applied > 1000, "too few were admitted: {applied}");
 }
 
@@ -205,10 +230,14 @@ fn requests_are_committed_together_as_one_by_one() {
     let mut together = Sessions::new(limits);
     together.register(ClientId(1), OpNumber(1));
     together.register(ClientId(2), OpNumber(2));
-    let (mut one_by_one, mut op, mut finished) = (together.clone(), OpNumber(3), 0);
+    let mut one_by_one = together.clone();
+    let mut op = OpNumber(3);
+    let mut finished = 0;
+
     for _ in 0..2000 {
         let Some(run) = draw_run(&mut rng, &together) else { continue };
-        let (heads, count) = (run.heads(), together.begin_consecutive(&run, 0..run.len(), op));
+        let heads = run.heads();
+        let count = together.begin_consecutive(&run, 0..run.len(), op);
         let mut begun = Vec::new();
         for head in &heads[..count] {
             let Origin::Request { session, request, acked_below, checksum } = head.origin else {
@@ -222,6 +251,7 @@ fn requests_are_committed_together_as_one_by_one() {
             op = op.next();
         }
         assert_eq!(together, one_by_one, "{heads:?}");
+
         let replies: Vec<_> = (0..count)
             .map(|at| vec![at as u8; [0, 1, 3, 3, 4, 8, 23, 61][rng.next() as usize % 8]])
             .collect();
@@ -233,6 +263,7 @@ fn requests_are_committed_together_as_one_by_one() {
         });
         let taken = if stored { ends.len() } else { 0 };
         finished += taken;
+
         for (at, ((session, request), reply)) in begun.into_iter().zip(&replies).enumerate() {
             if at >= taken {
                 together.finish(session, request, reply);
@@ -241,6 +272,7 @@ fn requests_are_committed_together_as_one_by_one() {
         }
         assert_eq!(together, one_by_one, "{heads:?}");
     }
+
     assert!(finished > 500, "too few were finished together: {finished}");
     assert!(op.0 > 3000, "too few were committed together: {op}");
 }

@@ -63,6 +63,7 @@ pub(in crate::replica) fn restarted(id: u32, entries: Vec<Entry>, commit: u64) -
     let commit = OpNumber(commit);
     let restored =
         Restored { record: Some(record), snapshot: None, entries, commit, log: LogState::Intact };
+
     let mut effects = Vec::new();
     let mut replica =
         Replica::start(Now::default(), config, restored, &mut effects).expect("it fits together");
@@ -85,9 +86,10 @@ fn stops_at(replica: &mut Replica, from: u32, body: Body) -> Option<StopReason> 
     stop(carry_out(replica, Input::Message(message)))
 }
 
-/// Steps, ends the turn, and completes writes at once. Returns the other effects, in order.
+/// Steps, ends the turn, and completes writes at once. Returns all effects, in order.
 fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
-    let (mut inputs, mut told) = (vec![input], Vec::new());
+    let mut inputs = vec![input];
+    let mut all_effects = Vec::new();
     while let Some(input) = inputs.pop() {
         let mut effects = Vec::new();
         replica.step(Now::default(), input, &mut effects);
@@ -96,9 +98,9 @@ fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
             Effect::Append(write) => Some(Input::Persisted(write.id)),
             _ => None,
         }));
-        told.append(&mut effects);
+        all_effects.append(&mut effects);
     }
-    told
+    all_effects
 }
 
 fn stop(effects: Vec<Effect>) -> Option<StopReason> {
@@ -125,6 +127,7 @@ fn a_view_that_begins_without_what_is_committed_here_stops_a_backup() {
         assert_eq!(stops_at(&mut replica, 1, start_view(suffix(&log(&theirs), base), 3)), AT_2);
         assert_eq!(replica.status().status, StatusName::Stopped);
     }
+
     let mut replica = restarted(2, log(&[1, 2]), 2);
     assert_eq!(stops_at(&mut replica, 1, start_view(suffix(&log(&[1, 2, 3]), 1), 3)), None);
     assert_eq!(replica.status().op, OpNumber(3), "a log that has it is taken");

@@ -6,12 +6,14 @@ use super::*;
 use crate::{Origin, Request};
 use alloc::{format, string::String, vec};
 
-/// What a group of one does when clients register at once.
+/// Returns the effects of a group of one when three clients register at once.
 fn effects(take_in: impl FnOnce(&mut Replica, Now, Vec<Input>, &mut Vec<Effect>)) -> Vec<String> {
-    let (now, mut effects) = (Now::default(), Vec::new());
+    let now = Now::default();
+    let mut effects = Vec::new();
     let config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
     let mut replica =
         Replica::start(now, config, Restored::default(), &mut effects).expect("it is new");
+
     for _ in 0..10 {
         for effect in core::mem::take(&mut effects) {
             if let Effect::Append(write) = effect {
@@ -21,6 +23,7 @@ fn effects(take_in: impl FnOnce(&mut Replica, Now, Vec<Input>, &mut Vec<Effect>)
         replica.end_turn(now, &mut effects);
     }
     assert!(replica.status().is_primary);
+
     let register = |client| Request::new(Origin::Register { client }, bytes::Bytes::new());
     let requests = (0..3).map(|client| Input::Request(register(ClientId(client)))).collect();
     take_in(&mut replica, now, requests, &mut effects);

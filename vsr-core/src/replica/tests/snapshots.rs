@@ -73,7 +73,8 @@ impl Host {
             let numbers = self.asked + 1..=until.min(self.asked + 1000);
             let first = RequestNumber(self.asked + 1);
             self.asked = *numbers.end();
-            let (operation, checksum) = (self.operation.clone(), checksum(&self.operation));
+            let operation = self.operation.clone();
+            let checksum = checksum(&self.operation);
             let session = SessionId { slot: 0, number: OpNumber(1) };
             self.ask(numbers.map(|number| {
                 let request = RequestNumber(number);
@@ -101,6 +102,7 @@ impl Host {
             if effects.is_empty() {
                 return;
             }
+
             let mut inputs = Vec::new();
             for effect in effects.drain(..) {
                 match effect {
@@ -129,6 +131,7 @@ impl Host {
                     _ => {}
                 }
             }
+
             self.replica.step_all(Now::default(), inputs, &mut effects);
             self.log_ops = self.log_ops.max(self.replica.status().log_ops);
         }
@@ -192,10 +195,14 @@ fn the_protocols_part_may_be_encoded_elsewhere_and_later() {
     let at = replica.committed_point();
     let before =
         crate::snapshot::Replicated { membership, sessions: replica.sessions.clone(), replies: 0 };
-    let (before, shared) = (before.encode(), replica.sessions.share());
-    let (session, request) = (SessionId { slot: 0, number: OpNumber(1) }, RequestNumber(2501));
+    let before = before.encode();
+    let shared = replica.sessions.share();
+    let session = SessionId { slot: 0, number: OpNumber(1) };
+    let request = RequestNumber(2501);
+
     replica.sessions.begin(session, request, request, 0, at.op.next());
     replica.sessions.finish(session, request, b"changed since");
+
     let membership = replica.membership.clone().expect("it has one");
     let later = crate::snapshot::Replicated { membership, sessions: shared, replies: 0 }.encode();
     assert!(later == before, "a table that was shared has changed");
