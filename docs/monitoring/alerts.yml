@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Scrape all replicas of a cluster in the same job; several clusters may share one.
-# docs/operations.md explains what to do when a replica is not ready. alerts.test.yml tests every rule.
+# docs/runbooks.md has a runbook for each alert. alerts.test.yml tests every rule.
 groups:
   - name: vsr
     rules:
@@ -46,7 +46,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The next failure can stop group {{ $labels.group }}
-          description: A voter is down, or two voters cannot reach each other. VSR.MEMBERS and /status name them.
+          description: A voter is down, or two voters cannot reach each other. The command `members list` and /status name them.
 
       # A group of three voters may keep one learner at another site.
       - alert: VsrLearnerWaits
@@ -89,7 +89,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The link {{ $labels.link }} of group {{ $labels.group }} is missing
-          description: Both replicas reach the primary, but not each other. Check their addresses in VSR.MEMBERS, and the firewall between them.
+          description: Both replicas reach the primary, but not each other. Check their addresses with the command `members list`, and the firewall between them.
 
       - alert: VsrReplicaNotReady
         expr: vsr_ready == 0
@@ -157,7 +157,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} has lost too many logs to continue
-          description: See "A majority is gone" in docs/operations.md.
+          description: Force a survivor or restore a backup, as described in docs/recovery.md.
 
       - alert: VsrReplicasRefuseEachOther
         expr: increase(vsr_transport_refusals_total[10m]) > 0
