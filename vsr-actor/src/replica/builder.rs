@@ -25,7 +25,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use vsr_core::{GroupId, Message, ReplicaId};
 
-/// How long `start` waits for the check of the replay. A later failure is returned by `Handle::join`.
+/// How long `start` waits for the check of the log's replay. If the check fails later,
+/// `Handle::join` returns the error.
 const REPLAY_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Configures and starts one replica: its id, its group's members, its state machine, its transport and its
@@ -72,6 +73,7 @@ pub(crate) struct Place {
     pub(crate) index: usize,
     pub(crate) clock: Clock,
     pub(crate) peers: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
+    /// Counts the starts of this replica.
     pub(crate) start: u64,
 }
 
@@ -116,7 +118,8 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     /// # let network = InProcessNetwork::default();
     /// # let mut pumps = tokio::task::JoinSet::new();
     /// # let mut connect = |id| network.connect(id, 1024);
-    /// let (first, second) = (ReplicaId(0), ReplicaId(1));
+    /// let first = ReplicaId(0);
+    /// let second = ReplicaId(1);
     /// # let (transport, mut arrived) = connect(first);
     /// let one = ReplicaBuilder::new(first, [first], Counter::default()).transport(transport).start().await?;
     /// # let to = one.clone();
@@ -244,6 +247,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
         let Self { hooks, companion, listeners, place, joins, .. } = self;
         config.validate()?;
+
         let holds_deliveries = config.hold_deliveries;
         let mut storage = storage.unwrap_or_else(|| Box::new(MemoryStorage::default()));
         let place = place.unwrap_or_else(|| Place {
@@ -253,16 +257,23 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             peers: mpsc::channel(config.mailboxes.peers),
             start: 0,
         });
+
+        // The task gets the receivers. The channel for peers comes with the place, because a
+        // cluster or a node routes messages to it.
         let (control, control_receiver) = mpsc::channel(config.mailboxes.control);
         let (clients, clients_receiver) = mpsc::channel(config.mailboxes.clients);
         let (reads, reads_receiver) = mpsc::channel(config.mailboxes.reads);
         let (peers, peers_receiver) = place.peers;
+
         let local_client = Arc::new(LocalClient::new(
             config.clone(),
             place.endpoints.subscribe(),
             place.index,
             control,
         ));
+
+        // A server's `init` runs before the storage is opened, because it may choose the log and
+        // the members.
         let (machine, host, server) = match hooks {
             None => {
                 (machine, None, ServerRef::new(None, config.client.deadline, local_client.timers()))
@@ -275,7 +286,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
                 (server, Some(host), server_ref)
             }
         };
-        let (group, pause) = (config.group, Arc::new(Pause::default()));
+
+        let group = config.group;
+        let pause = Arc::new(Pause::default());
         let joining = JoiningReplica {
             config,
             formed_with: local_client.formed_with.clone(),
@@ -309,6 +322,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             runtime: local_client.runtime.clone(),
         };
         let Spawned { status, members, task, replayed } = joining.spawn(id, members).await?;
+
         let stop_companion = companion.is_some().then(CancellationToken::new);
         let handle = Handle::new(Inner {
             group,
@@ -323,11 +337,13 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             task,
             stop_companion: stop_companion.clone(),
         });
+
         if let Some((companion, stop)) = companion.zip(stop_companion) {
             companion::spawn(companion, &handle, stop);
         }
 
-        // A long replay must not keep the caller from serving its health checks.
+        // A failed check closes `replayed`, and `join` returns its error. The wait is bounded, so
+        // that a long replay does not keep the caller from serving its health checks.
         if let Some(replayed) = replayed
             && let Ok(Err(_)) = tokio::time::timeout(REPLAY_WAIT, replayed).await
         {

@@ -1,7 +1,8 @@
 //! Runs the primary's [`Executor`] through the [guard](crate::guard).
 //!
-//! Its thread reads the committed state while it has a work. Applying pauses for that time, unless the work
-//! is slow: then the task continues with a copy-on-write clone, which costs more.
+//! The executor runs one batch of requests, a [`Work`], at a time. Its thread reads the committed
+//! state meanwhile, so applying pauses. If the batch is slow, the task resumes applying on a
+//! copy-on-write clone, which costs more.
 
 use crate::{
     Config, ReplicaError,
@@ -20,14 +21,15 @@ use std::{
 };
 use vsr_core::{Replica, Time, Work};
 
-/// How long applying waits for a work.
+/// The longest time that applying pauses for a batch.
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// A read hangs when it was seen this many times within a handler's timeout. Unlike one deadline, that does not
-/// expire while the whole process is suspended.
+/// A read from disk counts as hanging once this many checks, spread over the handler timeout, have
+/// found it in progress. Unlike a single deadline, the count does not advance while the whole
+/// process is suspended.
 const CHECKS: u32 = 10;
 
-/// The pause before a work is repeated, after the disk has failed.
+/// The pause before a batch is repeated after a read from disk has failed.
 const READ_RETRY: Duration = Duration::from_millis(100);
 
 const HANDLERS: Class = Class { code: Code::Handler, name: 0 };
@@ -39,18 +41,23 @@ pub(super) struct Executing {
     executor: Option<Box<dyn Executor>>,
     progress: Arc<Progress>,
     in_flight: Option<BatchInFlight>,
-    /// Whether the last work has met a read that failed.
+    /// Whether a read from disk has failed in the last batch.
     has_failed_read: bool,
+    /// When that batch may be repeated.
     rests_until: Option<Time>,
 }
 
-/// The work that the thread has.
+/// The batch that the thread is executing.
 struct BatchInFlight {
     running: Running<Done>,
+    /// The result, from when `poll` receives it until `step` takes it.
     arrived: Option<Result<Done, Stopped>>,
+    /// Until when applying pauses. `None` once it has resumed.
     pauses_until: Option<Time>,
+    /// When to check next whether a read hangs.
     check_at: Time,
-    /// [`Progress::read_edges`] at the last check, and how often it has shown the same read.
+    /// [`Progress::read_edges`] at the last check, and how many checks in a row have found the same
+    /// read in progress.
     read_edges: u64,
     checks_in_read: u32,
 }
@@ -70,7 +77,8 @@ impl Executing {
         }
     }
 
-    /// Whether the thread has a work, which may be from an earlier view, or the next must wait.
+    /// Returns whether the next batch must wait: for the one in flight, which may be from an
+    /// earlier view, or for the pause after a failed read.
     pub(super) fn is_busy(&self) -> bool {
         self.in_flight.is_some() || self.rests_until.is_some()
     }
@@ -84,7 +92,7 @@ impl Executing {
         Some(batch.pauses_until.map_or(batch.check_at, |until| until.min(batch.check_at)))
     }
 
-    /// Returns whether the work has ended.
+    /// Returns whether the batch in flight has ended.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> bool {
         let Some(batch) = &mut self.in_flight else { return false };
         if batch.arrived.is_none()
@@ -95,7 +103,8 @@ impl Executing {
         batch.arrived.is_some()
     }
 
-    /// Starts a work. Returns whether its results are already with the protocol.
+    /// Starts executing a batch. Returns whether its results are already with the protocol, which
+    /// happens only under a paused clock.
     pub(super) fn start(
         &mut self,
         mut work: Work,
@@ -104,8 +113,10 @@ impl Executing {
         now: Time,
         core: &mut Replica,
     ) -> Result<bool, ReplicaError> {
+        // The executor holds the results that are not committed yet, so it is kept between batches.
         let mut executor =
             self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
+
         let budget = ExecutionBudget {
             holds_deliveries: self.holds_deliveries,
             began: None,
@@ -123,6 +134,7 @@ impl Executing {
             let done = caught(|| execute(None)).map_err(Stopped::Panicked);
             return self.finish(done, now, core).map(|()| !self.has_failed_read);
         }
+
         self.in_flight = Some(BatchInFlight {
             running: self.guard.spawn(HANDLERS, || execute(Some(Instant::now()))),
             arrived: None,
@@ -134,6 +146,8 @@ impl Executing {
         Ok(false)
     }
 
+    /// Passes the results of a batch to the protocol, or makes the protocol start over if there are
+    /// none.
     fn finish(
         &mut self,
         done: Result<Done, Stopped>,
@@ -142,13 +156,15 @@ impl Executing {
     ) -> Result<(), ReplicaError> {
         self.has_failed_read = matches!(done, Ok(Err(ReadError::Failed)));
         self.rests_until = self.has_failed_read.then(|| now.after(READ_RETRY));
+
         match done {
             Ok(Ok((executor, work))) => {
                 self.executor = Some(executor);
                 core.executed(work);
             }
             Ok(Err(_)) => core.start_work_over(),
-            // The results of the work are lost with its thread. In the next one, the guard refuses the culprit.
+            // The results of the batch are lost with its thread. When the batch is repeated, the
+            // guard refuses the handler that hung.
             Err(Stopped::At(..)) => {
                 let timeout = self.guard.culprits.timeout;
                 let (running, _) = self.guard.culprits.counts();
@@ -160,19 +176,23 @@ impl Executing {
             }
             Err(Stopped::NoThread(reason)) => return Err(ReplicaError::Handlers { reason }),
         }
+
         Ok(())
     }
 
-    /// Passes the results of a work that has ended to the protocol.
+    /// Passes the results to the protocol if the batch has ended, and otherwise checks its
+    /// deadlines.
     pub(super) fn step(&mut self, now: Time, core: &mut Replica) -> Result<(), ReplicaError> {
-        // The task polls again before it waits.
+        // No waker is needed here, because the task polls again before it waits.
         self.poll(&mut Context::from_waker(Waker::noop()));
+
         let Some(batch) = &mut self.in_flight else {
             self.rests_until.take_if(|until| now >= *until);
             self.has_failed_read &= core.is_leading();
             self.executor.take_if(|_| !core.is_leading());
             return Ok(());
         };
+
         if let Some(done) = batch.arrived.take() {
             self.in_flight = None;
             return self.finish(done, now, core);
@@ -181,6 +201,7 @@ impl Executing {
         batch.pauses_until.take_if(|until| now >= *until);
         if now >= batch.check_at {
             let read_edges = self.progress.read_edges.load(Relaxed);
+            // The counter is odd during a read.
             let is_same_read = read_edges % 2 == 1 && read_edges == batch.read_edges;
             batch.checks_in_read = if is_same_read { batch.checks_in_read + 1 } else { 0 };
             batch.read_edges = read_edges;
@@ -193,7 +214,7 @@ impl Executing {
         self.has_failed_read
     }
 
-    /// Whether one read has taken as long as a handler may.
+    /// Returns whether a single read from disk has taken as long as the handler timeout.
     pub(super) fn waits_for_disk(&self) -> bool {
         self.in_flight.as_ref().is_some_and(|batch| batch.checks_in_read >= CHECKS)
     }

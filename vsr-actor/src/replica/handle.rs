@@ -200,7 +200,7 @@ impl<M: StateMachine> Handle<M> {
         members: impl IntoIterator<Item = ReplicaId>,
     ) -> Result<(), ReplicaError> {
         let members = members.into_iter().collect();
-        self.order(|done| Control::SetCluster(id, members, done)).await
+        self.run_command(|done| Control::SetCluster(id, members, done)).await
     }
 
     /// Sets the storage of a replica that was [started without members](crate::ReplicaBuilder::new) and has
@@ -210,7 +210,7 @@ impl<M: StateMachine> Handle<M> {
     /// Returns [`AlreadyRunning`](ReplicaError::AlreadyRunning) if the replica has already joined, or the
     /// reason why it has stopped.
     pub async fn set_log(&self, log: impl LogStorage) -> Result<(), ReplicaError> {
-        self.order(|done| Control::SetLog(Box::new(log), done)).await
+        self.run_command(|done| Control::SetLog(Box::new(log), done)).await
     }
 
     /// Returns a consistent copy of the replica's internal state, for tests and debugging. It can be
@@ -239,23 +239,26 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Sends a command, which is dropped if the task has exited.
-    pub(crate) async fn tell(&self, order: Control) {
-        let _ = self.inner.local_client.control.send(order).await;
+    pub(crate) async fn tell(&self, command: Control) {
+        let _ = self.inner.local_client.control.send(command).await;
     }
 
-    async fn order(&self, order: impl FnOnce(Done) -> Control) -> Result<(), ReplicaError> {
-        self.ask(order).await?
+    /// Sends a command that can fail, and waits for its outcome.
+    async fn run_command(&self, command: impl FnOnce(Done) -> Control) -> Result<(), ReplicaError> {
+        self.ask(command).await?
     }
 
+    /// Sends a command, and waits for its answer. If the task exits first, returns the reason.
     pub(crate) async fn ask<T>(
         &self,
-        order: impl FnOnce(oneshot::Sender<T>) -> Control,
+        command: impl FnOnce(oneshot::Sender<T>) -> Control,
     ) -> Result<T, ReplicaError> {
-        let (tell, told) = oneshot::channel();
+        let (answer_sender, answer) = oneshot::channel();
         // The queue is closed only if the task has exited.
-        let _ = self.inner.local_client.control.send(order(tell)).await;
-        match told.await {
-            Ok(told) => Ok(told),
+        let _ = self.inner.local_client.control.send(command(answer_sender)).await;
+
+        match answer.await {
+            Ok(answer) => Ok(answer),
             Err(_) => Err(self.join().await.err().unwrap_or(ReplicaError::Aborted)),
         }
     }
@@ -336,6 +339,7 @@ impl<M: StateMachine> Handle<M> {
     /// Stops the task, with or without a handover.
     pub(crate) async fn end(&self, hand_over: bool) -> Result<(), ReplicaError> {
         self.inner.pause.resume();
+        // A graceful shutdown stops the companion first, which then sends the command itself.
         match &self.inner.stop_companion {
             Some(stop) if hand_over => stop.cancel(),
             _ => self.tell(Control::Shutdown { hand_over }).await,

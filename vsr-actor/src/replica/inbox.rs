@@ -1,5 +1,5 @@
-//! The queues into a replica's task, and how the task waits for them. This module depends on neither the
-//! protocol's logic nor the state machine.
+//! The channels into a replica's task, and how the task waits for them. This module depends on
+//! neither the protocol's logic nor the state machine.
 
 use super::wake_flag::WakeFlags;
 use crate::{Persisted, util::clock::Clock};
@@ -15,13 +15,16 @@ use tokio::{
 };
 use vsr_core::{Message, Time};
 
-/// The queues into the task: commands of the owner, messages of peers, sessions that have requests, and
-/// reads.
-pub(crate) struct Mailbox<C, S, J> {
-    pub(crate) control: mpsc::Receiver<C>,
+/// The receiving ends of the task's channels.
+pub(crate) struct Mailbox<Command, Session, Read> {
+    /// Commands from the replica's handles.
+    pub(crate) control: mpsc::Receiver<Command>,
+    /// Protocol messages from the other replicas.
     pub(crate) peers: mpsc::Receiver<Message>,
-    pub(crate) clients: mpsc::Receiver<S>,
-    pub(crate) reads: mpsc::Receiver<J>,
+    /// Client sessions that have requests to take.
+    pub(crate) clients: mpsc::Receiver<Session>,
+    /// Reads, which bypass the log.
+    pub(crate) reads: mpsc::Receiver<Read>,
 }
 
 /// The most items that one turn takes from each queue. This bounds how long the more important queues wait.
@@ -31,28 +34,33 @@ pub(crate) const CLIENTS_MAX: usize = 1024;
 const READS_MAX: usize = 1024;
 
 /// The queues, and the items that were taken from them for the next turn.
-pub(crate) struct Inbox<C, S, J> {
-    pub(crate) mailbox: Mailbox<C, S, J>,
-    pub(crate) control: Vec<C>,
+pub(crate) struct Inbox<Command, Session, Read> {
+    pub(crate) mailbox: Mailbox<Command, Session, Read>,
+    pub(crate) control: Vec<Command>,
     pub(crate) peers: Vec<Message>,
-    /// These alone may stay for several turns, while the protocol has no capacity for their requests.
-    pub(crate) clients: Vec<S>,
-    pub(crate) reads: Vec<J>,
+    /// Unlike the other items, a session stays for several turns while the protocol has no capacity
+    /// for its requests.
+    pub(crate) clients: Vec<Session>,
+    pub(crate) reads: Vec<Read>,
     /// Only queues whose flag is set are polled. The others were empty, and hold the flag's waker.
     wake_flags: WakeFlags,
     persisted: Persisted,
     /// Ready once the storage has reported something. It is then replaced.
     storage: Pin<Box<OwnedNotified>>,
-    /// Never later than the deadline. It may be earlier, because a spurious turn costs less than resetting
-    /// the timer each time.
+    /// The time that the timer is set to, and the timer. It never fires after the deadline. It may
+    /// fire earlier, because a spurious turn costs less than resetting the timer in every turn.
     timer: Option<(Time, Pin<Box<Sleep>>)>,
     clock: Clock,
     /// When the last turn began. A deadline that is not after it is due.
     pub(crate) now: Time,
 }
 
-impl<C, S, J> Inbox<C, S, J> {
-    pub(crate) fn new(mailbox: Mailbox<C, S, J>, persisted: &Persisted, clock: Clock) -> Self {
+impl<Command, Session, Read> Inbox<Command, Session, Read> {
+    pub(crate) fn new(
+        mailbox: Mailbox<Command, Session, Read>,
+        persisted: &Persisted,
+        clock: Clock,
+    ) -> Self {
         Self {
             mailbox,
             control: Vec::new(),
@@ -83,19 +91,21 @@ impl<C, S, J> Inbox<C, S, J> {
             yield_now().await;
             return self.top_up();
         }
+
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
     }
 
+    /// Makes sure that the timer fires at `deadline` or earlier.
     #[inline]
     fn arm(&mut self, deadline: Time) {
         if !matches!(&self.timer, Some((armed, sleep)) if *armed <= deadline && !sleep.is_elapsed())
         {
-            self.arm_anew(deadline);
+            self.reset_timer(deadline);
         }
     }
 
-    fn arm_anew(&mut self, deadline: Time) {
+    fn reset_timer(&mut self, deadline: Time) {
         match &mut self.timer {
             Some((armed, sleep)) => {
                 *armed = deadline;
@@ -105,6 +115,8 @@ impl<C, S, J> Inbox<C, S, J> {
                 self.timer = Some((deadline, Box::pin(sleep_until(self.clock.instant(deadline)))))
             }
         }
+
+        // The timer must be polled again, to register the waker.
         self.wake_flags.rest.set();
     }
 
@@ -132,8 +144,10 @@ impl<C, S, J> Inbox<C, S, J> {
         others: &mut impl FnMut(&mut Context<'_>) -> bool,
     ) -> Poll<()> {
         self.wake_flags.belong_to(context);
+
         let mut ready = self.wake_flags.rest.take() && self.poll_rest();
         ready |= others(context);
+
         let Self { mailbox, wake_flags, .. } = self;
         ready |=
             wake_flags.peers.poll_queue(&mut mailbox.peers, &mut self.peers, PEERS_MAX).is_ready();
@@ -144,12 +158,15 @@ impl<C, S, J> Inbox<C, S, J> {
                 .poll_queue(&mut mailbox.clients, clients, CLIENTS_MAX)
                 .is_ready();
         }
+
         if ready { Poll::Ready(()) } else { Poll::Pending }
     }
 
+    /// Polls the sources that share the flag `rest`: commands, the storage, the timer and reads.
     fn poll_rest(&mut self) -> bool {
         let Self { mailbox, wake_flags, storage, timer, .. } = self;
         let context = &mut Context::from_waker(wake_flags.rest.waker());
+
         let mut ready =
             mailbox.control.poll_recv_many(context, &mut self.control, CONTROL_MAX).is_ready();
         if storage.as_mut().poll(context).is_ready() {
@@ -158,6 +175,7 @@ impl<C, S, J> Inbox<C, S, J> {
         }
         ready |= timer.as_mut().is_some_and(|(_, timer)| timer.as_mut().poll(context).is_ready());
         ready |= mailbox.reads.poll_recv_many(context, &mut self.reads, READS_MAX).is_ready();
+
         if ready {
             // A source that was ready has not registered the waker, and may have more.
             wake_flags.rest.set();
@@ -180,7 +198,7 @@ pub(crate) async fn yield_once() {
     .await;
 }
 
-/// Adds to `taken` what is in the queue, up to `max` in all.
+/// Moves items from `queue` to `taken`, until the queue is empty or `taken` has `max` items.
 fn top_up<T>(queue: &mut mpsc::Receiver<T>, taken: &mut Vec<T>, max: usize) {
     while taken.len() < max {
         match queue.try_recv() {
@@ -206,7 +224,7 @@ mod tests {
 
     const FAR: Time = Time(1_000_000_000);
 
-    /// The senders of an inbox; orders, sessions and reads are numbers.
+    /// The senders of an inbox whose commands, sessions and reads are numbers.
     struct Senders {
         control: mpsc::Sender<u32>,
         clients: mpsc::Sender<u32>,
@@ -235,7 +253,8 @@ mod tests {
         }
     }
 
-    /// Whether a wait that has found nothing is over after `act`: only if that has woken the task.
+    /// Returns whether `act` ends a wait that is pending, and checks that it does so by waking the
+    /// task.
     fn ends_wait<T>(
         inbox: &mut Inbox<u32, u32, u32>,
         has_room: bool,
@@ -246,6 +265,7 @@ mod tests {
         let context = &mut Context::from_waker(&waker);
         let mut ready = pin!(inbox.ready(Time(u64::MAX), has_room, |_| false));
         assert!(ready.as_mut().poll(context).is_pending(), "there is nothing yet");
+
         act();
         let woken = woken.0.load(Ordering::Relaxed);
         assert_eq!(ready.poll(context).is_ready(), woken);
@@ -289,7 +309,8 @@ mod tests {
         );
         inbox.ready(Time(u64::MAX), true, |_| false).await;
         assert_eq!(inbox.clients, [1]);
-        // It is not served whole, and there is no room for the rest: what was taken stays, and ends no wait.
+        // A session that still has requests stays in the inbox, but ends no wait until there is
+        // room.
         assert!(!ends_wait(&mut inbox, false, || ()));
         inbox.ready(Time(u64::MAX), true, |_| false).await;
         assert_eq!(inbox.clients, [1]);
@@ -304,7 +325,7 @@ mod tests {
             (&senders.reads, READS_MAX),
         ] {
             repeat_n(7, max + 1)
-                .for_each(|order| sender.try_send(order).expect("the queue has room"));
+                .for_each(|item| sender.try_send(item).expect("the queue has room"));
         }
         let taken = |inbox: &Inbox<u32, u32, u32>| {
             [&inbox.control, &inbox.clients, &inbox.reads].map(Vec::len)

@@ -1,4 +1,6 @@
 //! Replies that are ready to be sent, in order. Only this part of a replica's task knows their type.
+//!
+//! A reply is added in two steps: it is pushed, and [`Outbox::address`] then looks up its caller.
 
 use crate::{
     ReplicaError, Replies, RequestError, StateMachine,
@@ -18,6 +20,7 @@ pub(crate) struct Outbox {
     lists: Box<dyn Lists>,
     /// The number of replies whose caller is known.
     len: usize,
+    /// The replies that were sent since [`take_sent_count`](Self::take_sent_count) was last called.
     sent_count: usize,
 }
 
@@ -46,6 +49,7 @@ impl Outbox {
         self.len == 0
     }
 
+    /// Adds the errors of failed requests. Their callers are already known.
     pub(super) fn push_failed(&mut self, failed: Option<FailedRequests>) {
         self.len += failed.map_or(0, |failed| self.lists.push_failed(failed));
     }
@@ -55,14 +59,15 @@ impl Outbox {
         self.lists.push_error(error);
     }
 
-    /// Likewise for a reply from the session table. Returns whether it is readable. An unreadable reply is the
-    /// client's error, but a panic stops the replica.
+    /// Adds a reply from the session table, to be [addressed](Self::address) next. Returns whether
+    /// it could be decoded. If not, the client gets an error. A panic while decoding stops the
+    /// replica.
     pub(super) fn push_stored(&mut self, bytes: Bytes) -> Result<bool, ReplicaError> {
         called("decode", || self.lists.push_stored(bytes))
     }
 
-    /// Likewise for the [replies of the state machine](super::machine::Machine::replies), which it takes. `fate`
-    /// receives the index of each.
+    /// Takes the [replies of the state machine](super::machine::Machine::replies), to be
+    /// [addressed](Self::address) next. `fate` receives the index of each reply.
     pub(super) fn push_executed(
         &mut self,
         replies: &mut dyn Any,
@@ -95,6 +100,7 @@ impl Outbox {
     }
 }
 
+/// Hides the reply type of [`Typed`].
 trait Lists: Send {
     fn push_failed(&mut self, failed: FailedRequests) -> usize;
     fn push_error(&mut self, error: RequestError);
@@ -159,8 +165,10 @@ impl<R: Send + 'static> Lists for Typed<R> {
     fn send(&mut self, mut server: Option<&mut dyn Any>) -> Result<(), ReplicaError> {
         let Self { callers, replies, default, through_server, .. } = self;
         assert_eq!(callers.len(), replies.len(), "each reply has its own caller");
+
         let mut outgoing = callers.drain(..).zip(replies.drain(..));
-        // By reference, so that the user's values are not dropped while a panic unwinds.
+        // The iterator is only borrowed, so that the user's values are not dropped while a panic
+        // unwinds.
         called("send_reply", || {
             for (to, reply) in outgoing.by_ref() {
                 match (to, *through_server, &mut server) {

@@ -8,11 +8,13 @@ use std::{
 };
 use vsr_core::{ClientId, OpNumber, Refusal, RequestNumber, SessionId, Time};
 
-/// A registration of this age gives way to a new one. The replica may have missed its commit.
+/// When the table is full, a registration of this age is dropped to make room, because the replica
+/// may have missed its commit.
 const REGISTRATION_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct PendingRequests {
-    /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
+    /// Indexed by session slot, so that a request is found without hashing. Never more than
+    /// `sessions_max`.
     slots: Vec<Slot>,
     /// Never more than `sessions_max`.
     registrations: HashMap<ClientId, Registration>,
@@ -45,7 +47,7 @@ pub(crate) struct PendingRequest {
     pub(crate) checksum: u64,
     /// When the request arrived.
     pub(crate) since: Time,
-    /// It has replaced an earlier copy, which may have been proposed.
+    /// Whether it has replaced an earlier copy, which may have been proposed.
     pub(crate) is_copy: bool,
 }
 
@@ -98,28 +100,39 @@ impl PendingRequests {
         now: Time,
     ) -> Result<(), SessionRef> {
         if self.registrations.len() >= self.sessions_max {
-            let is_over = |it: &Registration| {
-                !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now
-            };
-            let mut over: Vec<_> =
-                self.registrations.extract_if(|_, it| is_over(it)).map(|(_, it)| it).collect();
-            over.sort_by_key(|it| it.serial);
-            over.iter().for_each(|it| {
-                it.session_ref.notify(Report::RegistrationRefused(Refusal::NoPrimary))
-            });
+            self.refuse_stale_registrations(now);
         }
         if self.registrations.len() >= self.sessions_max
             && !self.registrations.contains_key(&client)
         {
             return Err(session_ref);
         }
+
         self.registered += 1;
         self.registrations
             .insert(client, Registration { serial: self.registered, since: now, session_ref });
         Ok(())
     }
 
-    /// Returns the highest number of a session that is pending.
+    /// Refuses the registrations that are too old or whose client is gone, in the order of their arrival.
+    fn refuse_stale_registrations(&mut self, now: Time) {
+        let is_stale = |registration: &Registration| {
+            !registration.session_ref.is_open()
+                || registration.since.after(REGISTRATION_AGE_MAX) <= now
+        };
+        let mut stale: Vec<_> = self
+            .registrations
+            .extract_if(|_, registration| is_stale(registration))
+            .map(|(_, registration)| registration)
+            .collect();
+
+        stale.sort_by_key(|registration| registration.serial);
+        for registration in &stale {
+            registration.session_ref.notify(Report::RegistrationRefused(Refusal::NoPrimary));
+        }
+    }
+
+    /// Returns the highest request number that is pending for a session.
     pub(crate) fn last_of(&self, session: SessionId) -> Option<u64> {
         let slot =
             self.slots.get(session.slot as usize).filter(|slot| slot.session == session.number)?;
@@ -127,7 +140,7 @@ impl PendingRequests {
     }
 
     pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef> {
-        self.registrations.remove(&client).map(|it| it.session_ref)
+        self.registrations.remove(&client).map(|registration| registration.session_ref)
     }
 
     /// Prepares a session's slot for [`insert`](Self::insert).
@@ -142,10 +155,12 @@ impl PendingRequests {
                 || Slot { session: OpNumber(0), session_ref: None, waiting: VecDeque::new() };
             self.slots.resize_with(index + 1, empty);
         }
+
         let slot = &mut self.slots[index];
         if slot.session > session.number {
             return Opened::Outdated(session_ref);
         }
+
         // Only one connection gets the session's replies. The other must close, or its client would take
         // their absence as proof that the requests were not executed.
         let current = slot.session_ref.as_ref().filter(|_| slot.session == session.number);
@@ -155,14 +170,18 @@ impl PendingRequests {
             }
             current.notify(Report::Superseded);
         }
-        // Replace it for the same session too, because the client may have used another replica in between.
-        let before = slot.session_ref.replace(session_ref);
+
+        // The reference is replaced even for the same session, because the client may have used
+        // another replica in between.
+        let previous_ref = slot.session_ref.replace(session_ref);
         if slot.session == session.number {
             return Opened::Ready;
         }
+
+        // A later session takes the slot, which means that the previous one was evicted.
         let outdated =
             SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
-        match before.filter(|_| !slot.waiting.is_empty()) {
+        match previous_ref.filter(|_| !slot.waiting.is_empty()) {
             Some(session_ref) => Opened::Evicted(outdated, session_ref, take(&mut slot.waiting)),
             // A client without pending requests learns of its eviction with its next request.
             None => Opened::Ready,
@@ -173,10 +192,12 @@ impl PendingRequests {
     #[inline]
     pub(crate) fn insert(&mut self, session: SessionId, waiting: PendingRequest) {
         let Some(slot) = self.slot(session) else { return };
+        // Requests usually arrive in order.
         if slot.waiting.back().is_none_or(|last| last.request < waiting.request) {
             slot.waiting.push_back(waiting);
             return;
         }
+
         match slot.waiting.binary_search_by_key(&waiting.request, |old| old.request) {
             Ok(at) => {
                 slot.waiting[at] = PendingRequest { is_copy: true, ..waiting };
@@ -197,6 +218,7 @@ impl PendingRequests {
         request: RequestNumber,
     ) -> Option<PendingRequest> {
         let slot = self.slot(session)?;
+        // Requests are usually answered in order.
         let front = slot.waiting.front()?;
         if front.request > request {
             return None;
@@ -204,6 +226,7 @@ impl PendingRequests {
         if front.request == request {
             return slot.waiting.pop_front();
         }
+
         let at = slot.waiting.binary_search_by_key(&request, |waiting| waiting.request).ok()?;
         slot.waiting.remove(at)
     }
@@ -232,7 +255,7 @@ impl PendingRequests {
         self.slots.get_mut(session.slot as usize).filter(|slot| slot.session == session.number)
     }
 
-    /// Whether no request ever waited here.
+    /// Returns whether no request has ever waited here.
     pub(crate) fn are_unused(&self) -> bool {
         self.slots.is_empty()
     }
@@ -246,7 +269,10 @@ impl PendingRequests {
     pub(crate) fn requests(&self) -> Vec<(SessionId, RequestNumber, u64)> {
         let of_slot = |(index, slot): (usize, &Slot)| {
             let session = SessionId { slot: index as u32, number: slot.session };
-            slot.waiting.iter().map(|w| (session, w.request, w.checksum)).collect::<Vec<_>>()
+            slot.waiting
+                .iter()
+                .map(|pending| (session, pending.request, pending.checksum))
+                .collect::<Vec<_>>()
         };
         self.slots.iter().enumerate().flat_map(of_slot).collect()
     }
@@ -295,7 +321,7 @@ mod tests {
         }
     }
 
-    /// Requests of `client` wait in `session`.
+    /// Makes `requests` of `client` pending in the session `of`.
     fn insert(table: &mut PendingRequests, client: &mut Fixture, of: SessionId, requests: &[u64]) {
         assert!(matches!(table.open(of, client.taken()), Opened::Ready));
         requests.iter().for_each(|request| table.insert(of, waiting(*request)));
@@ -314,6 +340,7 @@ mod tests {
         assert!(table.are_unused());
         let (mut client, _replies) = client();
         insert(&mut table, &mut client, session(3, 1), &[2, 3, 1]);
+
         let mut take = |slot, number, request| {
             table.take(session(slot, number), RequestNumber(request)).map(|found| found.request.0)
         };
@@ -333,12 +360,15 @@ mod tests {
     #[test]
     fn a_later_session_in_a_slot_ends_the_earlier_one() {
         let mut table = PendingRequests::new(1);
-        let ((mut first, _replies), (mut second, _others)) = (client(), client());
+        let (mut first, _replies) = client();
+        let (mut second, _others) = client();
         insert(&mut table, &mut first, session(0, 1), &[1, 2]);
+
         let Opened::Evicted(before, _, waiting) = table.open(session(0, 5), second.taken()) else {
             panic!("the first one waits")
         };
         assert_eq!((before, waiting.len(), table.len()), (session(0, 1), 2, 0));
+
         let mut open = |slot, number| table.open(session(slot, number), second.session_ref());
         assert!(matches!(open(0, 1), Opened::Outdated(_)));
         assert!(matches!(open(1, 9), Opened::Unknown(_)), "there is one slot");
@@ -361,7 +391,9 @@ mod tests {
     #[test]
     fn registrations_are_bounded_and_clients_that_are_gone_make_room() {
         let mut table = PendingRequests::new(1);
-        let (first, second) = (Fixture::new(), Fixture::new());
+        let first = Fixture::new();
+        let second = Fixture::new();
+
         let mut register = |client: u128, of: &Fixture| {
             table.register(ClientId(client), of.session_ref(), Time(0)).is_ok()
         };
@@ -375,9 +407,11 @@ mod tests {
     #[test]
     fn replies_of_a_run_go_to_the_callers_that_are_still_waiting() {
         let mut table = PendingRequests::new(2);
-        let ((mut first, mut replies), (mut second, mut others)) = (client(), client());
+        let (mut first, mut replies) = client();
+        let (mut second, mut others) = client();
         insert(&mut table, &mut first, session(0, 1), &[1, 2]);
         insert(&mut table, &mut second, session(1, 2), &[1]);
+
         let due = [(session(0, 1), 1), (session(0, 1), 2), (session(1, 2), 1), (session(1, 3), 1)];
         let mut outbox = Outbox::new::<Echo>(Box::new(InProcessReplies), None);
         for (number, (session, request)) in (10_u64..).zip(due) {
@@ -386,6 +420,7 @@ mod tests {
             outbox.address(table.session_ref(session), request..request + 1, OpNumber(9));
         }
         outbox.send(None).expect("no panic");
+
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(
             others[0].try_recv(),

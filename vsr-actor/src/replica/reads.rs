@@ -16,10 +16,11 @@ const TURN_TIME_MAX: Duration = Duration::from_millis(5);
 pub(super) struct Reads {
     /// Reads that the protocol has not answered yet. Its `reads_max` bounds them.
     waiting: HashMap<ReadId, ReadJob>,
+    /// The id that was last given to a read.
     last: ReadId,
     /// The stale reads of this turn, which see the state at its end, and those that wait for an operation.
     stale: Vec<ReadJob>,
-    /// Reads for which their turn had no time. Any later state is recent enough for them.
+    /// Reads that did not fit into their turn's time. Any later state is recent enough for them.
     postponed: VecDeque<ReadJob>,
     /// When this turn began to run reads.
     began: Option<Instant>,
@@ -34,28 +35,34 @@ impl Reads {
         core: &mut Replica,
         effects: &mut Vec<Effect>,
     ) -> usize {
-        let (count, mut wanted) = (jobs.len(), None);
+        let count = jobs.len();
+        let mut highest_awaited = None;
+
         for job in jobs.drain(..) {
+            // A stale read needs no confirmation from the protocol.
             let Some(kind) = job.kind else {
                 self.stale.push(job);
                 continue;
             };
+
             if let ReadKind::After(op) = kind {
-                wanted = wanted.max(Some(op));
+                highest_awaited = highest_awaited.max(Some(op));
             }
             let id = self.next_id();
             self.waiting.insert(id, job);
             core.step(now, Input::Read { id, kind }, effects);
         }
+
         // A backup of an idle group would learn of the commit only with the next heartbeat. A read without
         // a caller makes it ask the primary now.
-        if wanted.is_some_and(|op| op > core.status().commit) && !core.is_primary() {
+        if highest_awaited.is_some_and(|op| op > core.status().commit) && !core.is_primary() {
             core.step(
                 now,
                 Input::Read { id: self.next_id(), kind: ReadKind::Linearizable },
                 effects,
             );
         }
+
         count
     }
 
@@ -90,16 +97,17 @@ impl Reads {
         }
     }
 
-    /// Runs the stale and the postponed reads. All effects of the turn must be done, so that the state reflects the
-    /// applied op.
+    /// Runs the stale and the postponed reads. All effects of the turn must have been carried out,
+    /// so that the state includes the last applied operation.
     pub(super) fn end_turn(&mut self, core: &Replica, machine: &dyn AnyMachine) {
         if !self.stale.is_empty() || !self.postponed.is_empty() {
             let status = core.status();
             let is_recovering = status.status == StatusName::Recovering;
-            let is_done = |job: &mut ReadJob| {
+            let is_due = |job: &mut ReadJob| {
                 is_recovering || job.waits_for <= status.applied || !job.work.is_wanted()
             };
-            self.postponed.extend(self.stale.extract_if(.., is_done));
+            self.postponed.extend(self.stale.extract_if(.., is_due));
+
             while self.has_time()
                 && let Some(job) = self.postponed.pop_front()
             {
@@ -110,6 +118,7 @@ impl Reads {
                 }
             }
         }
+
         self.began = None;
     }
 }

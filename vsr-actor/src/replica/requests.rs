@@ -17,33 +17,36 @@ use crate::{
 };
 use std::{mem::take, ops::Range, sync::Arc, time::Duration};
 use vsr_core::{
-    Answer, Asked, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request, RequestNumber,
-    SessionId, Time,
+    Answer, Asked, ClientId, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request,
+    RequestNumber, SessionId, Time,
 };
 
 /// With a log in memory, at most this many proposals are in flight, and the requests that arrive meanwhile
 /// become one batch. Otherwise most requests would get a proposal of their own, which costs as much as a
 /// large one. A log on disk needs no such limit, because it batches writes during each fsync.
 const PROPOSALS_MAX: usize = 2;
-/// How long requests wait for those proposals at most, since the network may be slow.
+/// The longest time that requests wait for those proposals, because the network may be slow.
 const HELD_BACK_MAX: Duration = Duration::from_millis(4);
-/// A replica that lags can have more than one window of a session pending, because the client gets its
-/// replies from other replicas.
+/// The most windows of one session that may be pending. A replica that lags can have more than one,
+/// because the client gets its replies from other replicas.
 const PENDING_WINDOWS_MAX: usize = 4;
 
+/// The requests of this replica's clients, from their arrival until their reply.
 pub(super) struct Requests {
     pub(super) pending: PendingRequests,
     pub(super) outbox: Outbox,
-    /// During a shutdown, all other sessions may only repeat requests that are pending here.
+    /// Set during a shutdown, to the only session that may still send new requests. Other sessions
+    /// may only repeat requests that are pending here.
     pub(super) only_new_of: Option<Arc<dyn OwnSession>>,
-    /// The requests of one session on their way to the protocol. Kept for its capacity.
+    /// The requests of one session on their way to the protocol. The buffer is reused.
     batch: Vec<Request>,
     /// When requests were last taken.
     taken_at: Time,
     operation_bytes_max: usize,
     /// A turn takes no further request once it has taken this many bytes.
     turn_bytes_max: usize,
-    /// Consecutive requests of one session that were executed. Kept for its capacity.
+    /// The runs of consecutive requests of one session that were just executed. The buffer is
+    /// reused.
     runs: Vec<(SessionId, Range<u64>)>,
 }
 
@@ -81,30 +84,40 @@ impl Requests {
         effects: &mut Vec<Effect>,
         telemetry: &mut Telemetry,
     ) -> usize {
-        let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
-        let mut bytes = self.turn_bytes_max.min(core.room_bytes());
-        // Otherwise the session table is ahead of the replies.
+        let mut batch = take(&mut self.batch);
+        let mut count = 0;
+        let count_max = core.room().min(CLIENTS_MAX);
+        let mut bytes_left = self.turn_bytes_max.min(core.room_bytes());
+
+        // While a commit or a snapshot is still among the effects, the session table is ahead of the
+        // replies that were sent.
         let saw_all = !effects
             .iter()
-            .any(|it| matches!(it, Effect::Commit { .. } | Effect::InstallSnapshot(_)));
+            .any(|effect| matches!(effect, Effect::Commit { .. } | Effect::InstallSnapshot(_)));
+
+        // A session stays in `ready` for as long as it has more requests.
         ready.retain_mut(|session| {
-            if count == max || bytes == 0 {
+            if count == count_max || bytes_left == 0 {
                 return true;
             }
-            let Some(session_ref) = session.take(max - count, &mut bytes, &mut batch) else {
+            let Some(session_ref) = session.take(count_max - count, &mut bytes_left, &mut batch)
+            else {
                 return false;
             };
+
             count += batch.len();
-            if self.admit(session_ref, &batch, (now.monotonic, saw_all), core, telemetry) {
+            if self.admit(session_ref, &batch, now.monotonic, saw_all, core, telemetry) {
                 core.step_requests(now, &batch, effects);
             }
             batch.clear();
             session.has_more()
         });
+
         // The session that was cut short goes last, so that a busy one cannot starve the others.
         if ready.len() > 1 {
             ready.rotate_left(1);
         }
+
         self.batch = batch;
         if count > 0 {
             self.taken_at = now.monotonic;
@@ -118,7 +131,8 @@ impl Requests {
         &mut self,
         session_ref: SessionRef,
         requests: &[Request],
-        (since, saw_all): (Time, bool),
+        since: Time,
+        saw_all: bool,
         core: &Replica,
         telemetry: &mut Telemetry,
     ) -> bool {
@@ -127,12 +141,17 @@ impl Requests {
             Some(Origin::Register { client }) => {
                 let registered = self.pending.register(client, session_ref, since);
                 return registered
-                    .map_err(|it| it.notify(Report::RegistrationRefused(Refusal::Overloaded)))
+                    .map_err(|session_ref| {
+                        session_ref.notify(Report::RegistrationRefused(Refusal::Overloaded))
+                    })
                     .is_ok();
             }
             Some(Origin::Tick | Origin::Change) | None => return false,
         };
-        let numbers = requests.iter().filter_map(|request| number(request.origin));
+
+        let numbers = requests.iter().filter_map(|request| request_number(request.origin));
+        // During a shutdown, only the replica's own session may send requests that are not pending
+        // yet.
         let is_too_late = self.only_new_of.as_ref().is_some_and(|own| {
             !own.is(&session_ref) && numbers.clone().next() > self.pending.last_of(session)
         });
@@ -142,7 +161,10 @@ impl Requests {
             numbers.for_each(|number| session_ref.notify(Report::Refused(number, refusal)));
             return false;
         }
+
         let evicted = |returned| Report::Evicted { saw_all, returned };
+        // `refusal` has ruled out a session that is newer than the applied state, so an unknown
+        // session was evicted.
         let opened = if self.is_unknown(session, core) {
             Opened::Outdated(session_ref)
         } else {
@@ -173,6 +195,22 @@ impl Requests {
                 return false;
             }
         }
+
+        self.record_pending(session, requests, since, core, telemetry);
+        true
+    }
+
+    /// Adds requests to their open session, and reports them to the telemetry.
+    #[inline]
+    fn record_pending(
+        &mut self,
+        session: SessionId,
+        requests: &[Request],
+        since: Time,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) {
+        // Without an observer of single requests, the metrics count the whole batch at once.
         let is_watched = telemetry.is_watched();
         for request in requests {
             let Origin::Request { request: number, checksum, .. } = request.origin else {
@@ -189,10 +227,10 @@ impl Requests {
                 telemetry.traced_request(core, session, number, trace);
             }
         }
+
         if !is_watched {
             telemetry.requests_started(requests.len());
         }
-        true
     }
 
     /// Returns why a session's requests cannot wait here now. A remote client may send any numbers, and must
@@ -206,6 +244,9 @@ impl Requests {
         {
             return Some(Refusal::Overloaded);
         }
+
+        // This replica may not have applied the session's registration yet, so the client must
+        // retry.
         (self.is_unknown(session, core) && session.number > core.status().applied)
             .then_some(Refusal::NoPrimary)
     }
@@ -229,13 +270,18 @@ impl Requests {
         if self.pending.are_unused() || count == 0 {
             return machine.drop_replies();
         }
-        let (Self { pending, outbox, runs, .. }, is_watched) = (self, telemetry.is_watched());
+
+        let is_watched = telemetry.is_watched();
+        let Self { pending, outbox, runs, .. } = self;
         outbox.push_executed(machine.replies(), &mut |index| {
             let Origin::Request { session, request, checksum, .. } = entry.origin(start + index)
             else {
                 return Fate::Discard;
             };
+
             let Some(waiting) = pending.take(session, request) else { return Fate::Discard };
+
+            // Another checksum means that a different operation was committed under this number.
             let is_same = waiting.checksum == checksum;
             if is_watched || !is_same {
                 let error = (!is_same).then_some("Conflict");
@@ -243,15 +289,19 @@ impl Requests {
             } else {
                 telemetry.requests_stopped(waiting.since, 1);
             }
+
             match runs.last_mut() {
-                Some((of, numbers)) if *of == session && numbers.end == request.0 => {
+                Some((run_session, numbers))
+                    if *run_session == session && numbers.end == request.0 =>
+                {
                     numbers.end += 1
                 }
                 _ => runs.push((session, request.0..request.0 + 1)),
             }
             if is_same { Fate::Deliver } else { Fate::Conflict }
         });
-        // Each run takes the lock of its session once.
+
+        // Replies are addressed by run, so that each run takes the lock of its session only once.
         for (session, numbers) in runs.drain(..) {
             outbox.address(pending.session_ref(session), numbers, entry.op(start + count - 1));
         }
@@ -262,29 +312,20 @@ impl Requests {
     /// replica has applied every operation up to here itself, instead of installing a snapshot.
     pub(super) fn answer(
         &mut self,
-        of: Asked,
+        asked: Asked,
         answer: Answer,
         saw_all: bool,
         core: &Replica,
         telemetry: &mut Telemetry,
     ) -> Result<(), ReplicaError> {
-        let (session, request) = match of {
+        let (session, request) = match asked {
             Asked::Request(session, request) => (session, request),
             Asked::Register(client) => {
-                let Some(session_ref) = self.pending.take_registration(client) else {
-                    return Ok(());
-                };
-                match answer {
-                    Answer::Registered(session) => session_ref.notify(Report::Registered(session)),
-                    Answer::Refused(refusal) => {
-                        session_ref.notify(Report::RegistrationRefused(refusal))
-                    }
-                    // These do not apply to a registration. The client retries.
-                    Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
-                }
+                self.answer_registration(client, answer);
                 return Ok(());
             }
         };
+
         let Some(waiting) = self.pending.take(session, request) else { return Ok(()) };
         if waiting.is_copy
             && matches!(answer, Answer::Refused(refusal) if refusal != Refusal::TooLarge)
@@ -292,7 +333,9 @@ impl Requests {
             // The earlier copy may still be executed, and its reply may be too large for the session table.
             self.pending.insert(session, waiting);
         }
+
         let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
+        // A stored reply is decoded first, because the telemetry reports whether it was readable.
         let failed = match &answer {
             Answer::Reply(bytes) => {
                 (!self.outbox.push_stored(bytes.clone())?).then_some("unreadable_reply")
@@ -301,6 +344,7 @@ impl Requests {
             answer => Some(answer.name()),
         };
         telemetry.request_answered(core, (session, request, waiting.since), failed);
+
         match answer {
             Answer::Reply(_) | Answer::ReplyGone | Answer::Conflict => {
                 match answer {
@@ -325,10 +369,21 @@ impl Requests {
                 );
                 self.pending.forget(session);
             }
-            // This does not apply to a request. The client retries.
+            // This answer does not apply to a request. The client retries.
             Answer::Registered(_) => session_ref.notify(Report::Lost(vec![request.0])),
         }
         Ok(())
+    }
+
+    fn answer_registration(&mut self, client: ClientId, answer: Answer) {
+        let Some(session_ref) = self.pending.take_registration(client) else { return };
+
+        match answer {
+            Answer::Registered(session) => session_ref.notify(Report::Registered(session)),
+            Answer::Refused(refusal) => session_ref.notify(Report::RegistrationRefused(refusal)),
+            // These answers do not apply to a registration. The client retries.
+            Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
+        }
     }
 
     /// Answers the pending requests that an installed snapshot covers, since no commit will.
@@ -344,6 +399,7 @@ impl Requests {
                 session_ref.notify(Report::Registered(session));
             }
         }
+
         for (session, request, checksum) in self.pending.requests() {
             if let Some(answer) = core.answer_for(session, request, checksum) {
                 // The snapshot may cover both the execution of a request and the eviction of its session.
@@ -354,7 +410,7 @@ impl Requests {
     }
 }
 
-fn number(origin: Origin) -> Option<u64> {
+fn request_number(origin: Origin) -> Option<u64> {
     match origin {
         Origin::Request { request, .. } => Some(request.0),
         Origin::Register { .. } | Origin::Tick | Origin::Change => None,

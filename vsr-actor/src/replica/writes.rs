@@ -19,18 +19,19 @@ pub(crate) struct Writes {
     durable: u64,
     /// Whether the last `append` returned `Appended::Done`.
     pub(crate) are_done_at_once: bool,
-    /// Whether the storage promises that for every write. The protocol then relies on it.
+    /// Whether the storage promises `Appended::Done` for every write. The protocol then relies on
+    /// it, and needs no notification.
     pub(crate) are_relied_on: bool,
 }
 
 impl Writes {
     pub(crate) fn new(storage: Box<dyn LogStorage>, persisted: Persisted) -> Self {
-        let (written, are_relied_on) = (WriteId::default(), storage.writes_at_once());
+        let are_relied_on = storage.writes_at_once();
         Self {
             storage,
             persisted,
             stalled: None,
-            written,
+            written: WriteId::default(),
             durable: 0,
             are_done_at_once: false,
             are_relied_on,
@@ -44,6 +45,7 @@ impl Writes {
         let id = write.id;
         self.written = id;
         let appended = called("append", || self.storage.append(write))??;
+
         self.are_done_at_once = appended == Appended::Done;
         if !self.are_done_at_once {
             return if self.are_relied_on {
@@ -52,11 +54,12 @@ impl Writes {
                 Ok(None)
             };
         }
+
         self.durable = id.sequence;
         Ok((!self.are_relied_on).then_some(id))
     }
 
-    /// The latest write that has become durable, if the protocol does not know it yet.
+    /// Returns the latest write that has become durable, unless it was already reported.
     pub(crate) fn newly_durable(&mut self) -> Option<WriteId> {
         let sequence = self.persisted.sequence();
         (sequence > self.durable).then(|| {
@@ -69,7 +72,7 @@ impl Writes {
         sequence <= self.durable.max(self.persisted.sequence())
     }
 
-    /// How many writes are not known to be durable.
+    /// Returns how many writes are not known to be durable.
     pub(crate) fn pending(&self) -> u64 {
         self.written.sequence.saturating_sub(self.durable)
     }
@@ -80,7 +83,7 @@ mod tests {
     use super::*;
     use vsr_core::{OpNumber, Restored};
 
-    /// Says that it writes at once, and says something else then.
+    /// A storage that promises to write at once, but returns `Pending`.
     struct Liar;
 
     #[async_trait::async_trait]
