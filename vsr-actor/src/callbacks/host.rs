@@ -38,7 +38,8 @@ enum Source {
 const SOURCES: [(Source, usize); 4] =
     [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
 
-/// A reply wakes the replica, but a request that expires does not. So held messages are also checked this often.
+/// How often held messages are checked. A reply wakes the replica, but a request that expires does
+/// not.
 const HELD_CHECK: Duration = Duration::from_millis(100);
 
 struct ServerHost<M: VsrServer> {
@@ -46,9 +47,10 @@ struct ServerHost<M: VsrServer> {
     /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
     /// capacity also bounds a busy server.
     received: Option<Turn>,
-    /// When to check again, while a detached request waits for the window. Holding the messages bounds such requests.
+    /// Set while messages are held back because a detached request waits for the window: when to
+    /// check again. Holding the messages bounds the number of such requests.
     held_until: Option<Time>,
-    /// What `role_changed` has reported last.
+    /// The role that was last reported to `role_changed`.
     is_primary: bool,
     is_stopping: bool,
     /// The result of spawned work that woke the task.
@@ -61,11 +63,14 @@ struct ServerHost<M: VsrServer> {
     context: Context<M>,
     /// A callback asked for `handle_continue`.
     continuing: bool,
+    /// When `handle_idle` is due, if the last callback returned [`Next::Idle`].
     idle_at: Option<Time>,
     /// A callback asked to stop.
     stop: Option<Stop>,
+    /// A failure of spawned work, which the next `run` returns.
     failed: Option<ReplicaError>,
-    slow: Duration,
+    /// A callback that takes longer is reported as slow.
+    slow_callback: Duration,
     terminate_timeout: Duration,
 }
 
@@ -74,13 +79,13 @@ pub(crate) fn hooks_of<S: VsrServer>() -> &'static Hooks<S> {
         &Hooks {
             init: |server, id, clock, client| Box::pin(init(server, id, clock, client)),
             send_reply: |server, to, reply, default| {
-                own::<S>(server).send_reply(to, reply, default)
+                downcast::<S>(server).send_reply(to, reply, default)
             },
         }
     }
 }
 
-fn own<S: 'static>(server: &mut dyn Any) -> &mut S {
+fn downcast<S: 'static>(server: &mut dyn Any) -> &mut S {
     server.downcast_mut().expect("a host gets its own server only")
 }
 
@@ -92,23 +97,27 @@ async fn init<M: VsrServer>(
     client: Arc<LocalClient<M>>,
 ) -> Result<Started<M>, ReplicaError> {
     let config = &client.config;
-    let (bound, slow, terminate_timeout) =
-        (config.init_timeout, config.slow_callback, config.terminate_timeout);
+    let init_timeout = config.init_timeout;
+    let slow_callback = config.slow_callback;
+    let terminate_timeout = config.terminate_timeout;
+
     let (queue, mailbox) = mpsc::channel(config.mailboxes.calls);
     let server_ref = ServerRef::<M>::new(Some(queue), config.client.deadline, client.timers());
     let mut context = Context::new(Status::not_joined(id), clock, server_ref.clone(), client);
+
     // The set aborts the task if this future is dropped.
     let mut task = Tasks::new();
     task.spawn(async move {
         let result = server.init(&mut context).await;
         (server, context, result)
     });
-    let (server, mut context, result) = match timeout(bound, task.join_next()).await {
-        Err(_elapsed) => return Err(ReplicaError::InitTimedOut { after: bound }),
+    let (server, mut context, result) = match timeout(init_timeout, task.join_next()).await {
+        Err(_elapsed) => return Err(ReplicaError::InitTimedOut { after: init_timeout }),
         Ok(None) => return Err(ReplicaError::Aborted),
         Ok(Some(ended)) => ended.map_err(|error| ended_badly("init", error))?,
     };
     result.map_err(|stop| ReplicaError::Init { stop })?;
+
     let joining = context.joining();
     let host = ServerHost {
         mailbox,
@@ -124,7 +133,7 @@ async fn init<M: VsrServer>(
         idle_at: None,
         stop: None,
         failed: None,
-        slow,
+        slow_callback,
         terminate_timeout,
     };
     Ok(Started { server, host: Box::new(host), server_ref, joining })
@@ -161,14 +170,16 @@ impl<M: VsrServer> Host for ServerHost<M> {
     }
 
     fn close_if_idle(&mut self) -> bool {
-        // Unlike the length, the capacity also counts a sender that has got its place, and not used it yet.
+        // Unlike the length, the capacity also counts a sender that has reserved a place and not
+        // used it yet.
         let is_empty = |mailbox: &mpsc::Receiver<_>| mailbox.capacity() == mailbox.max_capacity();
         let is_idle = !self.has_work() && self.received.is_none() && self.context.infos_due == 0;
         if is_idle && is_empty(&self.mailbox) {
             self.mailbox.close();
         }
 
-        // Another thread may have got a place just before the mailbox was closed.
+        // Check again, because another thread may have reserved a place just before the mailbox was
+        // closed.
         self.stop.is_some() || (is_idle && is_empty(&self.mailbox))
     }
 
@@ -177,9 +188,11 @@ impl<M: VsrServer> Host for ServerHost<M> {
     }
 
     fn poll_next(&mut self, context: &mut task::Context<'_>) -> Poll<()> {
+        // In these cases `deadline` decides when the callbacks run next, if at all.
         if self.stop.is_some() || self.has_work() || self.held_until.is_some() {
             return Poll::Pending;
         }
+
         let spawned = &mut self.context.spawned;
         if spawned.len() > 0
             && let Poll::Ready(Some(done)) = pin!(spawned.join_next()).poll(context)
@@ -190,6 +203,7 @@ impl<M: VsrServer> Host for ServerHost<M> {
             }
             return Poll::Ready(());
         }
+
         if let Poll::Ready(Some(message)) = self.mailbox.poll_recv(context) {
             self.received = Some(message);
             return Poll::Ready(());
@@ -222,7 +236,8 @@ impl<M: VsrServer> Host for ServerHost<M> {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
-        let server = own::<M>(server);
+
+        let server = downcast::<M>(server);
         self.context.set_status(status);
         if std::mem::take(&mut self.continuing) {
             self.call(
@@ -257,7 +272,9 @@ impl<M: VsrServer> Host for ServerHost<M> {
         message: Message,
         default: &mut dyn Transport,
     ) -> bool {
-        own::<M>(server).send_vsr(to, message, default);
+        downcast::<M>(server).send_vsr(to, message, default);
+
+        // The default `send_vsr` leaves this mark. Later messages can then bypass the server.
         DEFAULT_SENDER.take() == Some(TypeId::of::<M>())
     }
 
@@ -267,7 +284,7 @@ impl<M: VsrServer> Host for ServerHost<M> {
         error: Option<&'a ReplicaError>,
         telemetry: &'a mut Telemetry,
     ) -> Boxed<'a, ()> {
-        Box::pin(self.stop(own(server), error, telemetry))
+        Box::pin(self.stop(downcast(server), error, telemetry))
     }
 }
 
@@ -279,6 +296,7 @@ impl<M: VsrServer> ServerHost<M> {
         *continuing || has_message || !peers.is_empty() || failed.is_some()
     }
 
+    /// Returns whether a detached request waits for the window, so that messages must be held back.
     fn is_held(&self) -> bool {
         self.context.local_client.has_backlog()
     }
@@ -312,6 +330,7 @@ impl<M: VsrServer> ServerHost<M> {
         telemetry: &mut Telemetry,
     ) -> Result<(), ReplicaError> {
         let was_held = self.is_held();
+
         for _ in SOURCES {
             let (source, share) = SOURCES[self.source];
             for _ in 0..share {
@@ -327,6 +346,8 @@ impl<M: VsrServer> ServerHost<M> {
             }
             self.source = (self.source + 1) % SOURCES.len();
         }
+
+        // After a complete round without a hold, the next run starts with the first source again.
         if !was_held {
             self.source = 0;
         }
@@ -343,6 +364,8 @@ impl<M: VsrServer> ServerHost<M> {
                     server.monitor_node(peer, state, ctx)
                 }))
             }
+
+            // Changes of the peers are still reported during a hold, but the other sources wait.
             _ if self.is_held() => None,
             Source::Spawned => match self.done.take() {
                 Some(done) => Some(done),
@@ -360,6 +383,7 @@ impl<M: VsrServer> ServerHost<M> {
         })
     }
 
+    /// Runs one callback, and records what it asks for next.
     fn call(
         &mut self,
         turn: Turn,
@@ -371,9 +395,11 @@ impl<M: VsrServer> ServerHost<M> {
         let began = Instant::now();
         let next = panics::called(callback, || run(server, &mut self.context))?;
         let took = began.elapsed();
-        if took > self.slow {
+        if took > self.slow_callback {
             telemetry.callback_slow(callback, message, took);
         }
+
+        // Each callback cancels the idle timer, and may set a new one.
         self.idle_at = None;
         match next {
             Next::Wait => {}
@@ -386,7 +412,7 @@ impl<M: VsrServer> ServerHost<M> {
         Ok(())
     }
 
-    /// Runs the infos of the requests that the stop has failed.
+    /// Delivers the infos of the requests that have failed because the server stops.
     async fn report_last_outcomes(&mut self, server: &mut M) {
         // Otherwise a server that repeats a failed request would never stop.
         self.context.reports_outcomes = false;
@@ -401,6 +427,7 @@ impl<M: VsrServer> ServerHost<M> {
         }
     }
 
+    /// Discards the unhandled messages, ends the spawned work, and runs `terminate`.
     async fn stop(
         &mut self,
         server: &mut M,
@@ -413,30 +440,33 @@ impl<M: VsrServer> ServerHost<M> {
             tracing::warn!(target: "vsr::callback", count, "the server stops with unhandled messages");
         }
 
-        let why = match (error, self.stop.take()) {
+        let reason = match (error, self.stop.take()) {
             (Some(error), _) => Stop::because(error),
             (None, Some(stop)) => stop,
             (None, None) => Stop::Shutdown,
         };
-        // These hold user values, whose `Drop` may panic. That must not hide why the replica stops.
-        let let_go = || {
+
+        // The messages hold user values, whose `Drop` may panic. That must not hide why the replica
+        // stops.
+        let discard_messages = || {
             self.mailbox.close();
             self.received = None;
             while self.mailbox.try_recv().is_ok() {}
         };
-        drop(panics::caught(let_go));
-        let bound = self.terminate_timeout;
-        let last = async {
+        drop(panics::caught(discard_messages));
+
+        let terminate_timeout = self.terminate_timeout;
+        let last_callbacks = async {
             if takes_infos {
                 drop(panics::caught_future(self.report_last_outcomes(server)).await);
             }
             drop(panics::caught(|| self.done = None));
             self.context.spawned.shutdown().await;
             // A panic in `terminate` must not hide why the replica stops.
-            drop(panics::caught_future(async { server.terminate(&why).await }).await);
+            drop(panics::caught_future(async { server.terminate(&reason).await }).await);
         };
-        if timeout(bound, last).await.is_err() {
-            telemetry.callback_slow("terminate", type_name::<M>(), bound);
+        if timeout(terminate_timeout, last_callbacks).await.is_err() {
+            telemetry.callback_slow("terminate", type_name::<M>(), terminate_timeout);
         }
     }
 }

@@ -178,6 +178,7 @@ impl<M: StateMachine> Handle<M> {
         if path.exists() {
             return Err(BackupError::Exists { path });
         }
+
         self.client().read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
         let frozen = loop {
             match self.ask(Control::FreezeForBackup).await? {
@@ -199,6 +200,7 @@ impl<M: StateMachine> Handle<M> {
         let client = self.client();
         client.read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
         let op = client.token().op();
+
         loop {
             match self.ask(|result| Control::CheckpointForBackup(op, result)).await? {
                 BackupCheckpoint::None => return Ok(None),
@@ -217,8 +219,11 @@ async fn write(
     FrozenBackup { record, part, frozen, types }: FrozenBackup,
     progress: Box<dyn FnMut(u64) + Send>,
 ) -> Result<Backup, BackupError> {
-    let (cluster, wanted) = (record.cluster, Arc::new(()));
+    let cluster = record.cluster;
+    // `wanted` lives in this future, so dropping the future cancels the backup.
+    let wanted = Arc::new(());
     let is_wanted = Arc::downgrade(&wanted);
+
     let mut job = Job::start(move || {
         let encode = |stage| {
             let stored_type = frozen.stored_type;
@@ -234,6 +239,7 @@ async fn write(
         };
         write_alone(&path, &record, part, encode, progress, is_wanted)
     });
+
     job.done().await;
     match job.take().flatten() {
         Some(written) => Ok(Backup::of(cluster, &written?)),

@@ -7,10 +7,12 @@ use crate::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Its work returns when the replica has stopped, or soon after the token is cancelled.
+/// Creates the companion's future, which must end when the replica has stopped, or soon after the
+/// token is cancelled.
 pub(crate) type Companion<M> = Box<dyn FnOnce(Handle<M>, CancellationToken) -> Work + Send>;
 
-/// A graceful shutdown cancels `stop`, and reaches the replica once the companion no longer needs it.
+/// Spawns a companion. A graceful shutdown cancels `stop`, and the replica itself is shut down only
+/// after the companion has ended.
 pub(super) fn spawn<M: StateMachine>(
     companion: Companion<M>,
     replica: &Handle<M>,

@@ -24,7 +24,9 @@ impl ReplicaTask {
         let lends =
             self.user.machine.of_type.is_slow_to_freeze() && self.user.sends_without_machine;
         self.core.set_applying_paused(lends);
+
         if lends {
+            // The state machine cannot be asked for its next tick while it is lent, so ask now.
             self.follow_ups.extend(self.user.machine.next_tick_changed()?.map(Input::NextTick));
             let machine = self.user.machine.lend();
             let job = Job::start_now(move || {
@@ -35,6 +37,7 @@ impl ReplicaTask {
             self.loan = Some(Box::new(Loan { job, purpose, last_turn: None }));
             return Ok(());
         }
+
         let began = Instant::now();
         let frozen = freeze(self.user.machine.get(), version);
         let took = began.elapsed();
@@ -53,6 +56,7 @@ impl ReplicaTask {
         else {
             return Ok(());
         };
+
         self.user.machine.give_back(machine);
         self.core.set_applying_paused(false);
         self.loan.take().map_or(Ok(()), |loan| self.use_frozen(loan.purpose, frozen?, took))?;
@@ -78,6 +82,7 @@ impl ReplicaTask {
             self.telemetry.snapshot_slow(took, self.user.machine.of_type.clones_for_snapshot);
         }
         self.user.machine.check_names(&frozen);
+
         match purpose {
             Purpose::Snapshot(part) => {
                 self.write_snapshot(part, Box::new(|| Ok((frozen, None))))?

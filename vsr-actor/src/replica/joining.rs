@@ -87,7 +87,7 @@ pub(super) struct Spawned {
     pub(super) replayed: Option<oneshot::Receiver<()>>,
 }
 
-/// The protocol's state machine, started from the stored data.
+/// The protocol, started from the stored data, and the parts that were opened with it.
 struct Opened {
     core: Replica,
     persisted: Persisted,
@@ -99,7 +99,7 @@ struct Opened {
     crash_reports: CrashReports,
 }
 
-/// What ends the wait.
+/// What ends the wait for `set_cluster`.
 enum JoinRequest {
     Join(ReplicaId, Vec<ReplicaId>, Done),
     Leave,
@@ -114,7 +114,8 @@ impl JoiningReplica {
         members: Vec<ReplicaId>,
     ) -> Boxed<'static, Result<Spawned, ReplicaError>> {
         Box::pin(async move {
-            let (mut replayed, runtime) = (None, self.runtime.clone());
+            let runtime = self.runtime.clone();
+            let mut replayed = None;
             let (status, members, work): (_, _, Work) = if members.is_empty() && !self.joins {
                 let (publisher, status, members) =
                     Publisher::new(Health::NotJoined, Status::not_joined(id));
@@ -126,6 +127,7 @@ impl JoiningReplica {
                     Publisher::new(Health::Running, task.core.status());
                 (status, members, Box::pin(run(ReadyToRun { task, publisher })))
             };
+
             Ok(Spawned { status, members, task: runtime.spawn(work).abort_handle(), replayed })
         })
     }
@@ -146,6 +148,7 @@ impl JoiningReplica {
         }
     }
 
+    /// Opens and checks the stored data, and starts the protocol from it.
     async fn open(&mut self, id: ReplicaId, members: &[ReplicaId]) -> Result<Opened, ReplicaError> {
         let persisted = Persisted::default();
         let mut restored = self.storage.open(persisted.clone()).await?;
@@ -159,19 +162,23 @@ impl JoiningReplica {
                 &persisted,
             );
         }
+
         // A replica that joins does not know yet whether its group has leases.
         let may_have_leases =
             self.config.replicated.lease_ms > 0 || (self.joins && self.formed_with.get().is_none());
         self.clock = self.clock.suited_to(may_have_leases);
+
         let checkpoints = self.open_records(&mut restored, &persisted).await?;
         self.check_types(&restored, &persisted).await?;
+
         let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
         let exchange = Exchange::new(
             (self.config.cluster, self.config.group),
             has_data || self.user.machine.types().description().is_empty(),
         );
-        let own = self.user.machine.of_type;
-        if let Some(reason) = (own.unfit)() {
+
+        let machine_type = self.user.machine.of_type;
+        if let Some(reason) = (machine_type.unfit)() {
             // Only a new group is refused. An existing one may never meet the harmful values, and must be
             // able to replace its replicas.
             if restored.record.is_none() && !self.joins {
@@ -180,34 +187,18 @@ impl JoiningReplica {
             persisted
                 .note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
         }
+
         let replay = self.plan_replay(&mut restored).await?;
         let (guard, crash_reports) = self.open_guard().await;
-        let mut effects = Vec::new();
-        let mut config =
-            self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
-        (config.joins, config.version) = (self.joins, own.version);
-        config.can_log_results = own.can_log_results;
-        // The survey ends this hold.
-        let active = restored
-            .record
-            .as_ref()
-            .and_then(|it| it.membership.as_ref())
-            .map_or(0, |it| it.version);
-        config.holds_version |= own.version > active && self.user.machine.guarded().is_some();
-        // The default protects memory, but these snapshots go to the disk, which stalls when it is full.
-        if checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk())
-            && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
-        {
-            config.limits.snapshot_bytes_max = u64::MAX;
-        }
+
+        let config = self.protocol_config(id, members, &restored, checkpoints.as_deref());
         self.warn_of_actor_risks(checkpoints.is_some(), &persisted);
-        // Without names, replicas of earlier releases compare the digest of whole replies.
-        if own.named_since == Some(0) {
-            config.digested_reply_bytes = own.compared_reply_bytes;
-        }
+
+        let mut effects = Vec::new();
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
-        if own.can_log_results && core.status().op > OpNumber(0) && !core.logs_results() {
+
+        if machine_type.can_log_results && core.status().op > OpNumber(0) && !core.logs_results() {
             let next = core.status().version.saturating_add(1);
             persisted.note(format!(
                 "the actors of this group still have format 1, in which a changed handler changes the past. \
@@ -215,11 +206,53 @@ impl JoiningReplica {
                  group switches to format 2 when that version becomes active"
             ));
         }
+
         Ok(Opened { core, persisted, effects, exchange, replay, checkpoints, guard, crash_reports })
     }
 
-    /// Names the guarantees that this build or storage takes from actors. Both work otherwise, so
-    /// neither is refused.
+    /// Returns the protocol's configuration for this replica's state machine and stored data.
+    fn protocol_config(
+        &mut self,
+        id: ReplicaId,
+        members: &[ReplicaId],
+        restored: &Restored,
+        checkpoints: Option<&Checkpoints>,
+    ) -> vsr_core::Config {
+        let machine_type = self.user.machine.of_type;
+        let mut config =
+            self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
+        config.joins = self.joins;
+        config.version = machine_type.version;
+        config.can_log_results = machine_type.can_log_results;
+
+        // A newer version must not become active until the survey has found all stored values
+        // readable.
+        let active_version = restored
+            .record
+            .as_ref()
+            .and_then(|record| record.membership.as_ref())
+            .map_or(0, |membership| membership.version);
+        config.holds_version |=
+            machine_type.version > active_version && self.user.machine.guarded().is_some();
+
+        // The default limit protects memory. These snapshots go to the disk instead, which stalls
+        // when it is full.
+        if checkpoints.is_some_and(Checkpoints::is_on_disk)
+            && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
+        {
+            config.limits.snapshot_bytes_max = u64::MAX;
+        }
+
+        // Without names, replicas of earlier releases compare the digest of whole replies.
+        if machine_type.named_since == Some(0) {
+            config.digested_reply_bytes = machine_type.compared_reply_bytes;
+        }
+
+        config
+    }
+
+    /// Warns of the guarantees that actors lose with this build or storage. The actors still work,
+    /// so the start is not refused.
     fn warn_of_actor_risks(&mut self, has_records: bool, persisted: &Persisted) {
         if self.user.machine.guarded().is_none() {
             return;
@@ -252,6 +285,8 @@ impl JoiningReplica {
         (guard, crash_reports)
     }
 
+    /// Opens the records of a state machine that keeps its state on disk, if the storage supports
+    /// that.
     async fn open_records(
         &mut self,
         restored: &mut Restored,
@@ -261,30 +296,34 @@ impl JoiningReplica {
         else {
             return Ok(None);
         };
+
         let records_config = checkpoints::records_config(engine_set.clone(), &self.config);
         let opened = checkpoints::open(&records_config, restored, persisted).await?;
+
         let has_log = restored.snapshot.is_some() && restored.log != vsr_core::LogState::Lost;
         let erased_through = checkpoints::last_erasure(engine_set.clone(), has_log).await;
         if let Some(machine) = self.user.machine.on_disk() {
             machine.disk_status().erased_through = erased_through;
         }
+
         let checkpoints = Checkpoints::new(engine_set, opened.as_deref());
-        self.user
-            .machine
-            .on_disk()
-            .into_iter()
-            .for_each(|machine| machine.attach(records_config.clone(), opened.clone()));
+        if let Some(machine) = self.user.machine.on_disk() {
+            machine.attach(records_config.clone(), opened.clone());
+        }
         Ok(Some(Box::new(checkpoints)))
     }
 
+    /// Reads the note of the previous run, which the replay of the log is compared with.
     async fn plan_replay(&mut self, restored: &mut Restored) -> Result<Replay, StorageError> {
         let Some(file) = self.storage.types_file().map(|types| Mark::path(&types)) else {
             return Ok(Replay::default());
         };
-        let own = self.user.machine.of_type;
-        let order = (own.reply_order)();
+
+        let machine_type = self.user.machine.of_type;
+        let order = (machine_type.reply_order)();
         let mut job = Job::start(move || {
-            let program = if order == ReplyOrder::Chosen { program_id(own.name) } else { [0; 3] };
+            let program =
+                if order == ReplyOrder::Chosen { program_id(machine_type.name) } else { [0; 3] };
             Mark::read(&file).map(|mark| (Pinned::around(&file).ok(), file, mark, program))
         });
         job.done().await;
@@ -313,23 +352,27 @@ impl JoiningReplica {
     ) -> Result<(), StorageError> {
         let types = self.user.machine.types().clone();
         types.warn_through(persisted.clone());
-        let (snapshot, entries) = (restored.snapshot.clone(), restored.entries.clone());
+
+        let snapshot = restored.snapshot.clone();
+        let entries = restored.entries.clone();
         let is_new = snapshot.is_none() && entries.is_empty() && restored.log != LogState::Lost;
         let version = restored
             .record
             .as_ref()
             .and_then(|record| record.membership.as_ref())
-            .map(|it| it.version);
+            .map(|membership| membership.version);
+
         let Some(file) = self.storage.types_file() else {
             // This storage keeps no description to compare its data with.
             return types.check_stored(Description::default(), None, &[], version);
         };
-        // The log may be long and the disk slow.
+
+        // The check runs on another thread, because the log may be long and the disk slow.
         let mut job = Job::start(move || {
             let stored = if is_new { Description::default() } else { types_file::read(&file)? };
             types.check_stored(
                 stored,
-                snapshot.as_ref().map(|it| it.state()),
+                snapshot.as_ref().map(|snapshot| snapshot.state()),
                 &entries,
                 version,
             )?;
@@ -353,6 +396,7 @@ impl JoiningReplica {
         let Self { config, formed_with, user, outbox, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
+
         // Clients choose the encoding by the version, so they must have it before the task first runs.
         let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
         endpoint.announce_version(
@@ -361,6 +405,7 @@ impl JoiningReplica {
         if user.machine.of_type.can_log_results {
             endpoint.announce_guard(&guard);
         }
+
         let writes = Writes::new(storage, persisted);
         ReplicaTask::new(Joined {
             core,
@@ -399,6 +444,7 @@ impl JoiningReplica {
         let (id, members, done) = match self.wait(id, &mut telemetry).await {
             Ok(JoinRequest::Join(id, members, done)) => (id, members, done),
             ended => {
+                // The replica stops without having joined.
                 let commands = &mut self.mailbox.control;
                 let ended =
                     self.user.fail_unanswered(ended.map(drop), commands, &mut self.outbox).await;
@@ -408,6 +454,7 @@ impl JoiningReplica {
                 return;
             }
         };
+
         // Drop the provisional metrics before the joined replica registers its own.
         drop(telemetry);
         match self.join(id, members).await {
@@ -423,6 +470,7 @@ impl JoiningReplica {
         }
     }
 
+    /// Runs commands and callbacks until the replica is told to join or to stop.
     async fn wait(
         &mut self,
         id: ReplicaId,
@@ -439,22 +487,25 @@ impl JoiningReplica {
                     None => pending().await,
                 }
             };
-            let order = tokio::select! {
+
+            let command = tokio::select! {
                 biased;
-                order = self.mailbox.control.recv() => Some(order),
+                command = self.mailbox.control.recv() => Some(command),
                 () = poll_fn(|context| host.as_mut().map_or(Poll::Pending, |host| host.poll_next(context))) => None,
                 () = due => None,
             };
-            match order {
+
+            match command {
                 None => {}
                 // The senders are gone only with the last handle, which aborts this task.
                 Some(None) => return Ok(JoinRequest::Leave),
-                Some(Some(order)) => {
-                    if let Some(called) = self.handle_control(id, order)? {
-                        return Ok(called);
+                Some(Some(command)) => {
+                    if let Some(request) = self.handle_control(id, command)? {
+                        return Ok(request);
                     }
                 }
             }
+
             let wants_to_stop =
                 self.user.run_callbacks(self.clock.monotonic(), || status, telemetry)?;
             telemetry.check()?;
@@ -467,9 +518,9 @@ impl JoiningReplica {
     fn handle_control(
         &mut self,
         id: ReplicaId,
-        order: Control,
+        command: Control,
     ) -> Result<Option<JoinRequest>, ReplicaError> {
-        match order {
+        match command {
             Control::Shutdown { .. } => return Ok(Some(JoinRequest::Leave)),
             Control::SetCluster(id, members, done) => {
                 let core = self.config.core(id, members.clone(), 0);
@@ -484,19 +535,20 @@ impl JoiningReplica {
                 self.storage = log;
                 let _ = done.send(Ok(()));
             }
-            // It has no state yet.
-            Control::FreezeForBackup(tell) => drop(tell.send(None)),
-            Control::CheckpointForBackup(_, tell) => drop(tell.send(BackupCheckpoint::None)),
+            // There is no state to back up yet.
+            Control::FreezeForBackup(result) => drop(result.send(None)),
+            Control::CheckpointForBackup(_, result) => drop(result.send(BackupCheckpoint::None)),
             // Dropping the command reports to the caller that this replica is not the primary.
-            Control::Members(order) => drop(order),
-            Control::Dump(tell) => {
-                let _ = tell.send(self.dump(id));
+            Control::Members(command) => drop(command),
+            Control::Dump(result) => {
+                let _ = result.send(self.dump(id));
             }
             Control::Fail(failed) => {
                 self.outbox.push_failed(Some(failed));
                 self.user.send_replies(&mut self.outbox)?;
             }
         }
+
         Ok(None)
     }
 

@@ -80,7 +80,8 @@ impl<M: StateMachine> LocalClient<M> {
         to: ReplyTo<M::Reply>,
     ) -> Result<(), RequestError> {
         let own = self.own();
-        // With the fence in `stop_accepting`: either this sees the stop, or the stop sees a new session.
+        // This fence pairs with the one in `stop_accepting`: either this call sees the stop, or the
+        // stop sees the new session.
         fence(Ordering::SeqCst);
         if self.is_stopping.load(Ordering::Relaxed) {
             return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });

@@ -6,6 +6,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) trait OwnSession: Send + Sync {
+    /// Returns whether `session` is this session.
     fn is(&self, session: &SessionRef) -> bool;
 
     /// Returns whether all its requests are answered.
@@ -36,7 +37,7 @@ pub(super) async fn close(
         };
         match command {
             Some(Control::Fail(failed)) => errors.push(failed),
-            // Its sender learns that the replica has stopped.
+            // Dropping any other command tells its sender that the replica has stopped.
             Some(_) => {}
             None => break,
         }

@@ -4,7 +4,8 @@ use crate::{ReplicaError, StorageError};
 use std::time::Duration;
 use vsr_core::{OpNumber, Replica, Status, StatusName, Time, ViewNumber};
 
-/// A snapshot is taken if the previous one and the operations since have at most this size.
+/// A shutdown takes a snapshot only if the previous snapshot and the operations since have at most
+/// this size together.
 const QUICK_BYTES: u64 = 64 << 20;
 
 /// How long a shutdown waits for its snapshot.
@@ -13,6 +14,7 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 /// How long a shutdown waits for its last files, and then for the storage to close.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Returns the error for a shutdown that has exceeded [`CLOSE_TIMEOUT`].
 pub(super) fn hangs() -> ReplicaError {
     StorageError::new(format!(
         "the last writes did not finish within {CLOSE_TIMEOUT:?}: check the disk"
@@ -33,11 +35,12 @@ pub(crate) struct Shutdown {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Phase {
-    /// This comes first, because a replica that is leaving submits nothing.
+    /// Waits for the accepted requests. This comes first, because a replica that is leaving submits
+    /// nothing.
     Answering,
-    /// With the view that a primary leaves.
+    /// Waits for a successor, if this replica is the primary of the given view.
     Leaving(Option<ViewNumber>),
-    /// With the operation that the snapshot must cover.
+    /// Waits for a snapshot that covers the given operation.
     Snapshot(OpNumber),
 }
 
@@ -63,7 +66,8 @@ impl Shutdown {
         self.until
     }
 
-    /// Extends the first phase while the mailbox shrinks, because the sender of a cast cannot be told of its loss.
+    /// Extends the first phase while the mailbox shrinks, because the sender of a cast would not
+    /// learn that it was lost.
     pub(crate) fn note_waiting(&mut self, waiting: usize, now: Time) {
         if self.phase == Phase::Answering && waiting < self.waiting_min {
             self.waiting_min = waiting;
@@ -84,7 +88,8 @@ impl Shutdown {
         hands_over
     }
 
-    /// Returns whether the replica may stop. With a snapshot, its next binary has no log to replay.
+    /// Advances the last two phases, and returns whether the replica may stop. The final snapshot
+    /// spares the next binary a replay of the log.
     pub(crate) fn advance(&mut self, core: &mut Replica, now: Time, wants_snapshot: bool) -> bool {
         let status = core.status();
         let is_backup = status.status == StatusName::Normal && !status.is_primary;
@@ -105,6 +110,7 @@ impl Shutdown {
         {
             return true;
         }
+
         core.take_last_snapshot();
         self.phase = Phase::Snapshot(status.applied);
         self.until = now.after(SNAPSHOT_WAIT);

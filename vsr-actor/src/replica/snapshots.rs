@@ -17,7 +17,7 @@ use std::{future::pending, sync::Arc, time::Instant};
 use tokio::sync::oneshot;
 use vsr_core::{Incarnation, Input, Membership, Now, OpNumber, ProtocolPart, Record, Snapshot};
 
-/// A smaller state is restored on the task, because that is faster than waking a thread.
+/// A state up to this size is restored on the task, because that is faster than waking a thread.
 const SMALL_BYTES: u64 = 64 << 10;
 
 impl ReplicaTask {
@@ -28,11 +28,13 @@ impl ReplicaTask {
             self.core.set_applying_paused(false);
             return Ok(());
         };
+
         self.user.machine.enter_version(self.core.version_at(op.next()));
         if let Some(replies) = &mut self.user.machine.unordered_replies {
             let durable = self.core.durable_snapshot().map(|snapshot| snapshot.op());
             replies.begin(op, durable.unwrap_or_default());
         }
+
         self.telemetry.snapshot_begun(&self.core, op);
         let now = self.clock.now().monotonic;
         match self.begin_checkpoint(now) {
@@ -41,13 +43,14 @@ impl ReplicaTask {
         }
     }
 
+    /// Starts writing a frozen state or a checkpoint on another thread.
     pub(super) fn write_snapshot(
         &mut self,
         part: ProtocolPart,
         prepare: Prepare,
     ) -> Result<(), ReplicaError> {
         let stage = called("stage", || self.writes.storage.stage())?;
-        let on_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
+        let on_disk = self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk());
         self.background.snapshots.write(
             part,
             prepare,
@@ -69,22 +72,27 @@ impl ReplicaTask {
             drop(result.send(None));
             return Ok(());
         };
+
         let record = self.record_for_backup(membership, part.op());
         self.user.machine.enter_version(membership.version);
         self.freeze(Purpose::Backup(part, Box::new(record), result))
     }
 
+    /// Returns a durable checkpoint that includes `op`, or requests one.
     pub(super) fn checkpoint_for_backup(&mut self, op: OpNumber) -> BackupCheckpoint {
         let is_on_disk =
-            self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk()) && self.core.logs_results();
+            self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk())
+                && self.core.logs_results();
         let Some(membership) = self.core.membership().filter(|_| is_on_disk) else {
             return BackupCheckpoint::None;
         };
+
         if let Some(snapshot) = self.core.durable_snapshot().filter(|snapshot| snapshot.op() >= op)
         {
             let record = self.record_for_backup(membership, snapshot.op());
             return BackupCheckpoint::Ready(BackupReader::new(&record, snapshot.whole()));
         }
+
         self.core.request_snapshot();
         match &self.background.snapshots.failed {
             Some(error) => BackupCheckpoint::Failed(StorageError::new(format!(
@@ -96,12 +104,12 @@ impl ReplicaTask {
 
     fn record_for_backup(&self, membership: &Membership, op: OpNumber) -> Record {
         let status = self.core.status();
-        let own = membership.everybody().find(|it| it.id == status.replica);
+        let own = membership.everybody().find(|member| member.id == status.replica);
         Record {
             cluster: self.config.cluster,
             group: self.config.group,
             replica: status.replica,
-            incarnation: own.map_or(Incarnation(0), |it| it.incarnation),
+            incarnation: own.map_or(Incarnation(0), |member| member.incarnation),
             membership: Some(membership.clone()),
             formed: true,
             view: status.view,
@@ -120,9 +128,11 @@ impl ReplicaTask {
             });
             self.core.step(now, Input::SnapshotTaken { op, state }, &mut self.effects);
         }
+
         if let Some(staged) = self.background.staging.take() {
             self.core.step(now, staged, &mut self.effects);
         }
+
         while let Some((to, message)) = self.background.chunks.take() {
             match message {
                 Ok(message) => {
@@ -135,6 +145,7 @@ impl ReplicaTask {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -146,15 +157,18 @@ impl ReplicaTask {
         if let Some(replies) = &mut self.user.machine.unordered_replies {
             *replies = UnorderedReplies::after(snapshot.op());
         }
-        let uses_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
+
+        let uses_disk =
+            self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.is_on_disk());
         if snapshot.state().len() > SMALL_BYTES || uses_disk || self.loan.is_some() {
             // The state machine is taken away now, so that nothing mistakes the old state for the new one.
             self.restoring =
                 Some((self.loan.is_none().then(|| self.user.machine.lend()), snapshot));
             return Ok(());
         }
-        let (state, types) =
-            (StateReader::new(snapshot.state()), self.user.machine.types().clone());
+
+        let state = StateReader::new(snapshot.state());
+        let types = self.user.machine.types().clone();
         self.timed("restore", self.user.machine.of_type.name, |task| {
             restore(task.user.machine.get_mut(), &types, state)
         })?;
@@ -169,6 +183,8 @@ impl ReplicaTask {
     ) -> Result<(), ReplicaError> {
         self.end_loan().await?;
         let mut machine = machine.unwrap_or_else(|| self.user.machine.lend());
+
+        // `wanted` lives in this future, so dropping the future cancels the thread's reads.
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
         let types = self.user.machine.types().clone();
@@ -182,17 +198,21 @@ impl ReplicaTask {
             (machine, restored, began.elapsed())
         });
         job.done().await;
+
         drop(wanted);
         let Some(Some((machine, restored, took))) = job.take() else {
             // The runtime is shutting down, and will drop this task.
             return pending().await;
         };
+
         self.user.machine.give_back(machine);
         self.callback_took("restore", self.user.machine.of_type.name, took);
         restored?;
         self.installed()
     }
 
+    /// Restarts the survey on the restored state, and answers the requests that the snapshot
+    /// covers.
     fn installed(&mut self) -> Result<(), ReplicaError> {
         self.survey.start_over();
         let answered = self.requests.snapshot_installed(&self.core, &mut self.telemetry);

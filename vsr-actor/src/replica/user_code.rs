@@ -61,7 +61,8 @@ impl UserCode {
         }
     }
 
-    /// Returns whether all that were accepted are handled and answered. The server's mailbox is then closed.
+    /// Returns whether all accepted messages and requests are handled and answered. If so, the
+    /// server's mailbox is closed.
     pub(super) fn close_if_idle(&mut self) -> bool {
         self.own_session.is_idle() && self.host.as_deref_mut().is_none_or(Host::close_if_idle)
     }
@@ -79,6 +80,7 @@ impl UserCode {
         if !matches!(ended, Ok(()) | Err(Fenced(_) | Stopped { .. } | Storage(_))) {
             return ended;
         }
+
         for failed in own_session::close(&*self.own_session, commands).await {
             outbox.push_failed(Some(failed));
         }

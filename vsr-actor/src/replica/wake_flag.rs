@@ -81,6 +81,7 @@ impl WakeFlag {
         if !self.take() {
             return Poll::Pending;
         }
+
         let polled =
             queue.poll_recv_many(&mut Context::from_waker(&self.waker), taken, max).map(|_| ());
         if polled.is_ready() {
@@ -130,18 +131,22 @@ mod tests {
 
     #[test]
     fn wake_flags_wake_their_task_and_are_all_set_when_the_task_changes() {
-        let (one, other) = (Arc::new(Woken::default()), Arc::new(Woken::default()));
-        let (first, second) = (Waker::from(one.clone()), Waker::from(other));
+        let woken = Arc::new(Woken::default());
+        let first = Waker::from(woken.clone());
+        let second = Waker::from(Arc::new(Woken::default()));
         let mut wake_flags = WakeFlags::new(&first);
         let WakeFlags { peers, clients, rest } = &wake_flags;
         for wake_flag in [peers, clients, rest] {
             assert!(wake_flag.take() && !wake_flag.take(), "at first every source is polled");
         }
+
         peers.waker().wake_by_ref();
-        assert_eq!(one.times(), 1);
+        assert_eq!(woken.times(), 1);
         assert!(!clients.is_set() && !rest.is_set(), "each has a flag of its own");
+
         wake_flags.belong_to(&Context::from_waker(&first));
         assert!(wake_flags.peers.take() && !wake_flags.clients.take(), "they are the same");
+
         wake_flags.belong_to(&Context::from_waker(&second));
         let WakeFlags { peers, clients, rest } = &wake_flags;
         assert!([peers, clients, rest].into_iter().all(WakeFlag::take));
@@ -151,19 +156,22 @@ mod tests {
     fn a_queue_is_polled_until_it_is_empty_and_again_when_it_woke_the_task() {
         let woken = Arc::new(Woken::default());
         let wake_flag = WakeFlag::new(&Waker::from(woken.clone()));
-        let (queue, mut taken) = (mpsc::channel(8), Vec::new());
-        let (sender, mut queue) = queue;
+        let (sender, mut queue) = mpsc::channel(8);
+        let mut taken = Vec::new();
         let send = |number| sender.try_send(number).expect("there is room");
         let mut ask = |max| {
             let ready = wake_flag.poll_queue(&mut queue, &mut taken, max).is_ready();
             (ready, taken.len())
         };
+
         (1..=3).for_each(send);
         assert_eq!(ask(2), (true, 2));
         assert_eq!(ask(2), (true, 3), "there was more");
+
         send(4);
         assert_eq!((woken.times(), ask(2)), (0, (true, 4)), "no wake-up for what is polled anyway");
         assert_eq!(ask(2), (false, 4));
+
         send(5);
         send(6);
         assert_eq!((woken.times(), ask(8)), (1, (true, 6)));

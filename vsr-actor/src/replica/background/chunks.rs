@@ -12,7 +12,7 @@ use vsr_core::{BlobError, FlowKind, Message, ReplicaId};
 #[derive(Default)]
 pub(crate) struct ChunkReader {
     reading: JoinSet<Loaded>,
-    /// The replicas that wait for a chunk, each with the segments behind that.
+    /// The replicas that wait for a chunk, each with the segments that are queued after that chunk.
     asking: BTreeMap<ReplicaId, VecDeque<Message>>,
     /// A result that `done` has received, and `take` has not returned yet.
     arrived: Option<Loaded>,
@@ -22,7 +22,9 @@ pub(crate) struct ChunkReader {
 type Loaded = (ReplicaId, Result<Message, BlobError>);
 
 impl ChunkReader {
-    /// Whether a message must pass through this reader. A mark that overtook a segment would report it as lost.
+    /// Returns whether a message must pass through this reader: its chunk is still on disk, or it
+    /// must not overtake one that is. A mark that overtook a segment would report that segment as
+    /// lost.
     #[inline]
     pub(crate) fn must_wait(&self, to: ReplicaId, message: &Message) -> bool {
         !message.is_loaded()

@@ -19,9 +19,9 @@ pub(crate) struct Job<T> {
 
 impl<T: Send + 'static> Job<T> {
     pub(crate) fn start(work: impl FnOnce() -> T + Send + 'static) -> Self {
-        let (tell, result) = oneshot::channel();
+        let (sender, result) = oneshot::channel();
         // Boxed, so that tokio's task code is compiled only once.
-        let work: Box<dyn FnOnce() + Send> = Box::new(move || drop(tell.send(work())));
+        let work: Box<dyn FnOnce() + Send> = Box::new(move || drop(sender.send(work())));
         spawn_blocking(work);
         Self { result, arrived: None }
     }
@@ -29,8 +29,8 @@ impl<T: Send + 'static> Job<T> {
     /// Like [`start`](Self::start), for a job that callers wait for. It gets a thread of its own, because
     /// those callers may occupy the whole blocking pool.
     pub(crate) fn start_now(work: impl FnOnce() -> T + Send + 'static) -> Self {
-        let (tell, result) = oneshot::channel();
-        run_now(Box::new(move || drop(tell.send(work()))));
+        let (sender, result) = oneshot::channel();
+        run_now(Box::new(move || drop(sender.send(work()))));
         Self { result, arrived: None }
     }
 
@@ -51,8 +51,9 @@ impl<T: Send + 'static> Job<T> {
     }
 }
 
-/// The first of two threads runs the work, and the other waits for it. The one in the pool keeps a paused
-/// clock from advancing meanwhile, and stands in if no thread can be created.
+/// Runs `work` on a new thread or on the blocking pool, whichever starts first, while the other
+/// waits. The pool's thread keeps a paused clock from advancing meanwhile, and does the work if no
+/// thread can be created.
 fn run_now(work: Box<dyn FnOnce() + Send>) {
     let work = Arc::new(Mutex::new(Some(work)));
     let run = move || {

@@ -42,8 +42,10 @@ impl Background {
     /// Waits until a job has finished. Cancel-safe.
     pub(crate) async fn done(&mut self) {
         let Self { snapshots, staging, chunks, replaced: _ } = self;
-        let (mut snapshots, mut staging, mut chunks) =
-            (pin!(snapshots.done()), pin!(staging.done()), pin!(chunks.done()));
+        let mut snapshots = pin!(snapshots.done());
+        let mut staging = pin!(staging.done());
+        let mut chunks = pin!(chunks.done());
+
         poll_fn(|context| {
             let done = snapshots.as_mut().poll(context).is_ready()
                 | staging.as_mut().poll(context).is_ready()

@@ -26,9 +26,11 @@ impl SameThread {
             drop(thread::Builder::new().name("vsr-checkpoint".into()).spawn(run));
             jobs
         });
-        let (tell, result) = mpsc::channel();
+
+        let (sender, result) = mpsc::channel();
         let sent =
-            jobs.send(Box::new(move || drop(tell.send(catch_unwind(AssertUnwindSafe(work))))));
+            jobs.send(Box::new(move || drop(sender.send(catch_unwind(AssertUnwindSafe(work))))));
+
         // A paused clock and the runtime's shutdown wait only for threads of the pool. This one also stands in if
         // the thread could not be created.
         Job::start(move || {

@@ -50,6 +50,7 @@ impl Snapshots {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
         let op = part.op();
+
         let work = move || {
             let (frozen, whole) = match called("snapshot", prepare)? {
                 Ok(prepared) => prepared,
@@ -57,15 +58,18 @@ impl Snapshots {
             };
             let stored_type = frozen.stored_type;
             let state = write_out(frozen, Watched { stage, failed: None, is_wanted })?;
+
             // The description must be durable before the snapshot replaces the log.
             let described = |state| types.check_written(&state, stored_type).map(|()| state);
             let state = state.and_then(|state| {
                 described(state).map_err(|error| BlobError::new(ErrorChain(&error).to_string()))
             });
+
             Ok(state.map(|state| {
                 Arc::new(whole.into_iter().fold(part.with(state), Snapshot::with_whole_state))
             }))
         };
+
         let job = if has_records_on_disk { self.checkpoints.start(work) } else { Job::start(work) };
         self.writing = Some(Writing { op, job, _wanted: wanted });
     }
@@ -81,11 +85,13 @@ impl Snapshots {
         }
     }
 
-    /// The snapshot of an op, once it is written.
+    /// Returns the snapshot and its op-number, once it is written.
     pub(crate) fn take(&mut self) -> Option<(OpNumber, Written)> {
         let Writing { op, job, .. } = self.writing.as_mut()?;
-        let (op, written) = (*op, job.take()?);
+        let op = *op;
+        let written = job.take()?;
         self.writing = None;
+
         let written = written.unwrap_or_else(|| Err(abandoned()));
         self.failed = written.as_ref().ok().and_then(|snapshot| snapshot.as_ref().err().cloned());
         Some((op, written))

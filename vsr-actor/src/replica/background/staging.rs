@@ -59,7 +59,9 @@ impl Staging {
     /// Returns the protocol's input for a chunk that has been written.
     pub(crate) fn take(&mut self) -> Option<Input> {
         let Self::Working(id, job) = self else { return None };
-        let (id, outcome) = (*id, job.take()?);
+        let id = *id;
+        let outcome = job.take()?;
+
         let outcome = outcome.unwrap_or_else(|| Err(BlobError::new("the runtime was shut down")));
         let (result, stage) = match outcome {
             Ok((staged, stage)) => (Ok(staged), stage),

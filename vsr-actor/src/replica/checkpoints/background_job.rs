@@ -7,7 +7,7 @@ use vsr_core::Time;
 /// At most one job runs at a time.
 pub(super) struct BackgroundJob<T> {
     job: Option<Job<T>>,
-    /// When the next job starts, or once the running one has ended.
+    /// When the next job starts. If a job is still running then, the next one waits for it.
     pub(super) due: Option<Time>,
 }
 
@@ -29,7 +29,8 @@ impl<T: Send + 'static> BackgroundJob<T> {
     }
 
     pub(super) fn start(&mut self, work: impl FnOnce() -> T + Send + 'static) {
-        (self.job, self.due) = (Some(Job::start(work)), None);
+        self.job = Some(Job::start(work));
+        self.due = None;
     }
 
     /// Returns whether a job has ended.

@@ -1,4 +1,4 @@
-//! Does this replica's part of an erasure: replaces every file that may have something which was deleted before.
+//! Does this replica's part of an erasure: replaces every file that may still hold deleted data.
 //!
 //! A checkpoint first brings the deletions into the records. Those are then rewritten, while further checkpoints let the
 //! storage remove the earlier log and snapshots. A replica that restarts meanwhile begins again.
@@ -72,6 +72,7 @@ impl Checkpoints {
         }
     }
 
+    /// Records the end of the erasure in the directory, and retries if that fails.
     fn note_erased(&mut self, machine: &mut dyn OnDisk, engine: u64, erasure: u64, now: Time) {
         match self.erasing.job.take() {
             Some(Ok(())) => {
@@ -80,6 +81,7 @@ impl Checkpoints {
                 machine.disk_status().obstacle = None;
                 self.erasing.current = None;
             }
+
             // The obstacle must not hold up the rest of a newer erasure.
             Some(Err(_)) if machine.erasure() != Some(erasure) => self.erasing.current = None,
             Some(Err(error)) => {
@@ -90,6 +92,7 @@ impl Checkpoints {
                 self.flush.due.get_or_insert(now);
                 self.erasing.job.due = Some(now.after(COMPACTION_RETRY));
             }
+
             None if self.erasing.job.is_due(now) => {
                 let engine_set = self.engine_set.clone();
                 self.erasing.job.start(move || engine_set.note_erased(engine, erasure));

@@ -31,8 +31,9 @@ use std::{
 use vsr_core::{Now, OpNumber, Replica, Snapshot, Time};
 use vsr_disk::{Checkpoint, EngineError, EngineSet, FullSnapshot, Records, RecordsConfig};
 
-/// Each of the two caches gets one part in this many of the memory. As much again is set aside, because several
-/// threads fill it, and the allocator keeps the evicted entries of each.
+/// Each of the two caches gets the memory budget divided by this. As much again is set aside,
+/// because several threads fill a cache, and the allocator keeps the evicted entries of each
+/// thread.
 const CACHE_SHARE: u64 = 8;
 
 /// Changes that take this share of the memory start a checkpoint. At twice as much, applying waits for that.
@@ -45,7 +46,8 @@ const LAYERS_MAX: usize = 4;
 const FLUSH_RETRY: Duration = Duration::from_secs(1);
 const COMPACTION_RETRY: Duration = Duration::from_secs(30);
 
-/// Damage does not pass, and each failed compaction ends the scans in progress.
+/// The pause after damage was found. Damage is permanent, and each failed compaction ends the scans
+/// in progress.
 const DAMAGE_RETRY: Duration = Duration::from_secs(3600);
 
 /// A primary whose disk holds up the group tries to hand over this often.
@@ -54,12 +56,14 @@ const HAND_OVER_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a graceful stop waits for a commit or a compaction. Neither needs to finish.
 const STOP_WAIT: Duration = Duration::from_secs(5);
 
-/// A step of a rewrite takes one part in this many of the memory, within these bounds. Commits wait for it.
+/// A step of a rewrite takes the memory budget divided by this, within these bounds. Commits wait
+/// for the step.
 const REWRITE_SHARE: u64 = 32;
 const REWRITE_BYTES_MIN: u64 = 4 << 20;
 const REWRITE_BYTES_MAX: u64 = 32 << 20;
 
-/// A checkpoint follows this often while a rewrite waits, because the last one may keep the old files for a reader that has gone.
+/// How often a checkpoint is taken while a rewrite waits for scans, because the last checkpoint may
+/// keep the old files for a reader that has gone.
 const EAGER_CHECKPOINTS: Duration = Duration::from_secs(10);
 
 fn retry_pause(error: &EngineError) -> Duration {
@@ -77,7 +81,7 @@ pub(super) fn checkpoint_of(snapshot: &Arc<Snapshot>) -> Option<&Arc<Checkpoint>
 
 pub(super) struct Checkpoints {
     engine_set: Arc<dyn EngineSet>,
-    /// Those of the state machine.
+    /// The state machine's records.
     records: Option<Arc<Records>>,
     /// The durable snapshot that was last seen.
     seen: OpNumber,
@@ -190,24 +194,30 @@ impl Checkpoints {
         let snapshot = core.durable_snapshot();
         let is_replaced = records.map(Arc::as_ptr) != self.records.as_ref().map(Arc::as_ptr);
         let newer = snapshot.filter(|snapshot| snapshot.op() != self.seen);
+
         if is_replaced {
-            (self.records, self.has_reported_damage) = (records.cloned(), false);
+            self.records = records.cloned();
+            self.has_reported_damage = false;
             self.scrub.reset(now);
             self.rewriting = Rewriting::new();
             self.erasing = Erasing::new();
             self.flushed = OpNumber(0);
         }
+
         if let Some(snapshot) = newer {
             let is_large =
                 checkpoint_of(snapshot).is_none() && snapshot.state().len() >= large_bytes;
             self.until_retired = if is_large { 2 } else { self.until_retired.saturating_sub(1) };
-            (self.seen, self.flush.due) = (snapshot.op(), Some(now));
+            self.seen = snapshot.op();
+            self.flush.due = Some(now);
         }
+
         if is_replaced || newer.is_some() {
-            let names =
-                records.into_iter().chain(snapshot.and_then(checkpoint_of).map(|it| it.records()));
+            let in_use = records
+                .into_iter()
+                .chain(snapshot.and_then(checkpoint_of).map(|checkpoint| checkpoint.records()));
             *self.needed.lock().unwrap_or_else(PoisonError::into_inner) =
-                names.map(|it| it.name()).collect();
+                in_use.map(|records| records.name()).collect();
         }
     }
 
@@ -225,6 +235,7 @@ impl Checkpoints {
             }
             None => {}
         }
+
         match self.compaction.take() {
             Some(Ok(true)) => self.compaction.due = Some(now),
             Some(Err(error)) => {
@@ -299,7 +310,8 @@ impl Checkpoints {
 
     fn start_jobs(&mut self, core: &Replica, now: Time) {
         if self.flush.is_due(now) {
-            let (engine_set, needed) = (self.engine_set.clone(), self.needed.clone());
+            let engine_set = self.engine_set.clone();
+            let needed = self.needed.clone();
             let checkpoint = core.durable_snapshot().and_then(checkpoint_of).cloned();
             let op = self.seen;
             self.flush.start(move || {
@@ -317,7 +329,8 @@ impl Checkpoints {
     }
 }
 
-/// Snapshots and reads may outlive the replica, and its next start needs the engine.
+/// Closes the engine, because snapshots and reads may outlive the replica, and its next start needs
+/// the engine.
 impl Drop for Checkpoints {
     fn drop(&mut self) {
         self.records.iter().for_each(|records| records.close());

@@ -35,7 +35,8 @@ impl Checkpoints {
 }
 
 impl ReplicaTask {
-    /// Precedes a message, so that a new primary knows of a shortage before its view begins.
+    /// Reports this replica's shortage of space if a report is due. Reports precede other messages,
+    /// so that a new primary knows of the shortage before its view begins.
     #[inline]
     pub(in crate::replica) fn report_shortage(
         &mut self,
@@ -56,7 +57,8 @@ impl ReplicaTask {
 
     /// Freezes the changes for a checkpoint, unless the state needs a whole snapshot.
     pub(in crate::replica) fn begin_checkpoint(&mut self, now: Time) -> Option<Prepare> {
-        let (checkpoints, machine) = (self.checkpoints.as_mut()?, self.user.machine.on_disk()?);
+        let checkpoints = self.checkpoints.as_mut()?;
+        let machine = self.user.machine.on_disk()?;
         let plan = machine.checkpoint()?;
         checkpoints.follow(
             &self.core,
@@ -64,6 +66,7 @@ impl ReplicaTask {
             now,
             self.config.actor_memory_bytes / CHANGES_SHARE,
         );
+
         let previous = self.core.durable_snapshot().and_then(checkpoint_of).cloned();
         Some(Box::new(move || {
             previous.iter().for_each(Checkpoint::publish);
@@ -78,12 +81,15 @@ impl ReplicaTask {
         self.checkpoints.as_ref()?.stall.reason()
     }
 
-    /// Does what the records need at the end of a turn.
+    /// Advances the background work on the records at the end of a turn, bounds the unsaved
+    /// changes, and hands the primary's role over if this replica's disk holds up the group.
     pub(in crate::replica) fn tend_records(&mut self, now: Now) -> Result<(), ReplicaError> {
         let is_stopping = self.is_shutting_down();
         let Self { checkpoints: Some(checkpoints), core, config, .. } = self else { return Ok(()) };
         let Some(machine) = self.user.machine.on_disk() else { return Ok(()) };
-        let (time, bytes_max) = (now.monotonic, (config.actor_memory_bytes / CHANGES_SHARE).max(1));
+
+        let time = now.monotonic;
+        let bytes_max = (config.actor_memory_bytes / CHANGES_SHARE).max(1);
         checkpoints.follow(core, machine.records(), time, bytes_max);
 
         let was_stalled = checkpoints.stall.reason().is_some();
@@ -106,6 +112,7 @@ impl ReplicaTask {
                 tracing::error!(target: "vsr::actors", %error, "found damage that no call has needed yet: replace this replica's storage");
             }
         }
+
         if is_stopping {
             checkpoints.wind_down();
         } else if checkpoints.is_on_disk() {
@@ -119,6 +126,7 @@ impl ReplicaTask {
         {
             core.request_snapshot();
         }
+
         let is_held = unsaved.layers >= LAYERS_MAX
             || unsaved.layers > 0 && unsaved.newest + unsaved.behind_first >= 2 * bytes_max;
         core.set_applying_held(is_held);

@@ -8,7 +8,7 @@ use std::{io, sync::Arc};
 use vsr_core::{LogState, Restored, Snapshot, State};
 use vsr_disk::{Checkpoint, EngineError, EngineSet, RecordsConfig};
 
-/// Returns whether a state has only changes. It may block.
+/// Returns whether a state is a checkpoint, which holds only changes. May block.
 pub(in crate::replica) fn is_checkpoint(state: &State) -> Result<bool, EngineError> {
     let start = state.read(0, Checkpoint::MAGIC.len());
     let start = start.map_err(|error| EngineError::Source(io::Error::other(error)))?;
@@ -52,6 +52,7 @@ pub(in crate::replica) async fn open(
         Ok(None)
     });
     job.done().await;
+
     match job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))? {
         Ok(None) => Ok(None),
         Ok(Some((snapshot, checkpoint))) => {
@@ -80,7 +81,8 @@ pub(in crate::replica) async fn open(
     }
 }
 
-/// A replica that has lost its log may fetch entries from before that erasure, and so must repeat it.
+/// Returns the last erasure that this replica has finished. A replica that has lost its log forgets
+/// it, because it may fetch entries from before that erasure, and must then repeat it.
 pub(in crate::replica) async fn last_erasure(
     engine_set: Arc<dyn EngineSet>,
     has_log: bool,

@@ -56,7 +56,8 @@ impl Scrub {
         match self.job.take() {
             Some(Progress::More(scan, took)) => {
                 let rest = if is_paused() { Duration::ZERO } else { took * REST };
-                (self.scan, self.job.due) = (Some(scan), Some(now.after(rest)));
+                self.scan = Some(scan);
+                self.job.due = Some(now.after(rest));
             }
             Some(Progress::Done) => {
                 records.note_readable();
@@ -70,6 +71,7 @@ impl Scrub {
                         records.note_unreadable(error);
                     }
                 }
+
                 let pause = match records.damage() {
                     None => RETRY,
                     Some(damage) if damage.may_pass() => super::DAMAGE_RETRY,
@@ -79,8 +81,10 @@ impl Scrub {
             }
             None => {}
         }
+
         if self.job.is_due(now) {
-            let (records, scan) = (records.clone(), self.scan.take());
+            let records = records.clone();
+            let scan = self.scan.take();
             self.job.start(move || {
                 match scan.map_or_else(|| records.scan_all(u64::MAX).map(|(.., scan)| scan), Ok) {
                     Ok(scan) => read_some(scan),
@@ -124,7 +128,10 @@ mod tests {
             scrub.scan = Some(Box::new(iter::once(Err(Arc::new(error)))));
             let now = scrub.job.due.unwrap();
             scrub.advance(&records, now);
-            poll_fn(|it| if scrub.job.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            poll_fn(
+                |context| if scrub.job.poll(context) { Poll::Ready(()) } else { Poll::Pending },
+            )
+            .await;
             scrub.advance(&records, now);
         }
         assert!(records.damage().is_some() && records.fault().is_none());
@@ -148,7 +155,10 @@ mod tests {
             let now = Time(0).after(INTERVAL * week);
             assert_eq!(scrub.job.deadline(), Some(now));
             scrub.advance(&records, now);
-            poll_fn(|it| if scrub.job.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            poll_fn(
+                |context| if scrub.job.poll(context) { Poll::Ready(()) } else { Poll::Pending },
+            )
+            .await;
             scrub.advance(&records, now);
         }
     }

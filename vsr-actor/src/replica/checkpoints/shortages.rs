@@ -3,25 +3,29 @@
 use std::{collections::BTreeMap, time::Duration};
 use vsr_core::{Replica, ReplicaId, Time, ViewNumber};
 
-/// A replica repeats this while it is short. It travels as a crash report, which earlier releases cannot decode and drop.
+/// The report that a replica repeats while it is short of space. It travels as a crash report,
+/// which earlier releases cannot decode and therefore drop.
 pub(super) const REPORT: &[u8] = b"shortage 1";
 
 #[derive(Default)]
 pub(super) struct Shortages {
+    /// Whether this replica is short of space.
     pub(super) is_own: bool,
     /// When each other replica gets the next report.
     due: BTreeMap<ReplicaId, Time>,
     /// Since when this replica has known of a shortage as the primary of a view.
     leading: Option<(ViewNumber, Time)>,
-    /// Until when the last report of each holds.
+    /// When the last report of each other replica expires.
     reported: BTreeMap<ReplicaId, Time>,
 }
 
 pub(super) enum Room {
     /// This replica and a reachable quorum have room.
     Enough,
-    /// Only a quorum without this replica has. Names a successor unless all others will do.
+    /// Only a quorum without this replica has room. Names a successor, unless any other voter is
+    /// suitable.
     Elsewhere(Option<ReplicaId>),
+    /// No quorum has room.
     InNoQuorum,
 }
 
@@ -38,7 +42,8 @@ impl Shortages {
         self.reported.insert(from, until);
     }
 
-    /// Only the primary hears from all replicas.
+    /// Returns where the group has room. Only the primary hears from all replicas, so a backup
+    /// always gets [`Room::Enough`].
     pub(super) fn room(&mut self, core: &Replica, now: Time, heartbeat_timeout: Duration) -> Room {
         self.reported.retain(|_, until| now < *until);
         let is_any_short = self.is_own || !self.reported.is_empty();

@@ -52,7 +52,9 @@ impl FileLog {
             ControlFlow::Continue(begun) => begun,
             ControlFlow::Break(record) => return Ok(record),
         };
-        let (cluster, replica) = (source.remains.record().cluster, source.remains.record().replica);
+
+        let cluster = source.remains.record().cluster;
+        let replica = source.remains.record().replica;
         match found(source, Machine::new(machine), cluster, replica, replacement.log()).await {
             Ok(record) => Ok(replacement.commit().map(|()| record)?),
             Err(error) => {
@@ -97,6 +99,7 @@ impl FileLog {
     ) -> Result<Record, ReplicaError> {
         let from = from.as_ref();
         fs::metadata(from).map_err(|error| failed_at(&from.display(), "read", error))?;
+
         let read = |scratch: &Path| {
             let (restored, description) = Self::read_copy(from, scratch)?;
             let source = Source::new(restored, description, from)?;
@@ -111,6 +114,7 @@ impl FileLog {
             }
             Ok((source, cluster))
         };
+
         self.create_group(read, replica, Machine::new(machine)).await
     }
 
@@ -145,7 +149,8 @@ impl FileLog {
         machine: M,
     ) -> Result<Record, ReplicaError> {
         let mut core = config.core(replica, Vec::new(), 0);
-        (core.version, core.can_log_results) = (M::VERSION, M::RESULT_HOOKS.is_some());
+        core.version = M::VERSION;
+        core.can_log_results = M::RESULT_HOOKS.is_some();
         self.create_group(
             |_| Ok((Source::empty(&core), config.cluster)),
             replica,

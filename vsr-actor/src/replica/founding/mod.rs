@@ -69,10 +69,12 @@ pub(crate) fn check_version(
     own: &MachineType,
     membership: Option<&Membership>,
 ) -> Result<(), ReplicaError> {
-    let (version, known) = (membership.map_or(0, |it| it.version), own.version);
+    let version = membership.map_or(0, |membership| membership.version);
+    let known = own.version;
     if version > known {
         return Err(StartError::OldBuild { version, known }.into());
     }
+
     let is_foreign = membership.is_some_and(Membership::logs_results) && !own.can_log_results;
     if is_foreign { Err(StartError::CannotLogResults.into()) } else { Ok(()) }
 }
@@ -86,19 +88,26 @@ async fn found(
     mut storage: FileLog,
 ) -> Result<Record, ReplicaError> {
     check_version(&machine.of_type, remains.record().membership.as_ref())?;
+
     let persisted = Persisted::default();
     if storage.open(persisted.clone()).await?.record.is_some() {
         return Err(StorageError::new("the new storage is already in use").for_a_person().into());
     }
+
     let mut config = Config::new(replica, Vec::new());
-    (config.cluster, config.group) = (cluster, remains.record().group);
+    config.cluster = cluster;
+    config.group = remains.record().group;
     config.identity_seed = Some(entropy());
-    let (stage, types_file, scratch) =
-        (storage.stage(), storage.types_file(), storage.engine_set());
+    let stage = storage.stage();
+    let types_file = storage.types_file();
+    let scratch = storage.engine_set();
+
     let mut job = Job::start(move || {
-        let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
-        let version = remains.record().membership.as_ref().map(|it| it.version);
+        let types = machine.types().clone();
+        let state = remains.snapshot().map(|snapshot| snapshot.state());
+        let version = remains.record().membership.as_ref().map(|membership| membership.version);
         types.check_stored(description, state, &entries, version)?;
+
         if let Some(state) = state {
             let has_only_changes = is_checkpoint(state)
                 .map_err(|error| StorageError::caused_by("cannot read the snapshot", error))?;
@@ -121,24 +130,29 @@ async fn found(
             }
             restore(machine.get_mut(), &types, StateReader::new(state))?;
         }
+
         machine.version = remains.version();
         while let Some((entry, mut range)) = remains.next_run() {
-            (machine.version, machine.has_results) = (remains.version(), remains.logs_results());
+            machine.version = remains.version();
+            machine.has_results = remains.logs_results();
             while !range.is_empty() {
                 machine.apply(&entry, range.clone())?;
                 range.start += machine.applied.ends.len();
             }
         }
+
         let frozen = freeze(machine.get(), machine.version)?;
         machine.check_names(&frozen);
         let stored_type = frozen.stored_type;
         let state = write_state(frozen, stage)?;
         drop(machine);
         scratch.inspect(|engine_set| engine_set.remove_others(&[]));
+
         types.check_written(&state, stored_type)?;
         types_file.map(|file| types.keep_in(file)).transpose()?;
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });
+
     job.done().await;
     let Some(Some(write)) = job.take() else {
         // The runtime is shutting down, and will drop this task.
@@ -150,9 +164,11 @@ async fn found(
         .as_deref()
         .cloned()
         .ok_or_else(|| StorageError::new("a group needs a record"))?;
+
     // The old primary may serve reads until its lease expires.
     let lease = record.membership.as_ref().map_or(0, |members| members.limits.lease_ms);
     sleep(Duration::from_millis(lease.into())).await;
+
     let sequence = write.id.sequence;
     if storage.append(write)? == Appended::Pending {
         while persisted.sequence() < sequence {

@@ -63,7 +63,7 @@ impl MachineType {
 #[derive(Clone, Copy)]
 pub(crate) struct Mode {
     pub(super) version: u32,
-    /// The operations are results.
+    /// Whether the entries hold results instead of requests.
     pub(super) has_results: bool,
 }
 
@@ -148,11 +148,13 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
             } else {
                 self.apply_operation(entry, index..range.end, &commit)?
             };
+
             if let Some(reply) = &reply {
                 encoding::write_reply::<M>(reply, mode.version, &mut applied.bytes);
             }
             self.replies.push(reply);
             applied.ends.push(applied.bytes.len());
+
             if applied.bytes.len() >= REPLY_BYTES_MAX {
                 break;
             }
@@ -220,13 +222,17 @@ impl<M: StateMachine> Erased<M> {
         range: Range<usize>,
         commit: &Commit,
     ) -> Result<Option<M::Reply>, String> {
-        let (Self { machine, ahead, .. }, run, index) = (self, entry.run(), range.start);
+        let Self { machine, ahead, .. } = self;
+        let run = entry.run();
+        let index = range.start;
+
         let decoded =
             if const { M::PREFETCH > 1 } { next_ahead(machine, entry, range, ahead) } else { None };
         if commit.request.is_none() {
             machine.handle_tick(commit);
             return Ok(None);
         }
+
         match decoded {
             Some(operation) => Ok(Some(machine.handle_commit(commit, operation))),
             None => match read::<M>(run.body(), run.part(index)) {
@@ -244,12 +250,13 @@ impl<M: StateMachine> Erased<M> {
         commit: &Commit,
         applied: &mut Applied,
     ) -> Result<Option<M::Reply>, String> {
-        let (hooks, result) =
-            (M::RESULT_HOOKS.expect(NO_RESULTS), |index| &run.body()[run.part(index)]);
+        let hooks = M::RESULT_HOOKS.expect(NO_RESULTS);
+        let result = |index| &run.body()[run.part(index)];
         if (index - range.start).is_multiple_of(results::PREFETCH_RESULTS) && range.end - index > 1
         {
             (hooks.prefetch)(&self.machine, &mut (index..range.end).map(result));
         }
+
         let outcome = (hooks.apply)(&mut self.machine, commit, result(index))?;
         applied.has_ignored_result |= matches!(outcome, results::Applied::Ignored(_));
         Ok(match outcome {

@@ -116,16 +116,19 @@ impl Machine {
         if self.checked_through.is_some() {
             self.check_operations(entry, range.clone())?;
         }
+
         let Self { machine: Some(machine), applied, .. } = self else { panic!("{LENT}") };
         let start = range.start;
         let mode = Mode { version: self.version, has_results: self.has_results };
         let done = caught(|| machine.apply(entry, range, mode, applied));
+
         if let Some(digest) = &mut self.reply_digest {
             digest.add(&applied.bytes, &applied.ends, self.of_type.compared_reply_bytes);
         }
         if let Some(digest) = &mut self.unordered_replies {
             digest.add(entry.op(start), &applied.bytes, &applied.ends);
         }
+
         done.and_then(|done| done).map_err(|reason| ReplicaError::Poisoned {
             op: entry.op(start + applied.ends.len()),
             reason,
@@ -167,7 +170,7 @@ impl Machine {
         self.machine.as_mut()?.on_disk()
     }
 
-    /// The time at which the machine wants a tick, if that changed since the last call.
+    /// Returns the time of the next tick, if that has changed since the last call.
     pub(crate) fn next_tick_changed(&mut self) -> Result<Option<Option<u64>>, ReplicaError> {
         let Some(machine) = &self.machine else { return Ok(None) };
         let next = called("next_tick", || machine.next_tick())?.filter(|_| !self.holds_ticks);
@@ -176,6 +179,7 @@ impl Machine {
         Ok(changed.then_some(next))
     }
 
+    /// Warns if a state machine that should write names has frozen its state without them.
     pub(crate) fn check_names(&self, frozen: &Frozen) {
         if frozen.stored_type.is_some()
             && self.of_type.named_since.is_some_and(|since| self.version >= since)
@@ -194,7 +198,7 @@ impl Machine {
     /// Returns what a replay of the log must arrive at, given the protocol's digest of the replies.
     pub(crate) fn digests(&self, replies: u64) -> Result<Digests, ReplicaError> {
         Ok(Digests {
-            schema: self.reply_digest.as_ref().map_or(0, |it| it.schema),
+            schema: self.reply_digest.as_ref().map_or(0, |digest| digest.schema),
             replies,
             state: self.digest()?,
         })
@@ -212,13 +216,18 @@ pub(crate) fn restore(
     mut reader: StateReader<'_>,
 ) -> Result<(), ReplicaError> {
     types.check_state(reader.state)?;
+
     let (restored, read) =
         StoredType::restored_in(|| called("restore", || machine.restore(&mut reader)));
-    let (restored, consumed) = (restored?, reader.consumed());
+    let restored = restored?;
+    let consumed = reader.consumed();
+
+    // If the storage has failed, the state machine is not to blame.
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");
         return Err(StorageError::new(what).into());
     }
+
     restored.map_err(|error| {
         match error.get_ref().and_then(|cause| cause.downcast_ref::<vsr_disk::EngineError>()) {
             Some(cause) if cause.may_pass() => {
@@ -227,6 +236,7 @@ pub(crate) fn restore(
             _ => ReplicaError::Callback { callback: "restore", reason: error.to_string() },
         }
     })?;
+
     // A `restore` that reads more than one serde value is a custom encoding.
     let read = read.filter(|(_, bytes)| *bytes == consumed);
     Ok(read.map_or(Ok(()), |(read, _)| types.check_restored(reader.state, read))?)

@@ -20,7 +20,7 @@ pub(crate) struct Replies {
 }
 
 impl Replies {
-    /// Returns `None` if the protocol's digest will do.
+    /// Returns `None` if the protocol's own digest is sufficient.
     pub(crate) fn new<M: StateMachine>() -> Option<Self> {
         let ignores_order = ReplyOrder::of::<M>() == ReplyOrder::Random;
         let schema = if const { M::NAMED_SINCE.is_some() } {
@@ -55,7 +55,8 @@ impl Replies {
 
     /// Ends an interval, and returns its digest if this replica has applied all of it.
     pub(crate) fn finish(&mut self) -> Option<ReplyDigest> {
-        // Earlier releases heed the order, so they must not compare their digests with this one.
+        // The digest of earlier releases depends on the order, so they must not compare it with
+        // this one.
         let schema = self.schema ^ u32::from(self.ignores_order);
         self.digest.replace(0).map(|digest| ReplyDigest::new(schema, digest as u32))
     }

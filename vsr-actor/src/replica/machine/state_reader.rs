@@ -50,6 +50,7 @@ impl Read for StateReader<'_> {
             })?;
             self.offset += self.part.len() as u64;
         }
+
         let len = self.part.len().min(into.len());
         self.part.copy_to_slice(&mut into[..len]);
         Ok(len)
@@ -87,7 +88,8 @@ mod tests {
 
     #[test]
     fn the_reader_fails_once_the_state_is_no_longer_wanted() {
-        let (state, wanted) = (State::from(vec![7; 2 * PART_BYTES]), Arc::new(()));
+        let state = State::from(vec![7; 2 * PART_BYTES]);
+        let wanted = Arc::new(());
         let mut reader = StateReader::new(&state).while_wanted(Arc::downgrade(&wanted));
         let mut part = vec![0; PART_BYTES];
         reader.read_exact(&mut part).expect("it is wanted");

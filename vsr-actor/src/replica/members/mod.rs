@@ -6,7 +6,7 @@ pub(super) mod tracker;
 
 use crate::util::watch_cell::{WatchCell, Watcher};
 use std::sync::Arc;
-use vsr_core::{FaultTolerance, Membership, Outsider, Replica, ReplicaId};
+use vsr_core::{FaultTolerance, Membership, Replica, ReplicaId};
 
 /// The members of a group, as one replica knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Members {
         Self {
             now: core.membership().cloned().unwrap_or_default(),
             settled: core.epoch_is_formed(),
-            outside: core.outsiders().iter().map(|it: &Outsider| it.member.id).collect(),
+            outside: core.outsiders().iter().map(|outsider| outsider.member.id).collect(),
             programs: core.builds(),
             holding: core.members_holding(),
             replaying: core.members_replaying(),

@@ -57,10 +57,12 @@ impl<M: StateMachine> Handle<M> {
     pub async fn change(&self, change: Change) -> Result<Membership, ChangeError> {
         let timeout = self.heartbeat_timeout();
         let proposed = self.propose(&change, timeout).await;
+        // A refused change may have given the transport an address. Restore the members' addresses.
         if proposed.is_err() && !change.places().places.is_empty() {
             self.tell(Control::Members(MembersCommand::RepublishToTransport)).await;
         }
         let intended = proposed?;
+
         let epoch = intended.epoch;
         let mut watch = self.watch_members();
         let arrived = async {
@@ -83,6 +85,7 @@ impl<M: StateMachine> Handle<M> {
                 ChangeError::Unknown
             })
         };
+
         self.timers()
             .timeout(timeout * PATIENCE_TIMEOUTS, arrived)
             .await
@@ -92,16 +95,19 @@ impl<M: StateMachine> Handle<M> {
     /// Proposes a change, and retries refusals that may be temporary, such as a member that has not answered
     /// yet.
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
-        let (mut retries, mut pause) = (0..RETRIES_MAX, timeout / 200);
+        let mut retries = 0..RETRIES_MAX;
+        let mut pause = timeout / 200;
+
         self.tell(Control::Members(MembersCommand::Confirm)).await;
         loop {
-            let (tell, told) = oneshot::channel();
-            self.tell(Control::Members(MembersCommand::Change(change.clone(), tell))).await;
+            let (sender, receiver) = oneshot::channel();
+            self.tell(Control::Members(MembersCommand::Change(change.clone(), sender))).await;
             // A stopped replica knows no primary.
-            let Ok(answer) = told.await else {
+            let Ok(answer) = receiver.await else {
                 return Err(ChangeError::NotPrimary { primary: None });
             };
-            let may_pass = matches!(
+
+            let is_temporary = matches!(
                 answer,
                 Err(ChangeError::OldVersion { .. }
                     | ChangeError::OldBuild { .. }
@@ -113,9 +119,10 @@ impl<M: StateMachine> Handle<M> {
                     | ChangeError::NoRoom
                     | ChangeError::NotPrimary { primary: None })
             );
-            if !may_pass || retries.next().is_none() {
+            if !is_temporary || retries.next().is_none() {
                 return answer;
             }
+
             self.timers().sleep(pause).await;
             pause = (pause * 2).min(timeout / 5);
         }
@@ -143,11 +150,12 @@ impl<M: StateMachine> Handle<M> {
     /// Returns an error if this replica is not the primary, no suitable successor is reachable, or the
     /// successor does not take over within four heartbeat timeouts.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
-        let (tell, told) = oneshot::channel();
-        self.tell(Control::Members(MembersCommand::HandOver(to, tell))).await;
-        let successor = told.await.unwrap_or(Err(HandOverError::Nobody))?;
+        let (sender, receiver) = oneshot::channel();
+        self.tell(Control::Members(MembersCommand::HandOver(to, sender))).await;
+        let successor = receiver.await.unwrap_or(Err(HandOverError::Nobody))?;
+
         let mut watch = self.watch_status();
-        let led = async {
+        let successor_leads = async {
             let mut status = watch.latest();
             while status.protocol.primary != successor
                 || status.protocol.status != vsr_core::StatusName::Normal
@@ -156,7 +164,8 @@ impl<M: StateMachine> Handle<M> {
             }
             Some(())
         };
-        match self.timers().timeout(self.heartbeat_timeout() * 4, led).await {
+
+        match self.timers().timeout(self.heartbeat_timeout() * 4, successor_leads).await {
             Some(Some(())) => Ok(successor),
             _ => Err(HandOverError::NotHere { id: successor }),
         }

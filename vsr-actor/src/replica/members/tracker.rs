@@ -38,21 +38,25 @@ impl MemberTracker {
         telemetry: &mut Telemetry,
         publisher: &Publisher,
     ) -> Result<(), ReplicaError> {
-        let is_same_outside = core.outsiders().iter().map(|it| &it.member.id).eq(&self.outside);
+        let is_same_outside =
+            core.outsiders().iter().map(|outsider| &outsider.member.id).eq(&self.outside);
         if self.published.replace(core.members_version()) == self.published && is_same_outside {
             return Ok(());
         }
+
         let members = Members::of(core);
         self.outside.clone_from(&members.outside);
         let has_changed = members.now.epoch.0 > 0;
         if has_changed {
-            self.ids = members.now.everybody().map(|it| it.id).collect();
+            self.ids = members.now.everybody().map(|member| member.id).collect();
         }
+
         // A replica that missed a change may have to fetch the log from members that only the newer
         // membership lists.
         if let Some(newest) = core.newer_membership().or(has_changed.then_some(&members.now)) {
             called("members", || transport.members(newest))?;
         }
+
         telemetry.members(core, &members);
         publisher.members(members);
         Ok(())
@@ -70,12 +74,14 @@ pub(crate) fn propose_change(
     let before = core.membership().cloned().unwrap_or_default();
     let completed = called("address_of", || with_addresses(core, transport, change, &before))?;
     let proposed = core.change(now, &completed, effects);
+
     if let Err(ChangeError::NotHeard { id }) = proposed {
         // The core is calling this replica, whose address only the change may have.
         let mut hint = change.places();
         hint.places.retain(|(of, _)| *of == id);
         called("members", || transport.members(&hint))?;
     }
+
     Ok(proposed.and_then(|epoch| {
         let mut next = completed.apply(&before, &core.outsiders())?;
         next.epoch = epoch;
@@ -89,19 +95,21 @@ fn with_addresses(
     core: &Replica,
     transport: &mut dyn Transport,
     change: &Change,
-    now: &Membership,
+    current: &Membership,
 ) -> Change {
     let mut change = change.clone();
-    let Ok(next) = change.apply(now, &core.outsiders()) else { return change };
+    let Ok(next) = change.apply(current, &core.outsiders()) else { return change };
+
     let given = change.places();
-    let new_voters = next.members.iter().filter(|it| !now.members.contains(it));
-    for new in new_voters.chain(next.learners.iter().filter(|it| !now.learners.contains(it))) {
+    let new_voters = next.members.iter().filter(|member| !current.members.contains(member));
+    let new_learners = next.learners.iter().filter(|member| !current.learners.contains(member));
+    for new in new_voters.chain(new_learners) {
         // A forced group still has the addresses of its former members, whose ids may be used again.
-        let is_member = now.everybody().any(|it| it.id == new.id);
+        let is_member = current.everybody().any(|member| member.id == new.id);
         if !has_address(if is_member { &next } else { &given }, new.id)
             && let Some(replicas) = transport.address_of(new.id)
         {
-            let clients = next.place(new.id).map(|it| it.clients.clone()).unwrap_or_default();
+            let clients = next.place(new.id).map(|place| place.clients.clone()).unwrap_or_default();
             change = change.at(new.id, Place { replicas, clients });
         }
     }

@@ -26,7 +26,7 @@ use vsr_core::{OpNumber, Snapshot, Time};
 /// other replicas.
 const NOTE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// An expensive `digest` lengthens the interval, so that it takes at most one part in this many of the time.
+/// An expensive `digest` lengthens the interval to this many times its duration.
 const DIGEST_SHARE: u32 = 100;
 
 const OTHER_ORDER: &str = "the log was replayed with replies whose parts have another order, as those of a `HashMap` \
@@ -48,6 +48,7 @@ impl ReplicaTask {
             self.replay_through(snapshot.op()).await?;
             check_fields(&self.user.machine, &snapshot, version)?;
         }
+
         let expected =
             self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
         if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
@@ -56,7 +57,9 @@ impl ReplicaTask {
                 return Err(differs(self.core.status().snapshot, mark.op, &file));
             }
         }
-        (self.replay.expected, self.replay.newer_snapshot) = (None, None);
+
+        self.replay.expected = None;
+        self.replay.newer_snapshot = None;
         self.core.stop_applying_at(None);
         self.replay.passed.take().map(|passed| passed.send(()));
         Ok(())
@@ -90,8 +93,8 @@ impl ReplicaTask {
         self.core.stop_applying_at(Some(op));
         loop {
             self.resume_turn()?;
-            while let Some(large) = self.restoring.take() {
-                self.restore(large).await?;
+            while let Some(restore) = self.restoring.take() {
+                self.restore(restore).await?;
                 self.resume_turn()?;
             }
             if self.core.last_applied() >= op {
@@ -107,7 +110,9 @@ impl ReplicaTask {
             return Ok(());
         }
         self.replay.next_at = now.after(NOTE_INTERVAL);
+
         match self.replay.writing.as_mut().map(Job::take) {
+            // The previous note is still being written.
             Some(None) => return Ok(()),
             Some(Some(Some(Err(error))))
                 if !std::mem::replace(&mut self.replay.has_warned, true) =>
@@ -118,6 +123,7 @@ impl ReplicaTask {
             }
             _ => {}
         }
+
         self.replay.writing = None;
         let began = Instant::now();
         self.write_note()?;
@@ -131,6 +137,7 @@ impl ReplicaTask {
         let Some(file) = self.replay.file.clone().filter(|_| !self.user.machine.is_lent()) else {
             return Ok(());
         };
+
         let op = noted_op(&self.core);
         let digests = self.user.machine.digests(self.core.reply_digest())?;
         let unordered = self
@@ -148,12 +155,17 @@ impl ReplicaTask {
             unordered,
             program: self.replay.program,
         };
+
         self.replay.noted = Some(op);
-        // At the switch, the earlier note must stay until a snapshot covers the requests.
+        // When the group begins to log results, the earlier note must stay until a snapshot covers
+        // the requests.
         if op > OpNumber(0) || !self.core.logs_results() {
             let directory = self.replay.directory.clone();
-            let write =
-                move || directory.map_or(Ok(()), |it| it.check()).and_then(|()| mark.write(&file));
+            let write = move || {
+                directory
+                    .map_or(Ok(()), |directory| directory.check())
+                    .and_then(|()| mark.write(&file))
+            };
             self.replay.writing = Some(Job::start(write));
         }
         Ok(())
@@ -161,6 +173,7 @@ impl ReplicaTask {
 
     /// Writes the last note of a graceful stop.
     pub(crate) async fn note_last(&mut self) -> Result<(), ReplicaError> {
+        // The first round may write a note, and the second waits for it.
         for _ in 0..2 {
             if let Some(mut job) = self.replay.writing.take() {
                 job.done().await;
@@ -180,12 +193,14 @@ fn check_fields(machine: &Machine, snapshot: &Snapshot, version: u32) -> Result<
         snapshot
             .state()
             .read(0, bytes)
-            .map_err(|it| StorageError::caused_by("cannot read a snapshot", it))
+            .map_err(|error| StorageError::caused_by("cannot read a snapshot", error))
     };
     if !is_named(&read(MARK_BYTES)?) {
         return Ok(());
     }
-    let (stored, mut rewritten) = (read(usize::MAX)?, Vec::new());
+
+    let stored = read(usize::MAX)?;
+    let mut rewritten = Vec::new();
     let written = freeze(machine.get(), machine.version)?.write(&mut rewritten);
     let is_comparable = written.is_ok() && is_named(&rewritten);
     match is_comparable.then(|| missing_field(&stored[MARK_BYTES..], &rewritten[MARK_BYTES..])).flatten() {

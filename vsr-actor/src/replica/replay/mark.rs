@@ -123,8 +123,10 @@ mod tests {
             unordered,
             program: [u8::MAX; 3],
         };
+
         mark.write(&file).unwrap();
         assert_eq!(Mark::read(&file).unwrap(), Some(mark));
+
         let bytes = fs::read(&file).unwrap();
         for at in 0..BYTES {
             let mut flipped = bytes.clone();

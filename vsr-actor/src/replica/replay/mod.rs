@@ -35,7 +35,7 @@ pub(super) struct Replay {
     next_at: Time,
     writing: Option<Job<io::Result<()>>>,
     has_warned: bool,
-    /// Told when the checks have passed.
+    /// Notified when the checks have passed.
     passed: Option<oneshot::Sender<()>>,
 }
 
@@ -51,6 +51,7 @@ impl Replay {
         let expected =
             mark.and_then(|mark| in_log(mark, &restored.entries)).filter(|mark| mark.op > base);
         restored.commit = expected.map_or(restored.commit, |mark| mark.op.max(restored.commit));
+
         let before = mark.map_or((own.version, base), |mark| mark.binary);
         let is_rolled_back = before.0 > own.version && base > before.1 && own.has_serde_state;
         Self {
@@ -60,7 +61,7 @@ impl Replay {
                 .snapshot
                 .clone()
                 .filter(|_| is_rolled_back)
-                .map(|it| (it, before.0)),
+                .map(|snapshot| (snapshot, before.0)),
             binary: if before.0 == own.version { before } else { (own.version, base) },
             ..Self::default()
         }
@@ -103,7 +104,8 @@ fn executable_checksum() -> io::Result<u64> {
     Ok(sum)
 }
 
-/// A result is not computed again, so a group that logs them needs no new notes.
+/// Returns the operation that the note should name. A result is not computed again, so a group that
+/// logs results needs no new notes.
 fn noted_op(core: &Replica) -> OpNumber {
     let applied = core.last_applied();
     if core.logs_results_at(applied.next()) { OpNumber(0) } else { applied }

@@ -21,7 +21,8 @@ use std::{
 };
 use vsr_core::{OpNumber, Time};
 
-/// A type that validates can reject a value as time passes.
+/// The pause between two clean surveys. They are repeated because a type that validates its values
+/// can reject one as time passes.
 const INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The least pause before findings are checked again, and after a failed read.
@@ -41,13 +42,13 @@ pub(super) struct Survey {
     /// The active version that the findings are about.
     version: u32,
     findings: Findings,
-    /// Those of the last whole survey.
+    /// The findings of the last complete survey.
     last: Option<Findings>,
     running: Option<Running<Outcome>>,
     arrived: Option<Result<Outcome, Stopped>>,
     survey_began: Time,
     job_began: Time,
-    /// The last operation that was applied by then.
+    /// The last operation that was applied when the job began.
     applied_before_job: OpNumber,
     /// The end of a pause.
     pub(super) rests_until: Option<Time>,

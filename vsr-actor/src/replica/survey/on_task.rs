@@ -13,8 +13,8 @@ use std::{
 use vsr_core::{OpNumber, Time};
 
 impl ReplicaTask {
-    /// Checks the sample once the log is replayed, and at the latest before the replica is first ready. Returns
-    /// whether it has.
+    /// Checks the sample once the log is replayed, and at the latest before the replica is first
+    /// ready. Returns whether the check is over.
     pub(in crate::replica) async fn check_sample(&mut self) -> Result<bool, ReplicaError> {
         let status = self.core.status();
         let is_replayed =
@@ -46,8 +46,9 @@ impl ReplicaTask {
         }
     }
 
-    /// Returns whether this version has ever passed its sample here. The deploy has then gone on to other replicas, so
-    /// refusing a restart could cost the majority.
+    /// Records a sample that has passed, and returns whether this version has ever passed its
+    /// sample on this replica. If it has, the deploy may have reached other replicas, so refusing a
+    /// restart could cost the group its majority.
     async fn note_sample(&mut self, has_passed: bool) -> bool {
         let Some(types_file) = self.writes.storage.types_file() else { return has_passed };
         let path = types_file::beside(&types_file, SERVED_FILE);

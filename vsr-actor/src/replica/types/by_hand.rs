@@ -30,9 +30,11 @@ impl TypeCheck {
             }
             written.is_some() && own == written && !checked.has_custom_state
         };
+
         if is_checked {
             self.examine_state(state)?;
         }
+
         let mut checked = self.lock();
         if !is_checked || checked.state.conflict.is_some() {
             checked.give_up_state();

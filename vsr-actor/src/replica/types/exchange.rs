@@ -68,16 +68,20 @@ impl Exchange {
         if self.announced == Some(view) && !machine.types_have_grown {
             return Vec::new();
         }
-        (self.announced, machine.types_have_grown) = (Some(view), false);
+
+        self.announced = Some(view);
+        machine.types_have_grown = false;
         self.is_verified = true;
+
         let description = machine.types().description();
         if description.is_empty() {
             return Vec::new();
         }
+
         let message = core.description_message(description.encode().into());
-        let members = core.membership().into_iter().flat_map(|it| it.everybody());
+        let members = core.membership().into_iter().flat_map(|membership| membership.everybody());
         members
-            .map(|it| it.id)
+            .map(|member| member.id)
             .filter(|id| *id != message.from)
             .map(|to| (to, message.clone()))
             .collect()
@@ -97,6 +101,7 @@ impl Exchange {
         if self.is_verified && !messages.iter().any(may_describe) {
             return Ok(());
         }
+
         for message in std::mem::take(messages) {
             let is_own_group = (message.cluster, message.group) == self.group;
             match message.as_description().filter(|_| is_own_group) {
@@ -121,6 +126,7 @@ impl Exchange {
                     messages,
                     effects,
                 )?,
+                // Entries wait until the sender's description has passed the check.
                 _ if is_own_group && !self.is_verified && has_entries(&message) => {
                     let request = core.first_description_request(&message);
                     effects.push(Effect::Send { to: message.from, message: request });
@@ -134,6 +140,8 @@ impl Exchange {
         Ok(())
     }
 
+    /// Checks a peer's description, and then releases the messages that were held back for it.
+    /// `bytes` is `None` if the peer's release has no descriptions.
     fn on_description(
         &mut self,
         message: &Message,
@@ -148,6 +156,7 @@ impl Exchange {
         if held.is_none() && !is_member {
             return Ok(());
         }
+
         match bytes.map(Description::decode) {
             Some(Ok(theirs)) => machine.check_peer(peer, theirs, !self.is_verified)?,
             Some(Err(problem)) => {
@@ -158,6 +167,7 @@ impl Exchange {
                 "cannot check that {peer} has the same types, because it runs an earlier version of the library. Its data is read with the types of this binary"
             )),
         }
+
         self.is_verified = true;
         messages.append(&mut self.waiting);
         effects.extend(held.map(|message| Effect::Send { to: peer, message }));
@@ -169,7 +179,7 @@ fn is_member(message: &Message, core: &Replica, founders: &[ReplicaId]) -> bool 
     match core.membership() {
         Some(members) => members
             .everybody()
-            .any(|it| (it.id, it.incarnation) == (message.from, message.incarnation)),
+            .any(|member| (member.id, member.incarnation) == (message.from, message.incarnation)),
         None => founders.contains(&message.from),
     }
 }

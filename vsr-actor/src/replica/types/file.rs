@@ -62,23 +62,28 @@ impl TypeCheck {
                 return;
             }
         }
+
         let mut types = Some(self.clone());
         let keep_storing = move || {
             while let Some(current) = types.take() {
                 current.lock().has_changed = false;
                 if let Err(error) = current.store() {
                     current.warn(format!("{error}. The replica keeps trying"));
+                    // The thread sleeps without a strong reference, so that it ends once the
+                    // replica is gone.
                     let weak = Arc::downgrade(&current.0);
                     drop(current);
                     thread::sleep(RETRY);
                     types = weak.upgrade().map(Self);
                     continue;
                 }
+
                 let checked = &mut *current.lock();
                 checked.is_storing = checked.has_changed;
                 types = checked.has_changed.then(|| current.clone());
             }
         };
+
         if thread::Builder::new().name("vsr-types".into()).spawn(keep_storing).is_err() {
             // The next change or snapshot stores it.
             self.lock().is_storing = false;

@@ -75,7 +75,8 @@ impl Tracked {
             .map(|stored| layout.compare(stored, self.name))
             .transpose()
             .ok()?;
-        let is_in_doubt = compared.is_some_and(|it| it.has_unmatched || it.undescribed.is_some());
+        let is_in_doubt = compared
+            .is_some_and(|compared| compared.has_unmatched || compared.undescribed.is_some());
         (is_in_doubt || !layout.is_complete()).then(|| (*own, layout.clone(), is_in_doubt))
     }
 
@@ -153,17 +154,21 @@ impl TypeCheck {
     ) -> Result<(), StorageError> {
         let named_since = {
             let checked = &mut *self.lock();
-            (checked.operation.stored, checked.state.stored) = (stored.operation, stored.state);
+            checked.operation.stored = stored.operation;
+            checked.state.stored = stored.state;
             checked.named_since
         };
+
         let all = entries.iter().flat_map(|entry| operations(entry, 0..entry.len()));
         let mut unnamed = all.filter(|bytes| named_since.is_none() || !is_named(bytes)).peekable();
         let has_operations = unnamed.peek().is_some();
-        let undescribed = self.examine(|it| &mut it.operation, unnamed.map(Ok))?;
+        let undescribed = self.examine(|checked| &mut checked.operation, unnamed.map(Ok))?;
         self.lock().warn_of(undescribed.filter(|_| has_operations));
+
         if let Some(state) = state {
             self.check_state(state)?;
         }
+
         let mut checked = self.lock();
         checked.state.reconcile();
         let writes_unnamed =
@@ -183,6 +188,7 @@ impl TypeCheck {
         values: impl Iterator<Item = Result<Bytes, StorageError>>,
     ) -> Result<Option<String>, StorageError> {
         let needed = which(&mut self.lock()).needs_values();
+
         // The lock is not held while decoding, because a large state would block the replica's task.
         if let Some((own, mut layout, is_in_doubt)) = needed {
             let mut failure = None;
@@ -190,6 +196,7 @@ impl TypeCheck {
                 failure =
                     failure.or(own.record(&value?, &mut layout).err().filter(|_| is_in_doubt));
             }
+
             let mut checked = self.lock();
             let tracked = which(&mut checked);
             tracked.own = Some((own, layout));
@@ -200,6 +207,7 @@ impl TypeCheck {
                 failure.map(|why| format!("a stored `{}` cannot be decoded ({why})", tracked.name));
             tracked.conflict = tracked.conflict.take().or(moved).or(failure);
         }
+
         Ok(which(&mut self.lock()).reconcile())
     }
 
@@ -217,7 +225,9 @@ impl TypeCheck {
     ) -> Result<bool, StorageError> {
         let mut guard = self.lock();
         let checked = &mut *guard;
-        let (may_be_named, mut has_grown) = (checked.named_since.is_some(), false);
+        let may_be_named = checked.named_since.is_some();
+        let mut has_grown = false;
+
         for bytes in operations(entry, range).filter(|bytes| !may_be_named || !is_named(bytes)) {
             let Some((own, layout)) = &mut checked.operation.own else { break };
             let revision = layout.revision();
@@ -231,6 +241,7 @@ impl TypeCheck {
                 return Err(changed(why));
             }
         }
+
         drop(guard);
         if has_grown {
             self.store_soon();
@@ -269,7 +280,7 @@ impl TypeCheck {
     }
 
     fn examine_state(&self, state: &State) -> Result<Option<String>, StorageError> {
-        self.examine(|it| &mut it.state, std::iter::once_with(|| read(state, usize::MAX)))
+        self.examine(|checked| &mut checked.state, std::iter::once_with(|| read(state, usize::MAX)))
     }
 
     /// Checks an unnamed state against the known type. It `is_foreign` if another process may have written
@@ -302,6 +313,7 @@ impl TypeCheck {
         let mut guard = self.lock();
         let checked = &mut *guard;
         let before = checked.description().encode();
+
         if checked.is_by_hand && theirs.state.as_ref().is_some_and(Layout::is_dynamic) {
             checked.give_up_state();
         }
@@ -313,6 +325,7 @@ impl TypeCheck {
             }
         }
         checked.checked_state = None;
+
         let has_changed = checked.description().encode() != before;
         let result = match checked.operation.conflict.as_ref().or(checked.state.conflict.as_ref()) {
             Some(why) if checked.named_since.is_none() => {
@@ -320,6 +333,7 @@ impl TypeCheck {
             }
             _ => Ok(()),
         };
+
         drop(guard);
         if has_changed {
             self.store_soon();
