@@ -257,7 +257,7 @@ mod new_step {
         test.signal(true)?;
 
         assert_eq!(test.result(), Some(Ok(())));
-        assert_eq!(test.operations(), ["wait for a signal", "step wire"]);
+        assert_eq!(test.operations(), ["wait for a signal", "signal", "step wire"]);
         Ok(())
     }
 
@@ -266,7 +266,7 @@ mod new_step {
         let mut test = start(2, Payout::run);
         test.signal(true)?;
 
-        assert_eq!(test.operations(), ["step screen", "wait for a signal", "step wire"]);
+        assert_eq!(test.operations(), ["step screen", "wait for a signal", "signal", "step wire"]);
         Ok(())
     }
 
