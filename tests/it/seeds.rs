@@ -1,5 +1,6 @@
 //! Checks that fixed seeds satisfy all properties, cover the marked code paths and are reproducible.
 
+use std::panic::{UnwindSafe, catch_unwind};
 use vsr_core::{Mutation, Mutations};
 use vsr_test::{
     marks,
@@ -168,19 +169,29 @@ fn kept_entries_do_not_overfill_the_log_of_a_new_view() {
     assert_eq!(run(159, Options::default()).violation, None);
 }
 
-/// Returns the first of the seeds that CI derives from the source tree.
-pub(crate) fn fresh_seed() -> u64 {
-    std::env::var("FRESH_SEED").map_or(1, |seed| seed.parse().expect("FRESH_SEED is a number"))
+/// Runs a test with the first of the seeds that CI derives from the source tree, and explains a failure.
+pub(crate) fn with_fresh_seeds(test: impl FnOnce(u64) + UnwindSafe) {
+    let first =
+        std::env::var("FRESH_SEED").map_or(1, |seed| seed.parse().expect("FRESH_SEED is a number"));
+
+    assert!(
+        catch_unwind(|| test(first)).is_ok(),
+        "a fresh seed has failed, as reported above. CI derives these seeds from the hash of the source tree, so \
+         an unrelated change can draw a seed that finds an older bug. To repeat the run, on this commit or on its \
+         parent: FRESH_SEED={first} cargo test -p vsr-protocol-tests --test it -- --ignored fresh_seeds"
+    );
 }
 
 #[test]
 #[ignore = "its seeds change: see .ci/run"]
 fn fresh_seeds_hold_all_properties() {
-    for seed in (fresh_seed()..).take(100) {
-        assert_eq!(
-            run(seed, Options::default()).violation,
-            None,
-            "see `vsr-test shrink --seed {seed}`"
-        );
-    }
+    with_fresh_seeds(|first| {
+        for seed in (first..).take(100) {
+            assert_eq!(
+                run(seed, Options::default()).violation,
+                None,
+                "see `vsr-test shrink --seed {seed}`"
+            );
+        }
+    });
 }

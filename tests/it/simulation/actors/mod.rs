@@ -133,14 +133,15 @@ fn many_seeds_pass_with_a_switch_from_format_1() {
 #[test]
 #[ignore = "its seeds change: see .ci/run"]
 fn fresh_seeds_pass() {
-    let first = crate::seeds::fresh_seed();
-    simulation(first).invariant(is_sound).seeds(12).run().unwrap();
-    simulation(first + 12)
-        .upgraded_from(OldBank::default)
-        .invariant(is_sound)
-        .seeds(8)
-        .run()
-        .unwrap();
+    crate::seeds::with_fresh_seeds(|first| {
+        simulation(first).invariant(is_sound).seeds(12).run().unwrap();
+        simulation(first + 12)
+            .upgraded_from(OldBank::default)
+            .invariant(is_sound)
+            .seeds(8)
+            .run()
+            .unwrap();
+    });
 }
 
 #[test]
