@@ -45,7 +45,7 @@ struct Operator<'a>(&'a Site, Ports);
 
 impl Operator<'_> {
     fn line(&self, line: &str) -> String {
-        format!("SHOP_ADMIN={} {line}", self.1.admin())
+        format!("SHOP_ADMIN={} {line}", self.1.admin_address())
     }
 
     #[track_caller]
@@ -243,10 +243,10 @@ fn effects_are_held_after_a_restore() {
     let original = site.start_alone("").ready();
     let customer = Customer::of(&original);
     customer.order("1", "pen");
-    site.ok(&format!("backup --to monday --admin {}", original.ports.admin()));
+    site.ok(&format!("backup --to monday --admin {}", original.ports.admin_address()));
     drop(original);
     let ports = site.ports[1];
-    let flags = format!("--data restored --peer 7={}", ports.peers());
+    let flags = format!("--data restored --peer 7={}", ports.peer_address());
     assert!(
         site.ok(&format!("restore --from monday {flags}"))
             .contains("then run `shop effects resume`")
@@ -277,7 +277,7 @@ fn effects_are_held_after_a_force() {
     Customer::of(&replicas[0]).stock("pen", 1);
     replicas[0].await_page("/live", r#"["stock","1"]"#);
     drop(replicas);
-    let advice = site.ok(&format!("force --data data-0 {} --yes", site.peers()));
+    let advice = site.ok(&format!("force --data data-0 {} --yes", site.peer_flags()));
     assert!(advice.contains("then run `shop effects resume`"), "{advice}");
     let forced = site.start(0, "").ready();
     Customer::of(&forced).order("1", "pen");

@@ -31,7 +31,7 @@ fn changes_are_refused_from_other_sites_through_proxies_and_by_get() {
     let answer = replica.post("/add", "Origin: http://localhost\r\n", "1");
     assert!(answer.ends_with("\r\n\r\n1"), "none of the refused requests was executed: {answer}");
     site.fails(
-        &format!("add many --admin {}", replica.ports.admin()),
+        &format!("add many --admin {}", replica.ports.admin_address()),
         1,
         "\"many\" is not an amount",
     );
@@ -64,7 +64,7 @@ fn a_token_with_a_final_line_break_works_as_a_variable() {
         let (code, text) = site.run_with(
             "VSR_ADMIN_TOKEN",
             token,
-            &format!("add 1 --admin {}", replica.ports.admin()),
+            &format!("add 1 --admin {}", replica.ports.admin_address()),
         );
         assert_eq!(code, 0, "{token:?}: {text}");
     }
@@ -84,7 +84,7 @@ fn a_token_guards_backups_changes_and_routes_with_and_without_tls() {
             ("", "")
         };
         let replica = site.start_alone(&format!("--admin-token-file token {server}"));
-        let at = format!("--admin {} {client}", replica.ports.admin());
+        let at = format!("--admin {} {client}", replica.ports.admin_address());
         site.eventually(&format!("members list {at}"));
         for command in ["add 1", "members promote 0", "backup --to monday"] {
             for token in ["", "VSR_ADMIN_TOKEN=wrong"] {

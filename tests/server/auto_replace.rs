@@ -66,9 +66,9 @@ fn two_lost_disks_of_three_found_no_second_group() {
     }
     // The advice works.
     first.stop();
-    site.ok(&format!("force --yes --data data-0 {}", site.peers()));
+    site.ok(&format!("force --yes --data data-0 {}", site.peer_flags()));
     let first = site.start(0, AUTO).ready();
-    site.members(&format!("add 1 {}", site.ports[1].peers()), &[&first]);
+    site.members(&format!("add 1 {}", site.ports[1].peer_address()), &[&first]);
     let [second, _third] = empty;
     assert_eq!(site.add(&second.ready(), 1), 6);
 }
@@ -77,7 +77,11 @@ fn two_lost_disks_of_three_found_no_second_group() {
 fn a_second_process_with_the_same_id_is_never_admitted() {
     let (site, [first, second, third]) = group();
     let ports = Ports::free();
-    let flags = format!("--id 2 --data other --listen {} {} {AUTO}", ports.peers(), site.peers());
+    let flags = format!(
+        "--id 2 --data other --listen {} {} {AUTO}",
+        ports.peer_address(),
+        site.peer_flags()
+    );
     let twin = site.serve(ports, &flags);
     await_output(&[&first, &second, &third], "does not admit R2 yet");
     assert_eq!(site.add(&third, 1), 6);
@@ -86,7 +90,7 @@ fn a_second_process_with_the_same_id_is_never_admitted() {
     third.stop();
     await_output(
         &[&first, &second],
-        &format!("it listens at {}, but the member's address is", ports.peers()),
+        &format!("it listens at {}, but the member's address is", ports.peer_address()),
     );
     twin.await_page("/readyz", WAITS);
     drop(twin);
@@ -100,12 +104,12 @@ fn a_removed_id_waits_for_an_operator_and_a_changed_group_still_replaces_disks()
     let ports = Ports::free();
     let flags = format!(
         "--id 3 --data data-3 --listen {} --join {} {AUTO}",
-        ports.peers(),
-        first.ports.peers()
+        ports.peer_address(),
+        first.ports.peer_address()
     );
     let fourth = site.serve(ports, &flags);
     let all = [&first, &second, &third, &fourth];
-    site.members(&format!("add 3 {}", ports.peers()), &all);
+    site.members(&format!("add 3 {}", ports.peer_address()), &all);
     site.members("replace 2 3", &all);
     assert_eq!(third.ended().0, 0);
     let fourth = fourth.ready();
@@ -128,7 +132,11 @@ fn a_removed_id_waits_for_an_operator_and_a_changed_group_still_replaces_disks()
 #[test]
 fn a_group_of_two_has_no_majority_without_the_lost_disk() {
     let site = Site::new(TALLY);
-    let peers = format!("--peer 0={} --peer 1={}", site.ports[0].peers(), site.ports[1].peers());
+    let peers = format!(
+        "--peer 0={} --peer 1={}",
+        site.ports[0].peer_address(),
+        site.ports[1].peer_address()
+    );
     let start = |id: usize| {
         site.serve(site.ports[id], &format!("--id {id} --data data-{id} {peers} {AUTO}"))
     };

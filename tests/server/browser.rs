@@ -14,7 +14,7 @@ fn the_page_shows_actors_and_their_pending_work_as_text() {
     let site = Site::new(SHOP);
     let dev = start_dev(&site);
     let mut browser = Browser::start();
-    let mut page = browser.open(&format!("http://{}/", dev.ports.admin()));
+    let mut page = browser.open(&format!("http://{}/", dev.ports.admin_address()));
     page.set_viewport(1200, 1100, false);
     let shows = |figures: &str| {
         let rows = "[...document.querySelectorAll('#panels dt')]";
@@ -58,7 +58,7 @@ fn the_page_looks_up_an_actor_and_retries_and_discards_only_with_the_token() {
     replica.await_page("/live", r#"["failed","2"]"#);
 
     let mut browser = Browser::start();
-    let mut page = browser.open(&format!("http://{}/", replica.ports.admin()));
+    let mut page = browser.open(&format!("http://{}/", replica.ports.admin_address()));
     page.set_viewport(1200, 1700, false);
     page.until(
         "$('said').textContent.includes('only with its admin token') && !$('failing').textContent",

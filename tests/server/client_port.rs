@@ -122,14 +122,14 @@ async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses()
     for are_given in [false, true] {
         let site = Site::new(TALLY);
         // Each has another distance from its peer port.
-        let mut own = site.ports;
+        let mut own = site.ports.clone();
         let mut given = String::new();
         for (id, ports) in own.iter_mut().enumerate().rev().filter(|_| are_given) {
             *ports = Ports::free();
-            given += &format!(" --client-address {id}={}", ports.clients());
+            given += &format!(" --client-address {id}={}", ports.client_address());
         }
         let start = |id: usize| {
-            site.serve(own[id], &format!("--id {id} --data data-{id} {}{given}", site.peers()))
+            site.serve(own[id], &format!("--id {id} --data data-{id} {}{given}", site.peer_flags()))
         };
         let [first, _second, _third] = [0, 1, 2].map(start).map(Process::ready);
         let client = RemoteClient::<Tally>::connect([&first.clients], ClientSecurity::none()).await;

@@ -20,7 +20,7 @@ for_both!(
 
 fn await_member(site: &Site, at: &Process, words: &[&str]) {
     until(|| {
-        let list = site.ok(&format!("members list --admin {}", at.ports.admin()));
+        let list = site.ok(&format!("members list --admin {}", at.ports.admin_address()));
         let is_listed =
             list.lines().any(|line| words.iter().all(|it| line.split(' ').any(|word| word == *it)));
         if is_listed { Ok(()) } else { Err(format!("no {words:?} in\n{list}")) }
@@ -33,14 +33,15 @@ fn members_change(binary: Binary) {
     assert_eq!(site.add(&second, 5), 5);
 
     let fourth = site.join(3, Ports::free(), &first);
-    let address = fourth.ports.peers();
+    let address = fourth.ports.peer_address();
     site.members(&format!("add 3 {address}"), &[&first, &second, &third]);
     await_member(&site, &first, &["3", "learner", &address]);
     site.members("promote 3", &[&first, &second, &third]);
     let fourth = fourth.ready();
     until(|| {
         site.members("lead 3", &[&fourth]);
-        let (code, text) = site.run(&format!("members promote 3 --admin {}", first.ports.admin()));
+        let (code, text) =
+            site.run(&format!("members promote 3 --admin {}", first.ports.admin_address()));
         if code == 1 && text.contains("send this command to R3") { Ok(()) } else { Err(text) }
     });
     site.members("remove 0", &[&fourth, &second, &third, &first]);
@@ -56,8 +57,8 @@ fn members_change(binary: Binary) {
 
     fourth.stop();
     let moved = site.join(3, Ports::free(), &second);
-    site.members(&format!("move 3 {}", moved.ports.peers()), &[&second, &third, &moved]);
-    await_member(&site, &second, &["3", &moved.ports.peers()]);
+    site.members(&format!("move 3 {}", moved.ports.peer_address()), &[&second, &third, &moved]);
+    await_member(&site, &second, &["3", &moved.ports.peer_address()]);
     drop(second);
     assert_eq!(site.add(&moved.ready(), 1), 7);
 }
@@ -66,9 +67,9 @@ fn backup_and_restore(binary: Binary) {
     let site = Site::new(binary);
     let replicas = site.start_all("");
     site.add(&replicas[0], 5);
-    let admin = replicas[1].ports.admin();
+    let admin = replicas[1].ports.admin_address();
     let top = site.ok(&format!("top --once --admin {admin}"));
-    assert!(top.contains("is primary") && top.contains(&site.ports[2].peers()), "{top}");
+    assert!(top.contains("is primary") && top.contains(&site.ports[2].peer_address()), "{top}");
     site.eventually(&format!("backup --to monday --admin {admin}"));
     site.add(&replicas[0], 100);
     site.fails(&format!("backup --to monday --admin {admin}"), 1, "already exists");
@@ -77,7 +78,8 @@ fn backup_and_restore(binary: Binary) {
     assert_eq!(summary.contains("the total is 5"), binary.name == "tally", "{summary}");
 
     let ports = Ports::free();
-    let restore = format!("restore --from monday --data restored --peer 7={}", ports.peers());
+    let restore =
+        format!("restore --from monday --data restored --peer 7={}", ports.peer_address());
     let advice = site.ok(&restore);
     site.fails(&restore, 1, &format!("`{} inspect` describes it", binary.name));
     assert!(site.ok("inspect --data restored").contains("members           R7\n"));
@@ -96,7 +98,7 @@ fn force_after_a_lost_majority(binary: Binary) {
     site.add(&first, 5);
     site.fails("inspect --data data-0", 1, "in use by another replica or process");
     drop(first);
-    let force = format!("force --data data-0 {}", site.peers());
+    let force = format!("force --data data-0 {}", site.peer_flags());
     site.fails(&format!("{force} --yes"), 1, &format!("`{} members replace`", binary.name));
     drop((second, third));
     site.fails(&force, 1, "nothing was changed");
@@ -109,7 +111,7 @@ fn force_after_a_lost_majority(binary: Binary) {
 pub(crate) fn start_dev(site: &Site) -> Process {
     let ports = site.ports[0];
     let mut dev =
-        site.spawn(site.binary, &format!("dev --port 0 --admin-port {}", ports.0 + 2), ports);
+        site.spawn(site.binary, &format!("dev --port 0 --admin-port {}", ports.admin), ports);
     await_output(&[&dev], "Ctrl-C");
     let banner = dev.output();
     let addresses = banner.split("  clients ").skip(1).filter_map(|rest| rest.split(' ').next());
@@ -136,8 +138,8 @@ fn dev_survives_faults(binary: Binary) {
 fn bad_input(binary: Binary) {
     let site = Site::new(binary);
     let replica = site.start_alone("").ready();
-    let (admin, unused, name) = (replica.ports.admin(), site.ports[1], binary.name);
-    let other = format!("serve --id 0 --peer 0={} {}", unused.peers(), unused.flags());
+    let (admin, unused, name) = (replica.ports.admin_address(), site.ports[1], binary.name);
+    let other = format!("serve --id 0 --peer 0={} {}", unused.peer_address(), unused.flags());
     site.directory.write("garbage", "not a backup");
     site.directory.write("bad.toml", "id = 0\nbackup = 1");
     for (line, code, message) in [
@@ -160,23 +162,31 @@ fn bad_input(binary: Binary) {
         ("members".into(), 2, "Usage"),
         ("members promote x".into(), 2, "invalid value 'x'"),
         ("members add 3 nowhere".into(), 2, "the address has no port"),
-        (format!("members list --admin {}", unused.admin()), 1, "no replica answers at"),
+        (format!("members list --admin {}", unused.admin_address()), 1, "no replica answers at"),
         (
-            format!("members list --admin {}", replica.ports.peers()),
+            format!("members list --admin {}", replica.ports.peer_address()),
             1,
             "the admin port of a running replica",
         ),
         (format!("members remove 0 --admin {admin}"), 1, "a group needs at least one voter"),
-        (format!("members add 3 {} --admin {admin}", unused.peers()), 1, "start it there first"),
+        (
+            format!("members add 3 {} --admin {admin}", unused.peer_address()),
+            1,
+            "start it there first",
+        ),
         (
             format!("members promote 7 --admin {admin}"),
             1,
             &format!("`{name} members add 7 HOST:PORT`"),
         ),
-        (format!("top --once --admin {}", unused.admin()), 1, "no replica answers at"),
+        (format!("top --once --admin {}", unused.admin_address()), 1, "no replica answers at"),
         (format!("backup --to no/such/file --admin {admin}"), 1, "cannot write no/such/file"),
         ("verify garbage".into(), 1, "garbage"),
-        (format!("restore --from garbage --data other --peer 0={}", unused.peers()), 1, "garbage"),
+        (
+            format!("restore --from garbage --data other --peer 0={}", unused.peer_address()),
+            1,
+            "garbage",
+        ),
         ("inspect --data nothing".into(), 1, "is not the directory of a replica"),
         ("force".into(), 2, "data is missing"),
     ] {

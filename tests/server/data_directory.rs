@@ -6,7 +6,8 @@ use std::fs;
 #[test]
 fn serve_refuses_a_new_directory_with_a_mistyped_path() {
     let site = Site::new(TALLY);
-    let line = format!("serve --id 0 --peer 0={} {}", site.ports[0].peers(), site.ports[0].flags());
+    let line =
+        format!("serve --id 0 --peer 0={} {}", site.ports[0].peer_address(), site.ports[0].flags());
     for (path, reason) in [
         ("\"volume\"", "quote"),
         ("volume\r", "line break"),
@@ -32,7 +33,7 @@ fn a_mistyped_directory_that_holds_a_replica_stays_in_use() {
     site.add(&replica, 5);
     replica.stop();
     fs::rename(site.directory.join("data-0"), site.directory.join("'data'")).expect("writable");
-    let flags = format!("--id 0 --peer 0={} --data 'data'", site.ports[0].peers());
+    let flags = format!("--id 0 --peer 0={} --data 'data'", site.ports[0].peer_address());
     let replica = site.serve(site.ports[0], &flags).ready();
     assert_eq!(site.add(&replica, 1), 6);
     await_output(&[&replica], "move the directory");
@@ -42,8 +43,8 @@ fn a_mistyped_directory_that_holds_a_replica_stays_in_use() {
 fn restore_force_and_dev_refuse_a_mistyped_directory() {
     let site = Site::new(TALLY);
     let replica = site.start_alone("").ready();
-    site.eventually(&format!("backup --to monday --admin {}", replica.ports.admin()));
-    let peer = format!("--peer 0={}", site.ports[1].peers());
+    site.eventually(&format!("backup --to monday --admin {}", replica.ports.admin_address()));
+    let peer = format!("--peer 0={}", site.ports[1].peer_address());
     for line in [
         format!("restore --from monday --data=~/volume {peer}"),
         format!("TALLY_DATA=~/volume force --yes --from monday {peer}"),

@@ -112,9 +112,13 @@ fn matches(expected: &[&str], output: &str) -> bool {
 /// Runs the commands of a chapter, and returns the balances that it shows.
 fn run(chapter: &str) -> Vec<u32> {
     let site = Site::new(BANK);
-    let mut free = BTreeMap::from([(7600, Ports::free().0), (8600, Ports::free().0)]);
-    for (id, Ports(first)) in (0..).zip(site.ports) {
-        free.extend([(7400 + id, first), (7500 + id, first + 1), (8400 + id, first + 2)]);
+    let mut free = BTreeMap::from([(7600, Ports::free().peers), (8600, Ports::free().peers)]);
+    for (id, ports) in (0..).zip(&site.ports) {
+        free.extend([
+            (7400 + id, ports.peers),
+            (7500 + id, ports.clients),
+            (8400 + id, ports.admin),
+        ]);
     }
     let in_free_ports = |word: &str| {
         let digits = word.trim_end_matches(|it: char| !it.is_ascii_digit());

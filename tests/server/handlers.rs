@@ -52,7 +52,7 @@ fn an_effect_that_aborts_the_process_can_be_held_at_the_start_and_is_set_aside()
     );
     let replica = site.start_alone_with("ALARM_HOLD_EFFECTS=true", "").ready();
     send(&replica, "effect abort");
-    let admin = format!("--admin {}", replica.ports.admin());
+    let admin = format!("--admin {}", replica.ports.admin_address());
     await_output(&[&replica], "this start has held effects");
     replica.stop();
 
@@ -113,7 +113,7 @@ fn paused_code_is_shown_until_an_operator_resumes_it() {
         replica.post("/alarm", "", "hang");
     }
 
-    let admin = format!("--admin {}", replica.ports.admin());
+    let admin = format!("--admin {}", replica.ports.admin_address());
     replica.await_page("/live", "Code is paused");
     assert!(site.ok(&format!("actors resume {admin}")).contains("ended pauses: 1"));
     assert!(site.ok(&format!("actors resume {admin}")).contains("ended pauses: 0"));

@@ -7,7 +7,7 @@ use vsr_test_support::until;
 const AUTO: &str = "--auto-replace";
 
 fn admins(replicas: &[&Process]) -> String {
-    replicas.iter().map(|replica| replica.ports.admin()).collect::<Vec<_>>().join(",")
+    replicas.iter().map(|replica| replica.ports.admin_address()).collect::<Vec<_>>().join(",")
 }
 
 fn rename(site: &Site, from: &str, to: &str) {
@@ -38,7 +38,7 @@ fn replicas_that_have_seen_their_group_found_no_other_after_a_restart() {
     replicas[0].await_page("/readyz", "forming");
     drop(replicas);
 
-    let alone = format!("--peer 1={} {}", site.ports[1].peers(), site.ports[1].flags());
+    let alone = format!("--peer 1={} {}", site.ports[1].peer_address(), site.ports[1].flags());
     let inspected = site.ok("inspect --data data-1");
     let cluster =
         inspected.split("cluster-").nth(1).and_then(|rest| rest.lines().next()).expect(&inspected);
@@ -105,7 +105,7 @@ fn a_backup_without_a_majority_names_the_cause() {
     let [first, second, third] = site.start_all("");
     drop((second, third));
     first.await_page("/readyz", " 503 ");
-    let backup = format!("backup --to monday --admin {}", first.ports.admin());
+    let backup = format!("backup --to monday --admin {}", first.ports.admin_address());
     site.fails(&backup, 1, "cannot confirm that its state is current");
 }
 
@@ -115,7 +115,7 @@ fn a_replica_without_a_group_lists_no_members() {
     let first = site.start_alone("").ready();
     let empty = site.join(3, Ports::free(), &first);
     first.await_page("/members", "outside");
-    until(|| match site.run(&format!("members list --admin {}", empty.ports.admin())) {
+    until(|| match site.run(&format!("members list --admin {}", empty.ports.admin_address())) {
         (1, text) if text.contains("this replica has no group") => Ok(()),
         other => Err(format!("{other:?}")),
     });

@@ -1,7 +1,8 @@
 //! Starts the example servers and their commands.
 
-use std::{fs, process::Command};
-use vsr_test_support::{Directory, command, free_ports, http, until};
+use std::{ops::Deref, process::Command};
+pub(crate) use vsr_test_support::Ports;
+use vsr_test_support::{ProcessGroup, command, http, until};
 
 /// A binary of this package.
 #[derive(Clone, Copy, Debug)]
@@ -21,47 +22,23 @@ pub(crate) const SHOP: Binary = Binary { name: "shop", path: env!("CARGO_BIN_EXE
 /// A `VsrServer`.
 pub(crate) const TALLY: Binary = Binary { name: "tally", path: env!("CARGO_BIN_EXE_tally") };
 
-/// The ports of one replica.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ports(pub(crate) u16);
-
-impl Ports {
-    pub(crate) fn free() -> Self {
-        Self(free_ports(3))
-    }
-
-    pub(crate) fn peers(self) -> String {
-        format!("127.0.0.1:{}", self.0)
-    }
-
-    pub(crate) fn clients(self) -> String {
-        format!("127.0.0.1:{}", self.0 + 1)
-    }
-
-    pub(crate) fn admin(self) -> String {
-        format!("127.0.0.1:{}", self.0 + 2)
-    }
-
-    /// Returns the flags for all ports but the peers'.
-    pub(crate) fn flags(self) -> String {
-        format!("--clients {} --admin {}", self.clients(), self.admin())
-    }
-}
-
-/// The directory in which a test runs its commands, and the ports of its first three replicas.
+/// A group of three replicas of one binary, and the commands of that binary.
 pub(crate) struct Site {
     pub(crate) binary: Binary,
-    pub(crate) directory: Directory,
-    pub(crate) ports: [Ports; 3],
+    group: ProcessGroup,
+}
+
+impl Deref for Site {
+    type Target = ProcessGroup;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 impl Site {
     pub(crate) fn new(binary: Binary) -> Self {
-        Self { binary, directory: Directory::default(), ports: [(); 3].map(|()| Ports::free()) }
-    }
-
-    pub(crate) fn lose_disk(&self, id: usize) {
-        fs::remove_dir_all(self.directory.join(format!("data-{id}"))).expect("it exists");
+        Self { binary, group: ProcessGroup::new(3) }
     }
 
     /// Runs a command to its end. Returns its exit code and all its output.
@@ -101,7 +78,7 @@ impl Site {
 
     /// Changes the members at whichever of these replicas is the primary.
     pub(crate) fn members(&self, change: &str, replicas: &[&Process]) {
-        let admins: Vec<_> = replicas.iter().map(|replica| replica.ports.admin()).collect();
+        let admins: Vec<_> = replicas.iter().map(|replica| replica.ports.admin_address()).collect();
         self.eventually(&format!("members {change} --admin {}", admins.join(",")));
     }
 
@@ -109,7 +86,7 @@ impl Site {
     pub(crate) fn add(&self, replica: &Process, amount: u32) -> u64 {
         let (binary, line) = match self.binary.name {
             "bank" => (BANK_CLIENT, format!("{} Ada {amount}", replica.clients)),
-            _ => (TALLY, format!("add {amount} --admin {}", replica.ports.admin())),
+            _ => (TALLY, format!("add {amount} --admin {}", replica.ports.admin_address())),
         };
         let (code, text) = self.spawn(binary, &line, replica.ports).ended();
         assert_eq!(code, 0, "{line}: {text}\n{}", replica.output());
@@ -122,17 +99,7 @@ impl Site {
 
     pub(crate) fn spawn_command(&self, mut command: Command, ports: Ports) -> Process {
         let process = vsr_test_support::Process::spawn(&mut command, &self.directory);
-        Process { process, ports, clients: ports.clients() }
-    }
-
-    /// Returns the `--peer` flags of the first three replicas.
-    pub(crate) fn peers(&self) -> String {
-        let flags = self
-            .ports
-            .iter()
-            .enumerate()
-            .map(|(id, ports)| format!("--peer {id}={}", ports.peers()));
-        flags.collect::<Vec<_>>().join(" ")
+        Process { process, ports, clients: ports.client_address() }
     }
 
     /// Starts a replica, with timeouts that keep the tests short.
@@ -156,7 +123,7 @@ impl Site {
 
     /// Like [`start`](Self::start), with environment variables.
     pub(crate) fn start_with(&self, variables: &str, id: usize, more: &str) -> Process {
-        let flags = format!("--id {id} --data data-{id} {} {more}", self.peers());
+        let flags = format!("--id {id} --data data-{id} {} {more}", self.peer_flags());
         self.serve_with(variables, self.ports[id], &flags)
     }
 
@@ -171,12 +138,13 @@ impl Site {
 
     /// Like [`start_alone`](Self::start_alone), with environment variables.
     pub(crate) fn start_alone_with(&self, variables: &str, more: &str) -> Process {
-        let flags = format!("--id 0 --data data-0 --peer 0={} {more}", self.ports[0].peers());
+        let flags =
+            format!("--id 0 --data data-0 --peer 0={} {more}", self.ports[0].peer_address());
         self.serve_with(variables, self.ports[0], &flags)
     }
 
     pub(crate) fn join(&self, id: usize, ports: Ports, member: &Process) -> Process {
-        let (listen, join) = (ports.peers(), member.ports.peers());
+        let (listen, join) = (ports.peer_address(), member.ports.peer_address());
         self.serve(ports, &format!("--id {id} --data data-{id} --listen {listen} --join {join}"))
     }
 }
@@ -206,7 +174,7 @@ impl Process {
 
     /// Sends raw HTTP to the admin port, and reads until the answer ends or contains `enough`.
     pub(crate) fn http(&self, request: &str, enough: Option<&str>) -> std::io::Result<String> {
-        http(self.ports.admin(), request, enough)
+        http(self.ports.admin_address(), request, enough)
     }
 
     /// Returns the whole answer to a POST request with these extra header lines.

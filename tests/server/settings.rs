@@ -7,7 +7,7 @@ fn one_environment_serves_all_replicas_and_flags_override_it() {
     let site = Site::new(TALLY);
     site.directory
         .write("tally.toml", "admin = 'overridden:1'\ndata = 'overridden'\ncluster-id = 77");
-    let peers = site.peers().replace(" --peer ", ",").replace("--peer ", "");
+    let peers = site.peer_flags().replace(" --peer ", ",").replace("--peer ", "");
     let shared = format!(
         "TALLY_CONFIG=tally.toml TALLY_PEER={peers} TALLY_ID_FROM_HOSTNAME=true TALLY_AUTO_REPLACE=true \
          TALLY_ADMIN=overridden:2 TALLY_PORT=tcp://192.0.2.1:7400 TALLY_ADMIN_PORT=tcp://192.0.2.1:8400"
@@ -39,14 +39,15 @@ fn one_environment_serves_all_replicas_and_flags_override_it() {
 fn commands_use_the_admin_port_of_the_environment() {
     let site = Site::new(TALLY);
     let replica = site.start_alone("").ready();
-    let variable = format!("TALLY_ADMIN={}", replica.ports.admin().replace("127.0.0.1", "0.0.0.0"));
+    let variable =
+        format!("TALLY_ADMIN={}", replica.ports.admin_address().replace("127.0.0.1", "0.0.0.0"));
     for command in ["members list", "backup --to monday", "top --once", "add 1"] {
         site.ok(&format!("{variable} {command}"));
     }
     site.ok(&format!(
         "TALLY_ADMIN={} members list --admin {}",
-        site.ports[1].admin(),
-        replica.ports.admin()
+        site.ports[1].admin_address(),
+        replica.ports.admin_address()
     ));
 }
 
@@ -94,8 +95,8 @@ fn the_manifest_keeps_a_majority_through_a_drain_and_the_loss_of_a_node() {
 #[test]
 fn restore_announces_nothing_if_the_backup_is_missing() {
     let site = Site::new(TALLY);
-    let (code, text) =
-        site.run(&format!("restore --from monday --data d --peer 0={}", site.ports[0].peers()));
+    let (code, text) = site
+        .run(&format!("restore --from monday --data d --peer 0={}", site.ports[0].peer_address()));
     assert!(code == 1 && text.starts_with("error: cannot read monday"), "{text}");
     assert!(!site.directory.join("d").exists());
 }
@@ -104,23 +105,25 @@ fn restore_announces_nothing_if_the_backup_is_missing() {
 fn a_group_grows_and_is_restored_and_returns_to_one_command_line() {
     let (site, fourth) = (Site::new(TALLY), Ports::free());
     let admit = |id: usize, ports: Ports, replicas: &[&Process]| {
-        site.members(&format!("add {id} {}", ports.peers()), replicas);
+        site.members(&format!("add {id} {}", ports.peer_address()), replicas);
         site.members(&format!("promote {id}"), replicas);
     };
     let [first, second, third] = site.start_all("--auto-replace --cluster-id 1");
     let longer =
-        format!("--peer 3={} --auto-replace --no-new-group --cluster-id 1", fourth.peers());
-    let new = site.serve(fourth, &format!("--id 3 --data data-3 {} {longer}", site.peers()));
+        format!("--peer 3={} --auto-replace --no-new-group --cluster-id 1", fourth.peer_address());
+    let new = site.serve(fourth, &format!("--id 3 --data data-3 {} {longer}", site.peer_flags()));
     admit(3, fourth, &[&first, &second, &third, &new]);
     first.stop();
     let first = site.start(0, &longer).ready();
     assert_eq!(site.add(&first, 5), 5);
-    site.eventually(&format!("backup --to monday --admin {}", first.ports.admin()));
+    site.eventually(&format!("backup --to monday --admin {}", first.ports.admin_address()));
 
     drop((first, second, third, new));
     (0..4).for_each(|id| site.lose_disk(id));
-    let text =
-        site.ok(&format!("restore --from monday --data data-0 --peer 0={}", site.ports[0].peers()));
+    let text = site.ok(&format!(
+        "restore --from monday --data data-0 --peer 0={}",
+        site.ports[0].peer_address()
+    ));
     let cluster =
         text.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&text);
     let guarded = format!("--no-new-group --cluster-id {cluster}");

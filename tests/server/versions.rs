@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use vsr_test_support::until;
 
 fn admins(replicas: &[&Process]) -> String {
-    replicas.iter().map(|replica| replica.ports.admin()).collect::<Vec<_>>().join(",")
+    replicas.iter().map(|replica| replica.ports.admin_address()).collect::<Vec<_>>().join(",")
 }
 
 /// Waits until the `members list` of one replica contains `text`, and returns the replica and the list.
 fn await_list<'a>(site: &Site, replicas: &[&'a Process], text: &str) -> (&'a Process, String) {
     until(|| {
         let list = |at: &'a Process| {
-            (at, site.run(&format!("members list --admin {}", at.ports.admin())).1)
+            (at, site.run(&format!("members list --admin {}", at.ports.admin_address())).1)
         };
         let lists: Vec<_> = replicas.iter().copied().map(list).collect();
         let all: String = lists.iter().map(|(_, list)| list.as_str()).collect();
@@ -82,8 +82,11 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     );
     assert_eq!(list.lines().filter(|line| line.ends_with("  2 (holds)")).count(), 3, "{list}");
     let (backup, _) = await_list(&site, &all, "Only the primary knows");
-    let (_, list) =
-        site.run(&format!("members list --admin {},{}", backup.ports.admin(), admins(&all)));
+    let (_, list) = site.run(&format!(
+        "members list --admin {},{}",
+        backup.ports.admin_address(),
+        admins(&all)
+    ));
     assert!(list.contains("held by R0, R1, R2"), "the command finds the primary: {list}");
     assert_eq!(executing_version(&first), 1);
 
@@ -96,12 +99,14 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     let third = site.start_with("RELEASE=2", 2, "").ready();
     let all = [&first, &second, &third];
     await_list(&site, &all, "held by R0, R1:");
-    until(|| match site.run(&format!("members activate 1 --admin {}", first.ports.admin())) {
-        (1, output) if output.contains("send this command to R1") => Ok(()),
-        other => Err(format!(
-            "{other:?} after {:?}",
-            site.run(&format!("members lead 1 --admin {}", admins(&all)))
-        )),
+    until(|| {
+        match site.run(&format!("members activate 1 --admin {}", first.ports.admin_address())) {
+            (1, output) if output.contains("send this command to R1") => Ok(()),
+            other => Err(format!(
+                "{other:?} after {:?}",
+                site.run(&format!("members lead 1 --admin {}", admins(&all)))
+            )),
+        }
     });
     activate(&site, &all, 2);
     assert_eq!(executing_version(&third), 2);
@@ -147,7 +152,7 @@ fn every_view_shows_the_versions_and_a_flag_ends_the_hold() {
     let panel =
         r#"{"title":"Version","figures":[["active","1"],["R0 offers","2 (holds)"]],"warning":"#;
     replica.await_page("/live", panel);
-    let top = site.ok(&format!("top --once --admin {}", replica.ports.admin()));
+    let top = site.ok(&format!("top --once --admin {}", replica.ports.admin_address()));
     assert!(top.contains("version 1 is active; offered: R0 2 (holds)"), "{top}");
     assert!(top.contains("run `alarm members activate 2`"), "{top}");
     replica.stop();
@@ -177,7 +182,7 @@ fn activation_is_guarded_like_a_change_of_the_members() {
         );
         assert!(answer.starts_with("HTTP/1.1 403"), "{header}: {answer}");
     }
-    let command = format!("members activate 2 --admin {}", replica.ports.admin());
+    let command = format!("members activate 2 --admin {}", replica.ports.admin_address());
     for token in ["", "VSR_ADMIN_TOKEN=wrong"] {
         site.fails(&format!("{token} {command}"), 1, "a token is needed");
     }
@@ -192,5 +197,9 @@ fn a_server_without_versions_shows_them_only_in_the_list() {
     let replica = site.start_alone("--hold-version").ready();
     let (_, list) = await_list(&site, &[&replica], "offers");
     assert!(list.ends_with("\n\nVersion 0 is active.\n"), "{list}");
-    assert!(!site.ok(&format!("top --once --admin {}", replica.ports.admin())).contains("offered"));
+    assert!(
+        !site
+            .ok(&format!("top --once --admin {}", replica.ports.admin_address()))
+            .contains("offered")
+    );
 }

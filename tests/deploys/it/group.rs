@@ -12,7 +12,7 @@ use std::{
 };
 use vsr_actor::Backup;
 use vsr_deploy_tests::{Bank, LEDGER, Receipt, Release, Reply};
-use vsr_test_support::{Directory, Process, command, free_ports, get, until};
+use vsr_test_support::{Process, ProcessGroup, command, until};
 
 pub(crate) const IDS: [usize; 3] = [0, 1, 2];
 
@@ -23,32 +23,24 @@ pub(crate) struct Build {
     pub(crate) release: Release,
 }
 
-#[derive(Clone, Copy)]
-enum Port {
-    Peers,
-    Clients,
-    Admin,
-}
-
 struct Client {
     process: Process,
     replies: Arc<Mutex<Vec<Reply>>>,
     reader: JoinHandle<()>,
 }
 
-pub(crate) struct Group {
+pub(crate) struct BankServers {
     servers: [Option<Process>; 3],
     clients: Vec<Client>,
     /// The build that was started last.
     build: Build,
     flags: &'static str,
     processes: usize,
-    first_port: u16,
-    // Last, so that the processes have ended before it is removed.
-    directory: Directory,
+    // Last, so that the processes have ended before their directory is removed.
+    group: ProcessGroup,
 }
 
-impl Group {
+impl BankServers {
     /// Starts a new group whose servers get `flags`, and a client with each binary of `clients`.
     pub(crate) fn start(build: Build, flags: &'static str, clients: &[&'static Path]) -> Self {
         let mut group = Self {
@@ -57,8 +49,7 @@ impl Group {
             build,
             flags,
             processes: 0,
-            first_port: free_ports(9),
-            directory: Directory::default(),
+            group: ProcessGroup::new(IDS.len()),
         };
         group.start_servers(&IDS, build);
         clients.iter().for_each(|binary| group.start_client(binary));
@@ -66,20 +57,12 @@ impl Group {
         group
     }
 
-    fn port(&self, port: Port, id: usize) -> u16 {
-        self.first_port + 3 * port as u16 + id as u16
-    }
-
-    fn address(&self, port: Port, id: usize) -> String {
-        format!("127.0.0.1:{}", self.port(port, id))
-    }
-
     pub(crate) fn data(&self, id: usize) -> PathBuf {
-        self.directory.join(format!("data-{id}"))
+        self.group.data(id)
     }
 
     fn spawn(&mut self, build: Build, line: &str, stdout: Stdio) -> Process {
-        let mut command = command(build.binary, line, &self.directory);
+        let mut command = command(build.binary, line, &self.group.directory);
         // The bank panics often, and a backtrace takes long in a debug build.
         command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(stdout);
         command
@@ -87,18 +70,14 @@ impl Group {
         self.processes += 1;
         Process::logging_to(
             &mut command,
-            &self.directory.join(format!("output-{:03}", self.processes)),
+            &self.group.directory.join(format!("output-{:03}", self.processes)),
         )
     }
 
     /// Starts a server that the group does not keep track of.
     pub(crate) fn spawn_server(&mut self, id: usize, build: Build) -> Process {
-        let peers =
-            IDS.map(|id| format!("--peer {id}={}", self.address(Port::Peers, id))).join(" ");
-        let (clients, admin) = (self.address(Port::Clients, id), self.address(Port::Admin, id));
-        let line =
-            format!("serve --id {id} --data data-{id} {peers} --clients {clients} --admin {admin}");
-        self.spawn(build, &format!("{line} {}", self.flags), Stdio::null())
+        let line = format!("{} {}", self.group.serve_line(id), self.flags);
+        self.spawn(build, &line, Stdio::null())
     }
 
     /// Starts stopped servers, and waits until they are ready.
@@ -113,7 +92,7 @@ impl Group {
     }
 
     fn start_client(&mut self, binary: &'static Path) {
-        let servers = IDS.map(|id| self.address(Port::Clients, id)).join(" ");
+        let servers = IDS.map(|id| self.group.ports[id].client_address()).join(" ");
         let line = format!("client client-{} {servers}", self.clients.len());
         let mut process = self.spawn(Build { binary, ..self.build }, &line, Stdio::piped());
         let output = BufReader::new(process.child.stdout.take().expect("it is piped"));
@@ -142,7 +121,7 @@ impl Group {
     /// Waits until a server's `/status` meets a condition, and returns it.
     #[track_caller]
     pub(crate) fn await_status(&mut self, id: usize, condition: impl Fn(&Value) -> bool) -> Value {
-        self.until(|group| match status(group.port(Port::Admin, id))? {
+        self.until(|servers| match servers.group.status(id)? {
             status if condition(&status) => Ok(status),
             status => Err(format!("replica {id} still reports {status}")),
         })
@@ -225,9 +204,10 @@ impl Group {
 
     /// Returns the state that one replica holds, and the number of its last operation.
     fn state_of(&mut self, id: usize) -> Result<(u64, Bank<1>), String> {
-        let file = self.directory.join(format!("backup-{id}"));
+        let file = self.group.directory.join(format!("backup-{id}"));
         let _ = fs::remove_file(&file);
-        let line = format!("backup --admin {} --to backup-{id}", self.address(Port::Admin, id));
+        let line =
+            format!("backup --admin {} --to backup-{id}", self.group.ports[id].admin_address());
         let mut command = self.spawn(self.build, &line, Stdio::null());
         if !command.wait().success() {
             return Err(command.output());
@@ -259,18 +239,10 @@ impl Group {
                 }
             }
         });
-        let ledger = fs::read_to_string(self.directory.join(LEDGER)).expect("there were payouts");
+        let ledger =
+            fs::read_to_string(self.group.directory.join(LEDGER)).expect("there were payouts");
         // A server that was killed in the middle of a line has not finished that payout.
         let ledger = ledger.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         check(&History { replies, ledger, states });
     }
-}
-
-fn status(port: u16) -> Result<Value, String> {
-    let answer = get(("127.0.0.1", port), "/status")
-        .map_err(|error| format!("the admin port {port}: {error}"))?;
-    answer
-        .split_once("\r\n\r\n")
-        .and_then(|(_, body)| serde_json::from_str(body).ok())
-        .ok_or(answer)
 }

@@ -10,7 +10,7 @@ mod check;
 mod group;
 
 use check::Violation;
-use group::{Build, Group, IDS};
+use group::{BankServers, Build, IDS};
 use serde_json::Value;
 use std::{env, fs, path::Path};
 use vsr_actor::FileLog;
@@ -47,7 +47,7 @@ fn changed_handlers_are_deployed_and_rolled_back_between_crashes() {
     let (mut previous, mut running) = (0, 0);
     // Frequent snapshots, so that replicas restart from a snapshot and a log of different releases.
     let mut group =
-        Group::start(builds[running], "--snapshot-interval 500", &[builds[running].binary]);
+        BankServers::start(builds[running], "--snapshot-interval 500", &[builds[running].binary]);
     for round in 0..20 {
         let is_rollback = round % 3 == 2;
         (previous, running) =
@@ -71,7 +71,7 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
     let Some(former) = former() else { return };
     let library = current(DETERMINISTIC);
     // With the default interval, only a graceful stop or the switch causes a snapshot.
-    let mut group = Group::start(former, "", &[former.binary, library.binary]);
+    let mut group = BankServers::start(former, "", &[former.binary, library.binary]);
     group.await_refusal();
     for (build, killed) in [(library, 0), (former, 1), (library, 2)] {
         group.deploy(build, killed);
@@ -99,7 +99,9 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
     group.await_payments(|receipt| receipt.payment.is_unlucky());
 
     // A killed replica has results in its log. The old library must refuse them even with the new version.
-    for (id, stop) in [(0, Group::kill as fn(&mut Group, usize)), (1, Group::terminate)] {
+    for (id, stop) in
+        [(0, BankServers::kill as fn(&mut BankServers, usize)), (1, BankServers::terminate)]
+    {
         stop(&mut group, id);
         let before = contents(&group.data(id));
         for version in [0, 1] {
@@ -128,7 +130,7 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
 #[ignore = "needs a build of 34a88bf: see .ci/release"]
 fn a_changed_handler_rewrites_the_history_of_34a88bf() {
     let Some(former) = former() else { return };
-    let mut group = Group::start(former, "", &[former.binary]);
+    let mut group = BankServers::start(former, "", &[former.binary]);
     group.await_refusal();
     group.await_payments(|_| true);
     let release = Release { publishes: true, random_ids: false, ..FIXED };

@@ -1,7 +1,7 @@
 //! An erasure that a crash interrupts loses nothing, and finishes after the restart.
 
 use super::{
-    group::{Group, ORDERS, check_orders, settle, start, store_orders, until},
+    group::{ORDERS, OrderCluster, check_orders, settle, start, store_orders, until},
     orders::{Command, order, text_of},
 };
 use crate::{
@@ -34,13 +34,13 @@ fn files_with_secret(directory: &Path) -> Vec<PathBuf> {
     paths_in(directory).into_iter().filter(|path| path.is_file()).filter(has_secret).collect()
 }
 
-async fn until_erased(group: &Group, system: &ActorSystem, erasure: u64) {
+async fn until_erased(group: &OrderCluster, system: &ActorSystem, erasure: u64) {
     until(group, async || system.stats().await.unwrap().disk.erased_through >= Some(erasure)).await;
 }
 
 /// Crashes at the first change of each kind, and then at every `stride`th.
 async fn erase_with_crashes(
-    group: &Group,
+    group: &OrderCluster,
     system: &ActorSystem,
     directory: &Path,
     stride: usize,

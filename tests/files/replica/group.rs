@@ -2,14 +2,14 @@
 
 use super::orders::{Command, Order, order, text_of};
 use std::{path::Path, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use vsr_actor::{Cluster, ClusterError, Config, actors::prelude::*};
-use vsr_test_support::Directory;
+use vsr_test_support::{Directory, Wait};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const ORDERS: u32 = 14;
 
-pub(super) type Group = Cluster<Actors<Order>>;
+pub(super) type OrderCluster = Cluster<Actors<Order>>;
 
 /// A few orders make a checkpoint, and leave the caches and the log.
 pub(super) fn small() -> Config {
@@ -27,14 +27,14 @@ pub(super) async fn try_start(
     replicas: usize,
     directory: &Path,
     config: Config,
-) -> Result<(Group, ActorSystem), ClusterError> {
-    let builder = Group::builder(replicas, Actors::default).config(config).seed(1);
+) -> Result<(OrderCluster, ActorSystem), ClusterError> {
+    let builder = OrderCluster::builder(replicas, Actors::default).config(config).seed(1);
     let group = builder.data_dir(directory.canonicalize().unwrap()).start().await?;
     let system = ActorSystem::new(group.client());
     Ok((group, system))
 }
 
-pub(super) async fn start(replicas: usize, directory: &Path) -> (Group, ActorSystem) {
+pub(super) async fn start(replicas: usize, directory: &Path) -> (OrderCluster, ActorSystem) {
     try_start(replicas, directory, small()).await.unwrap()
 }
 
@@ -77,16 +77,14 @@ pub(super) async fn settle() {
     sleep(SECOND / 10).await;
 }
 
-pub(super) async fn until(group: &Group, condition: impl AsyncFn() -> bool) {
-    let waiting = async {
-        while !condition().await {
-            settle().await;
-        }
-    };
-    assert!(timeout(600 * SECOND, waiting).await.is_ok(), "timed out: {:#?}", group.statuses());
+/// Waits for a condition, and shows the status of each replica if it is not met.
+pub(super) async fn until(group: &OrderCluster, condition: impl AsyncFn() -> bool) {
+    let wait = Wait::every(SECOND / 10).at_most(600 * SECOND);
+    let waited = wait.try_until_some(async || condition().await.then_some(())).await;
+    assert!(waited.is_some(), "timed out: {:#?}", group.statuses());
 }
 
-pub(super) async fn until_all_are_ready(group: &Group) {
+pub(super) async fn until_all_are_ready(group: &OrderCluster) {
     until(group, async || group.statuses().iter().all(|status| status.is_ready())).await;
     group.await_convergence().await.unwrap();
 }

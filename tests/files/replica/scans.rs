@@ -1,7 +1,7 @@
 //! The cost of reading a range does not grow with what was deleted in it.
 
 use super::{
-    group::{Group, SECOND, settle, try_start},
+    group::{OrderCluster, SECOND, settle, try_start},
     orders::{Command, Unpaid, order, send_to_each, text_of},
 };
 use crate::faults::Trace;
@@ -28,7 +28,7 @@ fn calm() -> Config {
 }
 
 /// Below 256 MiB, each merge rewrites all records, and so drops all deletions.
-async fn large_group(directory: &Path) -> (Group, ActorSystem) {
+async fn large_group(directory: &Path) -> (OrderCluster, ActorSystem) {
     let (group, system) = try_start(1, directory, calm()).await.unwrap();
     send_to_each(&system, 0..1500, Command::Fill(200_000)).await;
     group.shutdown().await.unwrap();

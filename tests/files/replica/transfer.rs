@@ -1,6 +1,6 @@
 //! A replica that cannot load a transferred state tries again by itself.
 
-use super::group::{Group, check_orders, settle, start, store_orders, until_all_are_ready};
+use super::group::{OrderCluster, check_orders, settle, start, store_orders, until_all_are_ready};
 use crate::{
     directories::paths_in,
     disk::{
@@ -26,7 +26,7 @@ fn is_of_load(operation: &Operation) -> bool {
 
 /// A group with a stopped replica that has missed all orders.
 struct Lagging {
-    group: Group,
+    group: OrderCluster,
     replica: ReplicaId,
     replica_directory: PathBuf,
 }

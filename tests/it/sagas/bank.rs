@@ -170,9 +170,9 @@ fn register(code: Code<WorkflowContext<Job>, WorkflowError>) -> Effects {
         .step_config::<Job>("hourly", EffectConfig::new().backoff(HOUR, HOUR))
 }
 
-pub(crate) type Group = crate::group::Group<(Account, Run<Job>)>;
+pub(crate) type JobGroup = crate::group::SagaGroup<(Account, Run<Job>)>;
 
-impl Group {
+impl JobGroup {
     /// Starts the workflow `1`, and lets some seconds pass.
     pub(crate) async fn running(effects: Effects, seconds: u32) -> Self {
         let group = Self::new(1, effects).await;

@@ -16,7 +16,7 @@ async fn a_refund_that_is_a_child_runs_again_with_new_keys_down_to_its_own_child
         }
         _ => charge(&mut cx).await,
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     group.answer("1", Choice::Retry, None).await.unwrap();
 
     // Both children expire meanwhile.
@@ -37,7 +37,7 @@ async fn parent_or_payment(mut cx: Saga<Job>) -> Result<i64, Aborted> {
 
 #[tokio::test(start_paused = true)]
 async fn an_undoable_child_has_one_parent() {
-    let group = Group::running(saga(parent_or_payment), 5).await;
+    let group = JobGroup::running(saga(parent_or_payment), 5).await;
     group.job("2").start(Job).await.unwrap();
     assert_eq!(group.job("2").result().await, Ok(Err(Failure::ChildTaken.into())));
 
@@ -47,7 +47,7 @@ async fn an_undoable_child_has_one_parent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deleted_child_is_unknown() {
-    let group = Group::running(saga(parent_or_payment), 5).await;
+    let group = JobGroup::running(saga(parent_or_payment), 5).await;
     group.system.delete_workflow("job", "payment").await.unwrap();
     assert_eq!(group.question("1").await.kind, QuestionKind::Unknown);
 }
@@ -58,7 +58,7 @@ async fn the_failure_of_a_plain_child_is_unknown_and_cannot_be_retried() {
         "payment" => Err("failed".into()),
         _ => cx.saga((), |(), cx| parent_or_payment(cx)).await,
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_refused(group.answer("1", Choice::Retry, None).await, "choose from done, not-done");
 }
 
@@ -73,7 +73,7 @@ async fn a_dropped_independent_child_is_cancelled() {
             slept = cx.sleep(MINUTE) => slept.and(Ok(0)),
         }
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_eq!(group.result().await, Ok(0));
     assert_eq!([sum("charge"), sum("refund")], [100, 100]);
 }
@@ -93,7 +93,7 @@ async fn a_second_run_repeats_an_expired_child_and_the_child_that_has_undone_it(
         "charge" => charge(&mut cx).await,
         _ => cx.irreversible(bank("refund", 100)).await,
     });
-    let group = Group::running(code, 2 * 3660).await;
+    let group = JobGroup::running(code, 2 * 3660).await;
     assert_eq!(group.result().await, Err("sold out".into()));
     assert_eq!([sum("charge"), sum("refund")], [200, 200]);
 }
@@ -114,7 +114,7 @@ async fn a_child_that_was_reversed_or_taken_back_by_hand_runs_again() {
                 _ => cx.irreversible(bank(name, 100)).await,
             }
         });
-        let group = Group::running(code, 0).await;
+        let group = JobGroup::running(code, 0).await;
         if !is_reversed {
             group.answer("round", Choice::Failed, None).await.unwrap();
         }
@@ -133,7 +133,7 @@ async fn a_topmost_saga_that_was_taken_back_by_hand_frees_its_children() {
         cx.irreversible(child("payment", Job)).await?;
         cx.abort(Declined)
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert!(group.question("1").await.standing[0].input.is_some());
     group.answer("1", Choice::Failed, None).await.unwrap();
 
@@ -149,7 +149,7 @@ async fn a_child_whose_result_has_expired_is_unknown() {
         cx.irreversible(bank("wire", 100)).await?;
         if cx.key() == "1" { Ok(0) } else { cx.independent(child("1", Job)).await }
     });
-    let group = Group::running(code, 2 * 3600).await;
+    let group = JobGroup::running(code, 2 * 3600).await;
     group.job("2").start(Job).await.unwrap();
     assert_eq!(group.question("2").await.kind, QuestionKind::Unknown);
 }
@@ -164,7 +164,7 @@ async fn another_start_of_a_failed_child_does_not_erase_its_unread_signal() {
         _ = cx.independent(child("payment", Job)).catch().await?;
         cx.independent(child("payment", Job)).await
     });
-    let group = Group::running(code, 5).await;
+    let group = JobGroup::running(code, 5).await;
     group.job("payment").signal(true).await.unwrap();
 
     assert_eq!(group.result().await, Err("expired".into()));

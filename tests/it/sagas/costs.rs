@@ -14,7 +14,7 @@ async fn n_steps_take_n_plus_two_log_entries_also_with_deadlines() {
             }
             cx.irreversible(bank("wire", 100).deadline(MINUTE)).await
         });
-        let group = Group::running(code, 30).await;
+        let group = JobGroup::running(code, 30).await;
         let entries = || group.cluster.handle(ReplicaId(0)).unwrap().status().protocol.commit.0;
 
         let before = entries();
@@ -38,6 +38,6 @@ async fn lookups_that_time_out_cause_no_replay() {
         cx.abort("nothing found")
     });
 
-    assert_eq!(Group::running(code, 0).await.result().await, Err("nothing found".into()));
+    assert_eq!(JobGroup::running(code, 0).await.result().await, Err("nothing found".into()));
     assert_eq!(RUNS.load(SeqCst), 1);
 }

@@ -11,7 +11,7 @@ async fn a_deploy_corrects_the_input_of_a_refused_refund() {
         })
     };
     set("refund", Declines);
-    let mut group = Group::running(code(10_000), 10).await;
+    let mut group = JobGroup::running(code(10_000), 10).await;
 
     set("refund", Takes(1));
     group.deploy(code(100));
@@ -34,7 +34,7 @@ async fn another_role_or_kind_of_workflow_is_stuck_until_the_rollback() {
         (&undoable, &earlier, "has begun as a saga"),
         (&earlier, &undoable, "has begun as a plain workflow"),
     ] {
-        let mut group = Group::running(old.clone(), 5).await;
+        let mut group = JobGroup::running(old.clone(), 5).await;
         group.deploy(new.clone());
         group.job("1").signal(true).await.unwrap();
         assert!(group.later().await.stuck.unwrap().contains(reason), "{reason}");

@@ -1,22 +1,28 @@
-//! A group in virtual time whose runner can be replaced, and which can be restored from a backup.
+//! A group in virtual time that runs the same code again after a failover or a restore.
 
-use std::time::Duration;
-use tokio::task::AbortHandle;
+use std::{ops::Deref, time::Duration};
 use vsr_actor::{
-    Config, FileLog, Handle, ReplicaBuilder, ReplicaId,
+    Config, ReplicaId,
     actors::{ActorTypes, prelude::*},
-    vsr_core::ClusterId,
 };
-use vsr_test_support::Directory;
+use vsr_test_support::{Directory, Group};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-pub(crate) struct Group<T: ActorTypes> {
-    pub(crate) system: ActorSystem,
-    pub(crate) cluster: Cluster<Actors<T>>,
-    pub(crate) restored: Option<(Handle<Actors<T>>, Directory)>,
+/// Calls outlast every fault.
+const DEADLINE: Duration = Duration::from_secs(1000);
+
+pub(crate) struct SagaGroup<T: ActorTypes> {
+    group: Group<T>,
     effects: Effects,
-    runner: AbortHandle,
+}
+
+impl<T: ActorTypes> Deref for SagaGroup<T> {
+    type Target = Group<T>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 fn config() -> Config {
@@ -25,77 +31,46 @@ fn config() -> Config {
     config
 }
 
-impl<T: ActorTypes> Group<T> {
+impl<T: ActorTypes> SagaGroup<T> {
     pub(crate) async fn new(replicas: usize, effects: Effects) -> Self {
-        let cluster = Cluster::builder(replicas, Actors::default)
-            .config(config())
-            .seed(1)
-            .start()
-            .await
-            .unwrap();
-        let runner = tokio::spawn(effects.clone().run_in(&cluster)).abort_handle();
-        let system = ActorSystem::new(cluster.client()).with_deadline(1000 * SECOND);
+        let builder = Cluster::builder(replicas, Actors::default).config(config()).seed(1);
+        let mut group = Group::with_effects(builder.start().await.unwrap(), effects.clone());
+        group.system = group.system.with_deadline(DEADLINE);
+
         tokio::time::sleep(SECOND).await;
-        Self { system, cluster, restored: None, effects, runner }
+        Self { group, effects }
+    }
+
+    /// Limits how long each later call may take.
+    pub(crate) fn set_deadline(&mut self, deadline: Duration) {
+        self.group.system = self.system.with_deadline(deadline);
     }
 
     /// Replaces the runner, with its attempts and its futures.
     pub(crate) fn deploy(&mut self, effects: Effects) {
-        self.runner.abort();
         self.effects = effects.clone();
-        self.runner = match &self.restored {
-            Some((replica, _)) => tokio::spawn(effects.run(replica.clone())).abort_handle(),
-            None => tokio::spawn(effects.run_in(&self.cluster)).abort_handle(),
-        };
+        self.group.deploy(effects);
     }
 
+    /// In a group of one, only the runner is replaced.
     pub(crate) async fn fail_over(&mut self) {
-        self.runner.abort();
-        if self.restored.is_none() && self.cluster.handle(ReplicaId(1)).is_ok() {
-            let primary = self.cluster.primary().await.unwrap();
-            self.cluster.crash(primary).await.unwrap();
-            self.cluster.restart(primary).await.unwrap();
+        if !self.is_restored() && self.cluster.handle(ReplicaId(1)).is_ok() {
+            self.crash_primary().await;
         }
-        self.deploy(self.effects.clone());
-    }
-
-    pub(crate) async fn backup(&self) -> Directory {
-        let replica = match &self.restored {
-            Some((replica, _)) => replica.clone(),
-            None => self.cluster.handle(self.cluster.primary().await.unwrap()).unwrap(),
-        };
-        let directory = Directory::default();
-        replica.backup(directory.join("backup"), |_| ()).await.unwrap();
-        directory
+        self.group.deploy(self.effects.clone());
     }
 
     /// Continues with a group that is restored from this backup. Its effects are held.
-    pub(crate) async fn restore(&mut self, directory: Directory) {
-        self.runner.abort();
-        let id = ReplicaId(0);
-        let mut config = config();
-        config.cluster = ClusterId(9);
-
-        let log = FileLog::new(directory.join("data"));
-        log.force_from(directory.join("backup"), id, config.cluster, Actors::<T>::default())
-            .await
-            .unwrap();
-        let replica = ReplicaBuilder::new(id, [id], Actors::default())
-            .config(config)
-            .storage(log)
-            .start()
-            .await
-            .unwrap();
-
-        self.system = ActorSystem::new(replica.client()).with_deadline(1000 * SECOND);
-        self.restored = Some((replica, directory));
-        self.deploy(self.effects.clone());
+    pub(crate) async fn restore(&mut self, backup: Directory) {
+        self.group.restore(backup, config()).await;
+        self.set_deadline(DEADLINE);
+        self.group.deploy(self.effects.clone());
     }
 
     pub(crate) async fn stop(self) {
-        self.runner.abort();
-        if let Some((replica, _)) = &self.restored {
-            replica.shutdown().await.unwrap();
+        self.stop_runner();
+        if self.is_restored() {
+            self.primary().await.shutdown().await.unwrap();
         }
     }
 }

@@ -34,7 +34,7 @@ async fn each_mistake_makes_the_saga_stuck() {
         (changed, "changed its result"),
         (late, "call it first"),
     ] {
-        let group = Group::running(code, 0).await;
+        let group = JobGroup::running(code, 0).await;
         let stuck = group.later().await.stuck.expect(reason);
         assert!(stuck.contains(reason), "{stuck}");
         assert_eq!([sum("charge"), group.balance().await], [0, 0]);

@@ -13,7 +13,7 @@ fn send(cx: &Context, name: &'static str, cents: i64) -> Pending<Result<i64, Dec
     cx.step_with(name, cents, move |cents, attempt| post(name, cents, attempt))
 }
 
-async fn assert_marked(group: &Group, reason: &str) {
+async fn assert_marked(group: &JobGroup, reason: &str) {
     let info = group.later().await;
     assert_eq!(info.status, Failed);
     assert!(info.possible_loss.unwrap().contains(reason));
@@ -31,7 +31,7 @@ async fn a_failure_after_the_commit_is_marked() {
         cx.commit();
         cx.call::<Account>("ada", 0).await.and(Ok(0))
     });
-    assert_marked(&Group::running(code, 0).await, "after its commit").await;
+    assert_marked(&JobGroup::running(code, 0).await, "after its commit").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +46,7 @@ async fn an_undo_beside_a_step_that_was_given_up_or_dropped_is_marked() {
                 _ = cx.sleep(10 * SECOND) => Err("timed out".into()),
             }
         });
-        assert_marked(&Group::running(code, 0).await, "given up or dropped").await;
+        assert_marked(&JobGroup::running(code, 0).await, "given up or dropped").await;
     }
 }
 
@@ -56,7 +56,7 @@ async fn an_undo_is_marked_only_after_a_restore_which_holds_no_saga() {
         debit(&cx, 100).await?;
         cx.signal(MINUTE).await.and(Err("not approved".into()))
     });
-    let mut group = Group::running(code, 1).await;
+    let mut group = JobGroup::running(code, 1).await;
     let backup = group.backup().await;
     assert_eq!(group.later().await.needs_operator_since, None);
 
@@ -69,7 +69,7 @@ async fn an_undo_is_marked_only_after_a_restore_which_holds_no_saga() {
 #[tokio::test(start_paused = true)]
 async fn a_call_that_has_changed_nothing_is_not_undone() {
     let code = plain(async |cx| Ok(debit(&cx, 2000).await?.ok_or("not enough money")?));
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_eq!(group.later().await.status, Failed);
     assert_eq!(group.balance().await, 0);
 }
@@ -83,7 +83,7 @@ async fn a_workflow_that_is_stuck_while_undoing_can_be_resolved() {
         })
     };
     set("refund", Forbids);
-    let mut group = Group::running(code(10_000), 10).await;
+    let mut group = JobGroup::running(code(10_000), 10).await;
     group.deploy(code(100));
     group.system.retry_workflow("job", "1").await.unwrap();
     assert_eq!(group.later().await.status, Stuck);
@@ -94,7 +94,8 @@ async fn a_workflow_that_is_stuck_while_undoing_can_be_resolved() {
 
 #[tokio::test(start_paused = true)]
 async fn a_unique_key_that_has_completed_is_never_free_again() {
-    let group = Group::running(plain(async |cx| debit(&cx, 100).await.and(Ok(0))), 2 * 3600).await;
+    let group =
+        JobGroup::running(plain(async |cx| debit(&cx, 100).await.and(Ok(0))), 2 * 3600).await;
     assert_eq!(group.job("1").status().await, Ok(None));
     assert_eq!(group.job("1").start(Job).await, Ok(false));
 }

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 #[tokio::test(start_paused = true)]
 async fn a_question_has_the_step_and_what_stands_and_is_no_result() {
     set("wire", LosesAnswers);
-    let group = Group::running(saga(payout), 0).await;
+    let group = JobGroup::running(saga(payout), 0).await;
     let question = group.question("1").await;
     let wire = question.operation.clone().unwrap();
     assert_eq!(keys(), [format!("wire {}", wire.key.unwrap())]);
@@ -31,7 +31,7 @@ async fn a_question_has_the_step_and_what_stands_and_is_no_result() {
 #[tokio::test(start_paused = true)]
 async fn a_repeated_answer_does_not_answer_the_next_question() {
     set("wire", LosesAnswers);
-    let group = Group::running(saga(payout), 0).await;
+    let group = JobGroup::running(saga(payout), 0).await;
     let retry = OperatorAnswer::new(group.question("1").await.number, Choice::Retry);
     group.system.answer_saga("job", "1", retry.clone()).await.unwrap();
 
@@ -44,9 +44,9 @@ async fn a_repeated_answer_does_not_answer_the_next_question() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_was_not_checked_in_time_never_takes_effect() {
     set("wire", LosesAnswers);
-    let mut group = Group::running(saga(payout), 0).await;
+    let mut group = JobGroup::running(saga(payout), 0).await;
     let question = group.question("1").await;
-    group.system = group.system.with_deadline(SECOND);
+    group.set_deadline(SECOND);
     group.system.hold_effects(None).await.unwrap();
     assert_refused(group.answer("1", Choice::Done, Some(7)).await, "in time");
 
@@ -57,9 +57,11 @@ async fn an_answer_that_was_not_checked_in_time_never_takes_effect() {
 #[tokio::test(start_paused = true)]
 async fn by_default_no_key_is_sent_again_after_23_hours() {
     set("hourly", LosesAnswers);
-    let group =
-        Group::running(saga(async |mut cx| cx.irreversible(bank("hourly", 100)).await), 22 * 3600)
-            .await;
+    let group = JobGroup::running(
+        saga(async |mut cx| cx.irreversible(bank("hourly", 100)).await),
+        22 * 3600,
+    )
+    .await;
     assert_eq!(group.later().await.status, Running);
 
     sleep(2 * HOUR).await;
@@ -71,7 +73,7 @@ async fn by_default_no_key_is_sent_again_after_23_hours() {
 async fn a_step_that_runs_at_most_once_is_not_repeated_for_an_operator() {
     set("once", LosesAnswers);
     let group =
-        Group::running(saga(async |mut cx| cx.irreversible(bank("once", 100)).await), 5).await;
+        JobGroup::running(saga(async |mut cx| cx.irreversible(bank("once", 100)).await), 5).await;
     set("once", Takes(1));
     group.answer("1", Choice::Retry, None).await.unwrap();
     assert!(group.question("1").await.text.contains("only once"));
@@ -80,7 +82,7 @@ async fn a_step_that_runs_at_most_once_is_not_repeated_for_an_operator() {
 #[tokio::test(start_paused = true)]
 async fn the_rejection_of_a_replaced_runner_does_not_hide_the_attempt_of_its_successor() {
     set("wire", Forbids);
-    let group = Group::running(saga(payout), 1).await;
+    let group = JobGroup::running(saga(payout), 1).await;
     set("wire", Takes(20));
     tokio::spawn(saga(payout).run_in(&group.cluster));
 
@@ -96,7 +98,7 @@ async fn a_booking_that_panics_after_the_commit_is_retried_at_its_line() {
             cx.irreversible(book(cents)).await
         })
     };
-    let mut group = Group::running(code(0), 0).await;
+    let mut group = JobGroup::running(code(0), 0).await;
     assert_eq!(group.question("1").await.kind, QuestionKind::NotDone);
     assert_eq!(group.job("1").cancel().await, Ok(false));
     assert_refused(group.answer("1", Choice::NotDone, None).await, "choose from retry, done");
@@ -116,7 +118,7 @@ async fn undoing_stops_at_a_refused_refund_and_each_retry_has_a_new_key() {
         cx.undoable(book(-1), |_| book(1)).await?;
         cx.abort("sold out")
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     group.answer("1", Choice::Retry, None).await.unwrap();
     assert_eq!(group.question("1").await.standing.len(), 3);
     assert_eq!(group.balance().await, -100);
@@ -134,7 +136,7 @@ async fn an_abort_after_the_commit_is_settled_by_hand_and_keeps_its_key() {
         cx.irreversible(bank("wire", 100)).await?;
         cx.abort(Declined)
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_eq!(group.question("1").await.choices, [Choice::Completed, Choice::Failed]);
 
     group.answer("1", Choice::Failed, None).await.unwrap();

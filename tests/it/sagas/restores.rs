@@ -11,7 +11,7 @@ async fn reviewed(mut cx: Saga<Job>) -> Result<i64, Aborted> {
     cx.irreversible(bank("wire", 100)).await
 }
 
-async fn restore(group: &mut Group) {
+async fn restore(group: &mut JobGroup) {
     let backup = group.backup().await;
     group.restore(backup).await;
     group.system.resume_effects().await.unwrap();
@@ -19,7 +19,7 @@ async fn restore(group: &mut Group) {
 
 #[tokio::test(start_paused = true)]
 async fn timers_wait_and_signals_queue_while_new_sagas_run() {
-    let mut group = Group::running(saga(reviewed), 5).await;
+    let mut group = JobGroup::running(saga(reviewed), 5).await;
     restore(&mut group).await;
     sleep(2 * MINUTE).await;
     group.job("1").signal(true).await.unwrap();
@@ -36,7 +36,7 @@ async fn timers_wait_and_signals_queue_while_new_sagas_run() {
 #[tokio::test(start_paused = true)]
 async fn a_saga_without_a_turn_and_a_step_without_an_attempt_are_held_too() {
     for effect in ["workflow-turn", "charge"] {
-        let mut group = Group::new(1, saga(reviewed)).await;
+        let mut group = JobGroup::new(1, saga(reviewed)).await;
         group.system.hold_effects(Some(effect)).await.unwrap();
         group.job(effect).signal_with_start(Job, true).await.unwrap();
         sleep(SECOND).await;
@@ -56,7 +56,7 @@ async fn a_named_saga_asks_with_its_child_and_is_settled_after_it() {
         "1" => cx.irreversible(child("child", Job)).await,
         _ => reviewed(cx).await,
     });
-    let mut group = Group::running(code, 5).await;
+    let mut group = JobGroup::running(code, 5).await;
     restore(&mut group).await;
     for _ in 0..2 {
         assert_eq!(group.system.question_saga("job", "1").await.unwrap().len(), 2);
@@ -75,7 +75,7 @@ async fn a_named_saga_asks_with_its_child_and_is_settled_after_it() {
 #[tokio::test(start_paused = true)]
 async fn holding_and_releasing_writes_to_no_sleeping_saga() {
     let count = std::env::var("VSR_SAGAS").map_or(500, |count| count.parse().unwrap());
-    let mut group = Group::new(1, saga(async |cx| cx.sleep(1000 * HOUR).await.and(Ok(0)))).await;
+    let mut group = JobGroup::new(1, saga(async |cx| cx.sleep(1000 * HOUR).await.and(Ok(0)))).await;
     let start = async |key: u64| _ = group.job(&key.to_string()).start(Job).await.unwrap();
     stream::iter(0..count).for_each_concurrent(256, start).await;
     sleep(MINUTE).await;
@@ -93,7 +93,7 @@ async fn holding_and_releasing_writes_to_no_sleeping_saga() {
 }
 
 /// Restores a backup of this moment after the saga has completed, and lets that continue.
-async fn lose_the_end(group: &mut Group, approved: &str) {
+async fn lose_the_end(group: &mut JobGroup, approved: &str) {
     let backup = group.backup().await;
     sleep(5 * SECOND).await;
     _ = group.job(approved).signal(true).await;
@@ -112,7 +112,7 @@ async fn checked_payout(cx: Saga<Job>) -> Result<i64, Aborted> {
 }
 
 /// Returns the next operation of the saga `1` with its input, and answers.
-async fn lead(group: &Group, choice: Choice) -> (String, Option<i64>) {
+async fn lead(group: &JobGroup, choice: Choice) -> (String, Option<i64>) {
     let next = group.question("1").await.planned.remove(0);
     group.answer("1", choice, None).await.unwrap();
     (next.to_string(), next.input.map(|input| input.decode().unwrap()))
@@ -121,7 +121,7 @@ async fn lead(group: &Group, choice: Choice) -> (String, Option<i64>) {
 #[tokio::test(start_paused = true)]
 async fn a_named_saga_shows_each_operation_before_it_repeats_that_with_its_key() {
     set("look up", Takes(3));
-    let mut group = Group::running(saga(checked_payout), 1).await;
+    let mut group = JobGroup::running(saga(checked_payout), 1).await;
     lose_the_end(&mut group, "1").await;
     assert_eq!(lead(&group, Choice::Retry).await, ("call account ada".into(), Some(-100)));
 
@@ -136,7 +136,7 @@ async fn a_named_saga_shows_each_operation_before_it_repeats_that_with_its_key()
 #[tokio::test(start_paused = true)]
 async fn a_retry_allows_only_the_operation_that_was_shown() {
     set("look up", Takes(3));
-    let mut group = Group::running(saga(checked_payout), 1).await;
+    let mut group = JobGroup::running(saga(checked_payout), 1).await;
     lose_the_end(&mut group, "1").await;
     lead(&group, Choice::Retry).await;
     group.question("1").await;
@@ -157,7 +157,7 @@ async fn a_child_from_after_the_backup_asks_before_it_falls_back_at_a_timeout() 
         let way = if cx.signal(MINUTE).await?.is_some() { "wire" } else { "cheque" };
         cx.irreversible(bank(way, 100)).await
     });
-    let mut group = Group::running(code, 1).await;
+    let mut group = JobGroup::running(code, 1).await;
     lose_the_end(&mut group, "child").await;
 
     assert!(group.question("child").await.text.ends_with("`step cheque`"));
@@ -168,7 +168,7 @@ async fn a_child_from_after_the_backup_asks_before_it_falls_back_at_a_timeout() 
 async fn the_questions_show_a_wire_in_flight_and_then_its_decline() {
     set("wire", Declines);
     let code = saga(async |mut cx| cx.irreversible(bank("wire", 100)).await);
-    let mut group = Group::new(1, code).await;
+    let mut group = JobGroup::new(1, code).await;
     group.system.hold_effects(Some("wire")).await.unwrap();
     group.job("1").start(Job).await.unwrap();
     sleep(SECOND).await;

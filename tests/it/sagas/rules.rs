@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 #[tokio::test(start_paused = true)]
 async fn a_declined_wire_is_credited_back_and_fails_with_its_type() {
     set("wire", Declines);
-    let group = Group::running(saga(payout), 0).await;
+    let group = JobGroup::running(saga(payout), 0).await;
     assert_eq!(group.result().await.unwrap_err().reason(), Some(Declined));
     assert_eq!(group.balance().await, 0);
 }
@@ -14,7 +14,8 @@ async fn a_declined_wire_is_credited_back_and_fails_with_its_type() {
 #[tokio::test(start_paused = true)]
 async fn a_debit_that_is_refused_with_none_is_not_paid_back() {
     let group =
-        Group::running(saga(async |mut cx| cx.undoable(book(-2000), |_| book(100)).await), 0).await;
+        JobGroup::running(saga(async |mut cx| cx.undoable(book(-2000), |_| book(100)).await), 0)
+            .await;
     assert_eq!(group.result().await, Err("out of range".into()));
     assert_eq!(group.balance().await, 0);
 }
@@ -26,7 +27,7 @@ async fn a_wire_in_flight_outlasts_its_deadline_and_a_cancellation() {
         cx.irreversible(bank("wire", 100).deadline(5 * SECOND)).await?;
         cx.signal(HOUR).await.and(Ok(1))
     });
-    let group = Group::running(code, 2).await;
+    let group = JobGroup::running(code, 2).await;
     assert_eq!(group.job("1").cancel().await, Ok(true));
     sleep(SECOND).await;
     group.job("1").signal(true).await.unwrap();
@@ -38,7 +39,7 @@ async fn a_wire_in_flight_outlasts_its_deadline_and_a_cancellation() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wire_that_has_not_begun_by_its_deadline_is_not_done() {
-    let group = Group::new(1, saga(payout)).await;
+    let group = JobGroup::new(1, saga(payout)).await;
     group.system.hold_effects(Some("wire")).await.unwrap();
     group.job("1").start(Job).await.unwrap();
 
@@ -56,7 +57,7 @@ async fn an_aborted_saga_refuses_signals_and_updates_and_mails_last() {
         cx.require(Some(()), "never")?;
         cx.require(None, "sold out")
     });
-    let group = Group::running(code, 2).await;
+    let group = JobGroup::running(code, 2).await;
     assert_eq!(group.job("1").update(1).await, Ok(Ok(())));
     sleep(SECOND).await;
 
@@ -74,7 +75,7 @@ async fn a_returned_wire_is_undone_with_a_typed_failure() {
         cx.irreversible(bank("wire", 100)).await?;
         cx.abort_after_reversal(Declined)
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_eq!(group.result().await, Err(Declined.into()));
     assert_eq!(sum("refund"), 100);
     assert!(!group.timeline("1").await.entries.iter().any(|entry| entry.stands));
@@ -86,7 +87,7 @@ async fn operations_that_wait_for_a_place_never_begin_after_an_abort() {
         let changes = [5000].into_iter().chain([1; 500]);
         try_join_all(changes.map(|cents| cx.independent(book(cents)))).await.and(Ok(0))
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert_eq!(group.result().await, Err("out of range".into()));
     assert!(group.balance().await < 300);
 }
@@ -102,7 +103,7 @@ async fn a_saga_with_a_full_journal_can_be_cancelled() {
                 .await?;
         }
     });
-    let group = Group::running(code, 0).await;
+    let group = JobGroup::running(code, 0).await;
     assert!(group.later().await.stuck.unwrap().contains("journal is full"));
 
     group.job("1").cancel().await.unwrap();
@@ -116,7 +117,7 @@ async fn a_step_has_the_key_of_step_with() {
         Ok(cx.step_with("wire", 100, |cents, attempt| post("wire", cents, attempt)).await??)
     });
     for code in [earlier, saga(payout)] {
-        assert_eq!(Group::running(code, 0).await.result().await, Ok(100));
+        assert_eq!(JobGroup::running(code, 0).await.result().await, Ok(100));
     }
     assert_eq!(sum("wire"), 100);
 }

@@ -26,7 +26,7 @@ async fn code(mut cx: Saga<Job>) -> Result<i64, Aborted> {
 async fn finish() -> String {
     let directory = Directory::default();
     fs::copy(BACKUP, directory.join("backup")).unwrap();
-    let mut group = Group::new(1, saga(code)).await;
+    let mut group = JobGroup::new(1, saga(code)).await;
     group.restore(directory).await;
     group.system.resume_effects().await.unwrap();
     assert_eq!(group.system.release_sagas().await, Ok(true));
@@ -47,7 +47,7 @@ fn stored_sagas_finish_with_their_keys() {
 async fn write_the_fixture() {
     set("authorise", LosesAnswers);
     set("wire", LosesAnswers);
-    let group = Group::running(saga(code), 0).await;
+    let group = JobGroup::running(saga(code), 0).await;
     group.answer("child", Choice::Retry, None).await.unwrap();
     group.question("child").await;
 

@@ -7,22 +7,18 @@ use crate::{
     program::{Program, Style},
     wishes::{Receipt, customer},
 };
-use std::{sync::Arc, time::Duration};
-use tokio::{
-    task::{AbortHandle, JoinHandle},
-    time::Instant,
-};
+use std::{ops::Deref, sync::Arc, time::Duration};
+use tokio::{task::JoinHandle, time::Instant};
 use vsr_actor::{
-    Config, FileLog, Handle, ReplicaBuilder, ReplicaId,
+    Config,
     actors::{ActorLimits, inject::evict_workflows, prelude::*, workflows::*},
-    vsr_core::ClusterId,
 };
-use vsr_test_support::{Directory, Random};
+use vsr_test_support::{Group, Random};
 
 pub(crate) const PROGRAMS: usize = 8;
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
-type Machine = Actors<(Ledger, Run<Job>)>;
+type Types = (Ledger, Run<Job>);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trouble {
@@ -58,19 +54,24 @@ pub(crate) struct Treatment {
     pub(crate) resolved: Option<(Instant, WorkflowError)>,
 }
 
-pub(crate) struct Group {
+pub(crate) struct TroubledGroup {
     pub(crate) programs: Arc<[Program]>,
     pub(crate) treatments: Vec<Treatment>,
     pub(crate) troubles: Vec<(Trouble, Instant)>,
-    pub(crate) system: ActorSystem,
     pub(crate) bank: Bank,
     random: Random,
     style: Style,
     customers: Vec<JoinHandle<Vec<Receipt>>>,
     release: usize,
-    runner: AbortHandle,
-    cluster: Cluster<Machine>,
-    restored: Option<(Handle<Machine>, Directory)>,
+    group: Group<Types>,
+}
+
+impl Deref for TroubledGroup {
+    type Target = Group<Types>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 fn config() -> Config {
@@ -79,7 +80,7 @@ fn config() -> Config {
     config
 }
 
-impl Group {
+impl TroubledGroup {
     /// Returns the group once its troubles are over, and an operator has done all that it asks for.
     pub(crate) async fn run(seed: u64, style: Style, clock: Clock) -> Self {
         use Trouble::*;
@@ -124,34 +125,31 @@ impl Group {
     async fn start(mut random: Random, style: Style, clock: Clock, replicas: usize) -> Self {
         evict_workflows(false);
         let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random, style)).collect();
-        let builder = Cluster::builder(replicas, Machine::default)
+        let builder = Cluster::builder(replicas, Actors::default)
             .config(config())
             .seed(random.below(1 << 32));
         let cluster = builder.start().await.unwrap();
         let bank = Bank::new(clock);
-        let runner = tokio::spawn(effects(&programs, 0, &bank).run_in(&cluster)).abort_handle();
+        let mut group = Group::with_effects(cluster, effects(&programs, 0, &bank));
+        group.system = group.system.with_deadline(1000 * SECOND);
 
-        let system = ActorSystem::new(cluster.client()).with_deadline(1000 * SECOND);
         let treatments = vec![Treatment::default(); PROGRAMS];
         Self {
             programs,
             treatments,
             troubles: Vec::new(),
-            system,
             bank,
             random,
             style,
             customers: Vec::new(),
             release: 0,
-            runner,
-            cluster,
-            restored: None,
+            group,
         }
     }
 
     async fn place_order(&mut self, index: usize) {
         let key = index.to_string();
-        let order = self.system.workflow(&key);
+        let order = self.group.system.workflow(&key);
         let is_overtaken = self.style.is_steered() && self.random.below(2) == 0;
         if is_overtaken {
             self.signal(index).await;
@@ -159,14 +157,14 @@ impl Group {
         assert_eq!(order.start(Job::Order(index)).await, Ok(!is_overtaken));
 
         if self.style.is_steered() {
-            let impatient = self.system.with_deadline(SECOND).workflow(&key);
+            let impatient = self.group.system.with_deadline(SECOND).workflow(&key);
             let random = Random(self.random.below(1 << 32));
             self.customers.push(tokio::spawn(customer(impatient, random, self.bank.clock)));
         }
     }
 
     async fn signal(&mut self, index: usize) {
-        let order = self.system.workflow(index.to_string());
+        let order = self.group.system.workflow(index.to_string());
         let is_queued = match self.style {
             Style::Plain => order.signal(()).await.is_ok(),
             Style::Steered | Style::Entangled => {
@@ -194,16 +192,17 @@ impl Group {
             Trouble::Failover => self.fail_over().await,
             Trouble::SmallLimits => self.lower_limits().await,
             Trouble::Hold if begins => self
+                .group
                 .system
                 .hold_effects(self.random.pick(&[None, Some("charge"), Some("workflow-turn")]))
                 .await
                 .unwrap(),
-            Trouble::Hold => self.system.resume_effects().await.unwrap(),
+            Trouble::Hold => self.group.system.resume_effects().await.unwrap(),
             Trouble::Command => self.command().await,
             // Only one, because nothing is promised for it.
             Trouble::Deletion => {
                 self.treatments[0].is_deleted |=
-                    self.system.delete_workflow(Job::NAME, "0").await.is_ok()
+                    self.group.system.delete_workflow(Job::NAME, "0").await.is_ok()
             }
             Trouble::Deploy => self.deploy().await,
             Trouble::Restore => self.restore().await,
@@ -212,12 +211,12 @@ impl Group {
 
     async fn cancel(&mut self, index: usize, is_customer: bool) {
         let key = index.to_string();
-        let workflow = self.system.workflow::<Job>(&key);
+        let workflow = self.group.system.workflow::<Job>(&key);
         let is_stuck = workflow.status().await.unwrap().is_some_and(|info| info.stuck.is_some());
         let accepted = if is_customer {
             workflow.cancel().await
         } else {
-            self.system.cancel_workflow(Job::NAME, &key).await
+            self.group.system.cancel_workflow(Job::NAME, &key).await
         };
         if accepted == Ok(true) {
             self.treatments[index].cancelled_at.get_or_insert(Instant::now());
@@ -226,20 +225,24 @@ impl Group {
     }
 
     async fn retry(&mut self, key: &str) {
-        let Some(info) = self.system.workflow::<Job>(key).status().await.unwrap() else { return };
+        let Some(info) = self.group.system.workflow::<Job>(key).status().await.unwrap() else {
+            return;
+        };
         if info.error.is_some_and(|error| error.to_string().contains("by hand")) {
             self.treatments[key.parse::<usize>().unwrap()].has_asked_for_help = true;
         }
-        self.system.retry_workflow(Job::NAME, key).await.unwrap();
+        self.group.system.retry_workflow(Job::NAME, key).await.unwrap();
     }
 
     /// Resolves about half of the orders whose undo has failed.
     async fn resolve(&mut self) {
-        for info in self.system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows {
+        for info in
+            self.group.system.workflows_needing_operator(Job::NAME, None).await.unwrap().rows
+        {
             let Ok(index) = info.key.parse::<usize>() else { continue };
             if info.status == WorkflowStatus::UndoFailed && self.random.below(2) == 0 {
                 assert_eq!(
-                    self.system.resolve_workflow(Job::NAME, &info.key, "refunded").await,
+                    self.group.system.resolve_workflow(Job::NAME, &info.key, "refunded").await,
                     Ok(true)
                 );
                 self.treatments[index].resolved = Some((Instant::now(), info.cause.unwrap()));
@@ -250,7 +253,8 @@ impl Group {
     async fn set_outage(&self, is_closed: bool) {
         self.bank.books().is_closed = is_closed;
         for index in 0..PROGRAMS {
-            self.system
+            self.group
+                .system
                 .actor::<Ledger>(index.to_string())
                 .request(Instruction::Freeze(is_closed))
                 .await
@@ -264,25 +268,27 @@ impl Group {
         limits.state_bytes_max = self.random.pick(&[1500, 4000, 10_000]);
         limits.message_bytes_max = self.random.pick(&[2000, 64_000]);
         limits.outputs_max = self.random.pick(&[8, 4096]);
-        self.system.set_limits(limits).await.unwrap();
+        self.group.system.set_limits(limits).await.unwrap();
     }
 
     async fn command(&mut self) {
-        let effects = self.system.effects(None).await.unwrap();
+        let effects = self.group.system.effects(None).await.unwrap();
         let effect = effects.get(self.random.below(effects.len().max(1) as u64) as usize);
         match (self.random.below(5), effect) {
-            (0, Some(effect)) => _ = self.system.retry_effects(Some(effect.id)).await.unwrap(),
+            (0, Some(effect)) => {
+                _ = self.group.system.retry_effects(Some(effect.id)).await.unwrap()
+            }
             (choice @ (1 | 2), Some(effect)) => {
                 if let Ok(index) = effect.actor.key()[..1].parse::<usize>() {
                     self.treatments[index].has_lost_step = true;
                 }
                 match choice {
-                    1 => _ = self.system.discard_effects(Some(effect.id)).await.unwrap(),
-                    _ => _ = self.system.delete_effect(effect.id).await.unwrap(),
+                    1 => _ = self.group.system.discard_effects(Some(effect.id)).await.unwrap(),
+                    _ => _ = self.group.system.delete_effect(effect.id).await.unwrap(),
                 }
             }
-            (3, _) => _ = self.system.retry_dead_letters(None).await.unwrap(),
-            _ => _ = self.system.discard_dead_letters(None).await.unwrap(),
+            (3, _) => _ = self.group.system.retry_dead_letters(None).await.unwrap(),
+            _ => _ = self.group.system.discard_dead_letters(None).await.unwrap(),
         }
     }
 
@@ -291,23 +297,21 @@ impl Group {
     }
 
     async fn fail_over(&mut self) {
-        self.runner.abort();
-        let primary = self.cluster.primary().await.unwrap();
-        self.cluster.crash(primary).await.unwrap();
-        self.cluster.restart(primary).await.unwrap();
-        self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
-        self.system.stats().await.unwrap();
+        self.group.crash_primary().await;
+        self.group.deploy(self.effects());
+        self.group.system.stats().await.unwrap();
         self.bank.clock.sleep(SECOND).await;
     }
 
     /// Switches to the other release, whatever the check says.
     async fn deploy(&mut self) {
-        self.runner.abort();
+        self.group.stop_runner();
         self.bank.clock.sleep(SECOND / 10).await;
         self.release = 1 - self.release;
 
         let effects = self.effects();
         let check = self
+            .group
             .cluster
             .client()
             .read_linearizable(move |actors| effects.check_workflows(actors))
@@ -318,38 +322,22 @@ impl Group {
         {
             self.treatments[workflow.key().parse::<usize>().unwrap()].was_warned_of = true;
         }
-        self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
+        self.group.deploy(self.effects());
     }
 
     /// Loses the group some seconds after a backup.
     async fn restore(&mut self) {
-        let directory = Directory::default();
-        let backup = directory.join("backup");
-        let primary = self.cluster.primary().await.unwrap();
-        self.cluster.handle(primary).unwrap().backup(&backup, |_| ()).await.unwrap();
+        let backup = self.group.backup().await;
         self.bank.clock.sleep(self.random.millis(8000)).await;
-        self.runner.abort();
 
-        let id = ReplicaId(0);
-        let log = FileLog::new(directory.join("data"));
-        let mut config = config();
-        config.cluster = ClusterId(9);
-        log.force_from(backup, id, config.cluster, Machine::default()).await.unwrap();
-        let replica = ReplicaBuilder::new(id, [id], Machine::default())
-            .config(config)
-            .storage(log)
-            .start()
-            .await
-            .unwrap();
-        tokio::spawn(self.effects().run(replica.clone()));
-        self.system = ActorSystem::new(replica.client());
-        self.restored = Some((replica, directory));
+        self.group.restore(backup, config()).await;
+        self.group.deploy(self.effects());
     }
 
     async fn heal(&mut self) {
         self.bank.clock.sleep(self.random.millis(20_000)).await;
-        self.system.set_limits(ActorLimits::default()).await.unwrap();
-        self.system.resume_effects().await.unwrap();
+        self.group.system.set_limits(ActorLimits::default()).await.unwrap();
+        self.group.system.resume_effects().await.unwrap();
         self.set_outage(false).await;
         if self.style.is_steered() {
             self.resolve().await;
@@ -358,12 +346,14 @@ impl Group {
         // A busy machine may need many rounds.
         let rounds = if self.bank.clock == Clock::Paused { 16 } else { 300 };
         for round in 1..=rounds {
-            self.system.retry_dead_letters(None).await.unwrap();
-            let mut unfinished = self.system.workflows(Job::NAME, None).await.unwrap();
+            self.group.system.retry_dead_letters(None).await.unwrap();
+            let mut unfinished = self.group.system.workflows(Job::NAME, None).await.unwrap();
             unfinished.retain(|info| {
                 info.ended_at.is_none() || info.status == WorkflowStatus::UndoFailed
             });
-            if unfinished.is_empty() && self.system.stats().await.unwrap().queued_messages == 0 {
+            if unfinished.is_empty()
+                && self.group.system.stats().await.unwrap().queued_messages == 0
+            {
                 return;
             }
 
@@ -378,9 +368,6 @@ impl Group {
     }
 
     pub(crate) async fn stop(self) {
-        if let Some((replica, _)) = &self.restored {
-            replica.shutdown().await.unwrap();
-        }
-        self.cluster.shutdown().await.unwrap();
+        self.group.shutdown().await;
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     bank::{Booking, Ledger, REFUSAL, Refusal},
     clock::Clock,
     code::{Job, TOO_SLOW},
-    group::{Group, SECOND, Treatment, Trouble},
+    group::{SECOND, Treatment, Trouble, TroubledGroup},
     program::{Node, Payment, Program, Undo, Via},
     wishes::Wishes,
 };
@@ -19,7 +19,7 @@ fn require(holds: bool, fault: &'static str) -> Verdict {
 }
 
 pub(crate) struct Case<'a> {
-    group: &'a Group,
+    group: &'a TroubledGroup,
     pub(crate) program: &'a Program,
     pub(crate) treatment: &'a Treatment,
     pub(crate) info: WorkflowInfo,
@@ -32,7 +32,7 @@ pub(crate) struct Case<'a> {
 
 impl<'a> Case<'a> {
     /// Returns `None` for a workflow that an operator has deleted.
-    pub(crate) async fn of(group: &'a Group, index: usize) -> Option<Self> {
+    pub(crate) async fn of(group: &'a TroubledGroup, index: usize) -> Option<Self> {
         let key = index.to_string();
         let treatment = Some(&group.treatments[index]).filter(|treatment| !treatment.is_deleted)?;
         let info = group.system.workflow::<Job>(&key).status().await.unwrap().unwrap();

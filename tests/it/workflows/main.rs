@@ -14,7 +14,7 @@ mod wishes;
 
 use clock::Clock;
 use futures_util::{StreamExt, stream};
-use group::{Group, PROGRAMS};
+use group::{PROGRAMS, TroubledGroup};
 use judge::Case;
 use program::Style;
 use std::collections::BTreeMap;
@@ -34,10 +34,10 @@ fn variable(name: &str) -> Option<u64> {
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn run(seed: u64, style: Style, report: &mut Report) {
-    judge(seed, Group::run(seed, style, Clock::Paused).await, report).await;
+    judge(seed, TroubledGroup::run(seed, style, Clock::Paused).await, report).await;
 }
 
-async fn judge(seed: u64, group: Group, report: &mut Report) {
+async fn judge(seed: u64, group: TroubledGroup, report: &mut Report) {
     let troubles: Vec<_> =
         group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
     let mut situations = troubles.clone();
@@ -66,7 +66,7 @@ async fn judge(seed: u64, group: Group, report: &mut Report) {
     group.stop().await;
 }
 
-async fn describe(group: &Group, case: &Case<'_>) {
+async fn describe(group: &TroubledGroup, case: &Case<'_>) {
     let bookings: Vec<_> = case.bookings.iter().map(|(booking, _)| booking).collect();
     println!(
         "{:?}\n{:?}\n{:?}\n{bookings:?}\n{:?}",
@@ -132,7 +132,7 @@ async fn programs_on_real_threads_do_their_work_once_or_undo_it_once() {
     let seeds = first..first + variable("VSR_SEEDS").unwrap_or(18);
     let runs = stream::iter(seeds).map(|seed| {
         let style = if seed % 2 == 0 { Style::Plain } else { Style::Steered };
-        tokio::spawn(async move { (seed, Group::run(seed, style, Clock::Running).await) })
+        tokio::spawn(async move { (seed, TroubledGroup::run(seed, style, Clock::Running).await) })
     });
 
     let mut report = Report::default();

@@ -7,7 +7,7 @@ use crate::{
     bank::Bank,
     clock::Clock,
     code::function,
-    group::{Group, PROGRAMS, Trouble},
+    group::{PROGRAMS, Trouble, TroubledGroup},
     program::{Program, Style},
 };
 use serde::{Deserialize, Serialize};
@@ -72,7 +72,8 @@ fn journals_of_0_1_4_continue_to_undo_with_the_same_operations_and_keys() {
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn fixtures_of(seed: u64) -> Vec<Fixture> {
     let style = [Style::Plain, Style::Steered, Style::Entangled][seed as usize % 3];
-    let (group, journals) = with_turn_journals(Group::run(seed, style, Clock::Paused)).await;
+    let (group, journals) =
+        with_turn_journals(TroubledGroup::run(seed, style, Clock::Paused)).await;
     let programs = group.programs.clone();
     let has_changed_code = group.had(Trouble::Deploy);
     group.stop().await;

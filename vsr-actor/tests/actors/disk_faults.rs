@@ -11,11 +11,12 @@ use std::{
 };
 use tokio::task::JoinSet;
 use vsr_actor::{
-    Appended, Handle, InProcessNetwork, LogStorage, MemoryStorage, Persisted, ReplicaBuilder,
-    ReplicaId, StorageError,
+    Appended, Handle, LogStorage, MemoryStorage, Persisted, ReplicaBuilder, ReplicaId,
+    StorageError,
     vsr_core::{Restored, Write},
 };
 use vsr_disk::{Bytes, Change, Engine, EngineError, EngineSet, Expired, Scan};
+use vsr_test_support::ReplicaNetwork;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 enum Fault {
@@ -135,45 +136,36 @@ impl Engine for Faulty<Arc<dyn Engine>> {
 }
 
 /// The first replica is the primary, and the system calls the last.
-struct Group {
+struct FaultyReplicas {
     replicas: Vec<Handle<Machine>>,
     disks: Vec<Arc<Control>>,
     system: ActorSystem,
-    _deliveries: JoinSet<()>,
+    _network: ReplicaNetwork,
 }
 
-impl Group {
+impl FaultyReplicas {
     async fn start(count: u32, config: Config) -> Self {
-        let (network, ids) = (InProcessNetwork::default(), || (0..count).map(ReplicaId));
-        let (mut replicas, mut disks, mut deliveries) = (Vec::new(), Vec::new(), JoinSet::new());
-        for id in ids() {
-            let ((transport, mut arrived), disk) =
-                (network.connect(id, 1024), Arc::new(Control::default()));
-            let replica = ReplicaBuilder::new(id, ids(), Machine::default())
+        let mut network = ReplicaNetwork::default();
+        let ids = || (0..count).map(ReplicaId);
+        let disks: Vec<Arc<Control>> = ids().map(|_| Arc::default()).collect();
+
+        let mut replicas = Vec::new();
+        for (id, disk) in ids().zip(&disks) {
+            let builder = ReplicaBuilder::new(id, ids(), Machine::default())
                 .config(config.clone())
-                .transport(transport);
-            let replica = replica
-                .storage(Faulty(MemoryStorage::default(), disk.clone()))
-                .start()
-                .await
-                .unwrap();
-            replicas.push(replica.clone());
-            disks.push(disk);
-            deliveries.spawn(async move {
-                while let Some(message) = arrived.recv().await {
-                    replica.deliver(message);
-                }
-            });
+                .storage(Faulty(MemoryStorage::default(), disk.clone()));
+            replicas.push(network.start(id, builder).await);
         }
+
         let system = ActorSystem::new(replicas.last().unwrap().client());
         system.run("ada", [Grow(1000), Note(1)]).await;
         pass_checkpoints(&system).await;
         assert!(replicas[0].status().protocol.is_primary);
-        Self { replicas, disks, system, _deliveries: deliveries }
+        Self { replicas, disks, system, _network: network }
     }
 }
 
-impl Drop for Group {
+impl Drop for FaultyReplicas {
     fn drop(&mut self) {
         self.disks.iter().for_each(|disk| disk.set(Fault::None));
     }
@@ -182,7 +174,8 @@ impl Drop for Group {
 #[tokio::test(start_paused = true)]
 async fn an_actor_that_cannot_be_read_is_neither_new_nor_a_dead_letter() {
     for through_message in [false, true] {
-        let Group { replicas, disks, system, .. } = &Group::start(3, disk::cold()).await;
+        let FaultyReplicas { replicas, disks, system, .. } =
+            &FaultyReplicas::start(3, disk::cold()).await;
         system
             .run(
                 "bob",
@@ -216,14 +209,15 @@ async fn an_actor_that_cannot_be_read_is_neither_new_nor_a_dead_letter() {
 
 #[tokio::test(start_paused = true)]
 async fn a_read_that_fails_is_an_error_and_not_a_missing_actor() {
-    let Group { disks, system, .. } = &Group::start(1, disk::cold()).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, disk::cold()).await;
     disks[0].set(Fault::Unreadable);
     assert!(matches!(system.probe("ada").state().await, Err(ActorError::Request(_))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_stalls_writes_says_so_and_resumes() {
-    let Group { replicas, disks, system, .. } = &Group::start(1, disk::cold()).await;
+    let FaultyReplicas { replicas, disks, system, .. } =
+        &FaultyReplicas::start(1, disk::cold()).await;
     disks[0].set(Fault::Full);
     let mut written = 0;
     while system.probe(&written.to_string()).request(vec![Grow(100)]).await.is_ok() {
@@ -245,7 +239,7 @@ async fn a_full_disk_stalls_writes_says_so_and_resumes() {
 async fn a_primary_with_a_full_disk_hands_over_and_stores_only_a_bounded_log() {
     let mut config = disk::cold();
     config.limits.log_ops_max = 100;
-    let Group { replicas, disks, system, .. } = &Group::start(3, config).await;
+    let FaultyReplicas { replicas, disks, system, .. } = &FaultyReplicas::start(3, config).await;
     disks[0].set(Fault::Full);
     for number in 0..400 {
         system.run(&number.to_string(), [Grow(100)]).await;
@@ -263,7 +257,7 @@ async fn a_primary_whose_reads_hang_hands_over_and_blames_no_handler() {
     (config.handler_timeout, config.idle_heartbeat_interval, config.client.deadline) =
         (SECOND / 2, None, 60 * SECOND);
     config.heartbeat_timeout = 20 * SECOND;
-    let Group { replicas, disks, system, .. } = &Group::start(3, config).await;
+    let FaultyReplicas { replicas, disks, system, .. } = &FaultyReplicas::start(3, config).await;
     disks[0].set(Fault::ReadsHang);
     assert_eq!(system.run("ada", [Note(2)]).await, 2);
     assert!(!replicas[0].status().protocol.is_primary && replicas[0].status().health.is_running());
@@ -273,7 +267,7 @@ async fn a_primary_whose_reads_hang_hands_over_and_blames_no_handler() {
 async fn the_actors_of_waiting_calls_are_read_in_parallel_from_a_slow_disk() {
     let mut config = Config::default();
     config.limits.snapshot_interval_ops = 32;
-    let Group { disks, system, .. } = &Group::start(1, config).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, config).await;
     // A call that changes nothing makes no checkpoint read, so all reads are for calls.
     disks[0].set(Fault::Slow);
     let call = |number: u64| {
@@ -287,7 +281,7 @@ async fn the_actors_of_waiting_calls_are_read_in_parallel_from_a_slow_disk() {
 #[tokio::test(start_paused = true)]
 async fn timers_that_are_due_together_are_read_about_once() {
     const TIMERS: u64 = 300;
-    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, config()).await;
     system.limit(|it| it.deliveries_per_tick = 10).await;
     system.run("clock", [NoteTime]).await;
     let due = system.notes("clock").await[0] + 60_000;
@@ -307,7 +301,7 @@ async fn timers_that_are_due_together_are_read_about_once() {
 
 #[tokio::test(start_paused = true)]
 async fn the_view_of_an_actor_that_was_busy_long_ago_reads_few_of_its_events() {
-    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, config()).await;
     for _ in 0..1000 {
         system.run("busy", vec![Publish(0); 10]).await;
     }
@@ -323,7 +317,7 @@ async fn the_view_of_an_actor_that_was_busy_long_ago_reads_few_of_its_events() {
 /// A feed's copy reads such pages, and a pass lists its actors in the same way.
 #[tokio::test(start_paused = true)]
 async fn a_page_of_large_actors_scans_few_more_than_it_returns() {
-    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, config()).await;
     for number in 0..100 {
         system.run(&number.to_string(), [Grow(200_000)]).await;
     }
@@ -340,7 +334,7 @@ async fn a_page_of_large_actors_scans_few_more_than_it_returns() {
 /// The keys of an import expire together, and a quiet group may not compact them for a long time.
 #[tokio::test(start_paused = true)]
 async fn timers_and_listings_do_not_read_the_expired_records_behind_their_own() {
-    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    let FaultyReplicas { disks, system, .. } = &FaultyReplicas::start(1, config()).await;
     disks[0].set(Fault::NoCompaction);
     system.limit(|it| it.idempotency_retention = 10 * SECOND).await;
     for number in 0..1000 {

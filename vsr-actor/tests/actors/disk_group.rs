@@ -2,14 +2,15 @@
 
 use super::{
     disk::{HOUR, files_in},
-    workflows::{Flow, Flows},
+    workflows::{Flow, FlowTypes, Flows},
     *,
 };
 use std::{fs, path::Path};
-use tokio::{task::JoinHandle, time::Instant};
 use vsr_actor::{Handle, ReplicaId, actors::DiskStatus};
 
 pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
+pub(super) const WAIT: Wait =
+    Wait::every(Duration::from_millis(100)).at_most(Duration::from_secs(600));
 
 /// Checkpoints are as rare as in production.
 pub(super) fn calm() -> Config {
@@ -27,10 +28,14 @@ pub(super) fn drowsy() -> Config {
     config
 }
 
-pub(super) struct DiskGroup {
-    pub(super) cluster: Cluster<Flows>,
-    pub(super) system: ActorSystem,
-    runner: JoinHandle<()>,
+pub(super) struct DiskGroup(Group<FlowTypes>);
+
+impl Deref for DiskGroup {
+    type Target = Group<FlowTypes>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
 }
 
 impl DiskGroup {
@@ -41,14 +46,16 @@ impl DiskGroup {
 
         let effects =
             Effects::new().workflow(async |_: Flow, cx| cx.signal(DAY).await.map(Option::unwrap));
-        let runner = tokio::spawn(effects.run_in(&cluster));
+        Self(Group::with_effects(cluster, effects))
+    }
 
-        Self { system: ActorSystem::new(cluster.client()), cluster, runner }
+    pub(super) async fn shutdown(self) {
+        self.0.shutdown().await;
     }
 
     /// Ends the workflows' runner first, whose timers make idle days slow.
     pub(super) async fn idle_for(&self, time: Duration) {
-        self.runner.abort();
+        self.stop_runner();
         sleep(time).await;
     }
 
@@ -57,7 +64,7 @@ impl DiskGroup {
     }
 
     pub(super) async fn until_erased(&self, id: ReplicaId, erasure: u64) {
-        wait_until("the erasure ends", async || {
+        WAIT.until("the erasure ends", async || {
             self.disk(id).await.erased_through >= Some(erasure)
         })
         .await;
@@ -73,15 +80,6 @@ impl DiskGroup {
 
 pub(super) async fn disk_of(replica: &Handle<Flows>) -> DiskStatus {
     replica.client().read_stale(Flows::stats).await.unwrap().value.disk
-}
-
-/// Waits for at most ten minutes of virtual time.
-pub(super) async fn wait_until(goal: &str, condition: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + 600 * SECOND;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {goal}");
-        sleep(SECOND / 10).await;
-    }
 }
 
 /// Returns the paths of the files that contain a text.

@@ -17,7 +17,7 @@ async fn forcing_from_a_directory_changes_none_of_its_files() {
     let group = DiskGroup::start(1, &source.0, calm()).await;
     group.system.run("ada", [Note(1)]).await;
     group.erase_everywhere().await;
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 
     // An engine that opens here deletes this table as unfinished.
     let manifest = files_in(&source.0).into_iter().find(|file| file.ends_with("current")).unwrap();

@@ -1,7 +1,7 @@
 //! A volume with less free space than `disk_reserve_bytes` takes no new work, and serves everything else.
 
 use super::{
-    disk_group::{DiskGroup, calm, disk_of, files_with, is_refused_for_space, wait_until},
+    disk_group::{DiskGroup, WAIT, calm, disk_of, files_with, is_refused_for_space},
     workflows::{Flow, Flows},
     *,
 };
@@ -26,7 +26,7 @@ async fn nearly_full(replicas: usize, directory: &Directory) -> DiskGroup {
     keyed_call(&group.system, "accepted").await.unwrap();
     group.system.workflow("running").start(Flow(0)).await.unwrap();
     group.erase_everywhere().await;
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 
     let mut config = calm();
     config.disk_reserve_bytes = UNREACHABLE_RESERVE;
@@ -107,7 +107,7 @@ async fn a_refused_call_succeeds_with_the_same_key_once_there_is_room() {
     let directory = Directory::new();
     let group = nearly_full(1, &directory).await;
     assert!(is_refused_for_space(&keyed_call(&group.system, "refused").await.unwrap_err()));
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 
     let group = DiskGroup::start(1, &directory.0, calm()).await;
     assert_eq!(keyed_call(&group.system, "refused").await, Ok(2));
@@ -128,9 +128,9 @@ async fn a_primary_that_alone_is_short_of_space_hands_over() {
         let replica = replicas.iter().find(|replica| replica.id() == short).unwrap();
         let system = ActorSystem::new(replica.client());
         system.run("nobody", [Delete]).await;
-        wait_until("it is nearly full", async || disk_of(replica).await.is_nearly_full()).await;
+        WAIT.until("it is nearly full", async || disk_of(replica).await.is_nearly_full()).await;
 
-        wait_until("it is a backup", async || !replica.status().protocol.is_primary).await;
+        WAIT.until("it is a backup", async || !replica.status().protocol.is_primary).await;
         assert_eq!(system.run("new", [Note(1)]).await, 1);
     }
 }
@@ -145,10 +145,10 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
 
     let system = ActorSystem::new(short.client());
     system.run("nobody", [Delete]).await;
-    wait_until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
+    WAIT.until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
 
     let primary = || others.iter().find(|replica| replica.status().protocol.is_primary);
-    wait_until("another one leads", async || primary().is_some()).await;
+    WAIT.until("another one leads", async || primary().is_some()).await;
 
     for round in 1..=3 {
         let view = short.status().protocol.view;
@@ -156,7 +156,7 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
         _ = primary().unwrap().hand_over(Some(short.id())).await;
         assert!(short.status().protocol.view > view);
 
-        wait_until("it has handed over", async || primary().is_some()).await;
+        WAIT.until("it has handed over", async || primary().is_some()).await;
         assert_eq!(system.run("new", [Note(1)]).await, round);
     }
 }
@@ -183,7 +183,7 @@ async fn one_replica_with_room_refuses_new_work_until_a_second_has_room() {
         replicas[1].shutdown().await.unwrap();
         machines.config.disk_reserve_bytes = Some(0);
         let _enlarged = machines.start::<Flows>(replicas[1].id()).await;
-        wait_until("it is accepted", async || keyed_call(&system, "new").await == Ok(1)).await;
+        WAIT.until("it is accepted", async || keyed_call(&system, "new").await == Ok(1)).await;
     }
 }
 
@@ -193,7 +193,7 @@ async fn a_timer_that_adds_data_waits_for_room() {
     let group = DiskGroup::start(1, &directory.0, calm()).await;
     group.system.run("spawner", [timer("later", 60_000, [send("new", [Note(1)])])]).await;
     group.system.run("expiring", [timer("later", 60_000, [timer("again", 1000, [Delete])])]).await;
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 
     for (reserve, actors, waiting) in [(UNREACHABLE_RESERVE, 1, 1), (Some(0), 2, 0)] {
         let mut config = calm();
@@ -203,6 +203,6 @@ async fn a_timer_that_adds_data_waits_for_room() {
 
         let stats = group.system.stats().await.unwrap();
         assert_eq!((stats.actors["probe"], stats.waiting_actors), (actors, waiting));
-        group.cluster.shutdown().await.unwrap();
+        group.shutdown().await;
     }
 }

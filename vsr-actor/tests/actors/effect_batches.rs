@@ -52,16 +52,23 @@ impl Actor for Library {
     }
 }
 
-struct Group {
-    cluster: Cluster<Actors<Library>>,
-    system: ActorSystem,
+struct LibraryGroup {
+    group: Group<Library>,
     attempts: Arc<AtomicUsize>,
 }
 
-impl Group {
+impl Deref for LibraryGroup {
+    type Target = Group<Library>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
+}
+
+impl LibraryGroup {
     async fn start(config: EffectConfig) -> Self {
         let cluster = Cluster::builder(3, Actors::default).seed(7).start().await.unwrap();
-        let system = ActorSystem::new(cluster.client());
+        let mut group = Group::new(cluster);
         let attempts = Arc::<AtomicUsize>::default();
 
         let counter = attempts.clone();
@@ -72,9 +79,9 @@ impl Group {
                 Ok(())
             }
         };
-        tokio::spawn(Effects::new().on_with(config, download).run_in(&cluster));
+        group.deploy(Effects::new().on_with(config, download));
         sleep(SECOND).await;
-        Self { cluster, system, attempts }
+        Self { group, attempts }
     }
 
     async fn fetch(&self, sizes: Vec<usize>) {
@@ -91,7 +98,7 @@ impl Group {
 
 #[tokio::test(start_paused = true)]
 async fn many_effects_end_in_few_operations() {
-    let group = Group::start(EffectConfig::new()).await;
+    let group = LibraryGroup::start(EffectConfig::new()).await;
     let before = committed(&group.cluster).await;
     group.fetch(Vec::from_iter(0..200)).await;
 
@@ -103,7 +110,7 @@ async fn many_effects_end_in_few_operations() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_result_does_not_affect_the_others_of_its_batch() {
-    let group = Group::start(EffectConfig::new()).await;
+    let group = LibraryGroup::start(EffectConfig::new()).await;
     group.system.limit(|limits| limits.message_bytes_max = 1024).await;
     // The third is too large for the group, but small enough for a batch.
     group.fetch(vec![1, 2, 3000, 4, 5]).await;
@@ -118,7 +125,7 @@ async fn a_refused_result_does_not_affect_the_others_of_its_batch() {
 async fn attempts_without_a_quorum(concurrency: usize) -> usize {
     let mut config = EffectConfig::new();
     config.concurrency = concurrency;
-    let group = Group::start(config).await;
+    let group = LibraryGroup::start(config).await;
     let primary = group.cluster.primary().await.unwrap();
     group.fetch(vec![1; 1500]).await;
     sleep(ATTEMPT_TIME / 2).await;

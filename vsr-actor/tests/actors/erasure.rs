@@ -262,7 +262,7 @@ async fn the_last_reply_to_a_client_that_has_gone_leaves_with_the_second_erasure
     let directory = Directory::new();
     let group = DiskGroup::start(1, &directory.0, drowsy()).await;
     group.system.actor::<Counter>(ACTOR_KEY).request(spelling(ACTOR_STATE)).await.unwrap();
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 
     // The reply is also an event, which must expire first.
     let group = DiskGroup::start(1, &directory.0, drowsy()).await;

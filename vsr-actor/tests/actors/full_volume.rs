@@ -1,7 +1,7 @@
 //! A volume that really fills up, on ext4 in a file. Mounting that needs root.
 
 use super::{
-    disk_group::{DiskGroup, calm, is_refused_for_space, wait_until},
+    disk_group::{DiskGroup, WAIT, calm, is_refused_for_space},
     *,
 };
 use std::{
@@ -94,7 +94,7 @@ async fn assert_stored(system: &ActorSystem, numbers: Range<u64>) {
 /// Checks that the group takes new work by itself, and has these actors also after a crash.
 async fn assert_recovers(group: DiskGroup, kept: Range<u64>) {
     let newcomer = group.system.probe("newcomer");
-    wait_until("new work is accepted", async || newcomer.request(vec![Note(0)]).await.is_ok())
+    WAIT.until("new work is accepted", async || newcomer.request(vec![Note(0)]).await.is_ok())
         .await;
     group.cluster.await_convergence().await.unwrap();
     assert_stored(&group.system, kept.clone()).await;
@@ -106,7 +106,7 @@ async fn assert_recovers(group: DiskGroup, kept: Range<u64>) {
         group.cluster.running(*id).await.unwrap();
     }
     assert_stored(&group.system, kept).await;
-    group.cluster.shutdown().await.unwrap();
+    group.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,7 +164,7 @@ async fn a_foreign_file_fills_the_volume_and_the_group_serves_once_it_is_gone() 
         // Without pauses, the calls arrive before the replicas measure the volume again.
         let foreign = volume.fill_with_foreign_file();
         let (count, _) = store_until_failure(&group.system, 50, Duration::ZERO).await;
-        wait_until("a write fails", async || is_stalled(&group)).await;
+        WAIT.until("a write fails", async || is_stalled(&group)).await;
         sleep(30 * SECOND).await;
 
         foreign.set_len(0).unwrap();

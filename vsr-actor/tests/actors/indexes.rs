@@ -365,12 +365,8 @@ async fn keys_that_change_without_a_higher_revision_are_corrected_once_without_a
     replica.shutdown().await.unwrap();
 
     let (_replica, system) = &deploy::<FORGETFUL, 0>(&directory).await;
-    let corrected = async {
-        while tagged(system, "RUST").await.unwrap() != "b a d" {
-            sleep(SECOND).await;
-        }
-    };
-    timeout(60 * SECOND, corrected).await.expect("a pass corrects the keys");
+    let is_corrected = async || tagged(system, "RUST").await.unwrap() == "b a d";
+    Wait::every(SECOND).until("a pass corrects the keys", is_corrected).await;
     assert_eq!(tagged(system, "rust").await.unwrap(), "");
     assert_eq!(filled(system).await, 5);
 

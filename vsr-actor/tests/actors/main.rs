@@ -60,6 +60,7 @@ mod upgrades;
 mod workflows;
 
 use std::{
+    ops::Deref,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
@@ -68,6 +69,7 @@ use vsr_actor::{
     Config,
     actors::{ActorLimits, ActorRef, Failure, Stats, Watch, prelude::*},
 };
+use vsr_test_support::{Group, Wait};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -292,14 +294,11 @@ impl Probes for ActorSystem {
     }
 
     async fn until(&self, condition: impl Fn(&Stats) -> bool) -> Stats {
-        for _ in 0..3000 {
-            let stats = self.stats().await.unwrap();
-            if condition(&stats) {
-                return stats;
-            }
-            sleep(Duration::from_millis(20)).await;
+        let attempt = async || Some(self.stats().await.unwrap()).filter(&condition);
+        match Wait::every(Duration::from_millis(20)).try_until_some(attempt).await {
+            Some(stats) => stats,
+            None => panic!("the condition was never met: {:?}", self.stats().await),
         }
-        panic!("the condition was never met: {:?}", self.stats().await);
     }
 }
 

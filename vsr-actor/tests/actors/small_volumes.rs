@@ -2,7 +2,7 @@
 
 use super::{
     disk::files_in,
-    disk_group::{DiskGroup, calm, wait_until},
+    disk_group::{DiskGroup, WAIT, calm},
     *,
 };
 use std::{fs, ops::Range, os::unix::fs::MetadataExt, path::PathBuf, process::Command};
@@ -87,7 +87,7 @@ async fn deletions_are_stored_although_no_merge_fits() {
     }
     assert!(group.cluster.statuses()[0].is_ready());
     delete(&group.system, 15..490, Duration::ZERO).await;
-    wait_until("their space is free", async || volume.used_by("actor-records") < 10 * MB).await;
+    WAIT.until("their space is free", async || volume.used_by("actor-records") < 10 * MB).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,7 +107,7 @@ async fn a_replica_gives_up_its_old_records_to_catch_up() {
 
     volume.shrink_to_free(80 * MB);
     group.cluster.restart(away).await.unwrap();
-    wait_until("it is ready", async || group.cluster.handle(away).unwrap().status().is_ready())
+    WAIT.until("it is ready", async || group.cluster.handle(away).unwrap().status().is_ready())
         .await;
     group.cluster.await_convergence().await.unwrap();
 }
@@ -130,7 +130,7 @@ async fn deleting_ten_times_the_actors_reads_at_most_twelve_times_as_much() {
         reads.push(bytes_read_by_process() - before);
 
         assert_eq!(group.system.stats().await.unwrap().actors["probe"], 0);
-        group.cluster.shutdown().await.unwrap();
+        group.shutdown().await;
     }
     println!("the deletions have read {reads:?} bytes");
     assert!(reads[1] <= 12 * reads[0]);

@@ -1,15 +1,14 @@
 //! Three replicas on disk, which can be restarted with other types.
 
-use super::{Directory, deliver};
-use tokio::task::JoinSet;
-use vsr_actor::{Config, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId, StateMachine};
+use super::Directory;
+use vsr_actor::{Config, Handle, ReplicaBuilder, ReplicaId, StateMachine};
+use vsr_test_support::ReplicaNetwork;
 
 pub(crate) const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 
 pub(crate) struct Machines {
-    network: InProcessNetwork,
+    network: ReplicaNetwork,
     pub(crate) directory: Directory,
-    pumps: JoinSet<()>,
     pub(crate) config: Config,
 }
 
@@ -17,8 +16,7 @@ impl Machines {
     pub(crate) fn new() -> Self {
         let mut config = Config::default();
         (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (8, 4);
-        let (network, directory) = (InProcessNetwork::default(), Directory::new());
-        Self { network, directory, pumps: JoinSet::new(), config }
+        Self { network: ReplicaNetwork::default(), directory: Directory::new(), config }
     }
 
     pub(crate) async fn start<M: StateMachine + Default>(&mut self, id: ReplicaId) -> Handle<M> {
@@ -33,14 +31,7 @@ impl Machines {
         &mut self,
         id: ReplicaId,
     ) -> Result<Handle<M>, vsr_actor::ReplicaError> {
-        let (transport, arrived) = self.network.connect(id, 1024);
         let builder = ReplicaBuilder::new(id, IDS, M::default()).config(self.config.clone());
-        let replica = builder
-            .transport(transport)
-            .data_dir(self.directory.0.join(id.to_string()))
-            .start()
-            .await?;
-        deliver(&mut self.pumps, arrived, &replica);
-        Ok(replica)
+        self.network.try_start(id, builder.data_dir(self.directory.0.join(id.to_string()))).await
     }
 }

@@ -12,10 +12,7 @@ use std::{
     pin::Pin,
     task::Poll,
 };
-use tokio::{sync::mpsc, task::JoinSet};
-use vsr_actor::{
-    Client, Cluster, Config, Handle, Message, RequestError, linearizability::Model, prelude::*,
-};
+use vsr_actor::{Client, Cluster, Config, RequestError, linearizability::Model, prelude::*};
 
 /// Keeps what it is given, in order, and shows it when asked: loss, repetition and disorder are visible.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -79,20 +76,6 @@ pub(crate) async fn add(client: &Client<Journal>, item: u64) -> Result<u64, Requ
 
 pub(crate) async fn read(client: &Client<Journal>) -> Vec<u64> {
     client.request(Ask::Read).await.expect("the group is healthy")
-}
-
-/// Gives a replica what others send to it.
-pub(crate) fn deliver<M: StateMachine>(
-    pumps: &mut JoinSet<()>,
-    mut arrived: mpsc::Receiver<Message>,
-    to: &Handle<M>,
-) {
-    let to = to.clone();
-    pumps.spawn(async move {
-        while let Some(message) = arrived.recv().await {
-            to.deliver(message);
-        }
-    });
 }
 
 /// Polls once.

@@ -3,18 +3,16 @@
 use crate::{
     application::{Account, Audit, Deposits, Message},
     fault::{self, Bug, Fault, Place},
-    group::{Group, eventually, until},
+    group::{SupervisedGroup, WAIT},
     scenario::set_aside,
     table::ENDED_PER_CULPRIT_MAX,
 };
 use vsr_actor::actors::{ActorSystem, EffectStatus, workflows::Workflow};
-use vsr_test_support::{Directory, PATIENCE};
+use vsr_test_support::PATIENCE;
 
 #[tokio::test]
 async fn effect_that_crashes_after_its_timeout_is_set_aside() {
-    let directory = Directory::default();
-    let group =
-        Group::start(&directory, Some(Bug { place: Place::Effect, fault: Fault::Overflow }));
+    let group = SupervisedGroup::start(Some(Bug { place: Place::Effect, fault: Fault::Overflow }));
 
     let scenario = async {
         let system = group.connect().await;
@@ -22,11 +20,14 @@ async fn effect_that_crashes_after_its_timeout_is_set_aside() {
         system.actor::<Account>(fault::culprit(0)).request(Message::PrintStatement).await.unwrap();
 
         group.begin("the effect is set aside");
-        let reason = eventually(async || match system.effects(None).await.ok()?.pop()?.status {
-            EffectStatus::Failed(reason) => Some(reason),
-            _ => None,
-        })
-        .await;
+        let reason = WAIT
+            .until_some("the effect is set aside", async || {
+                match system.effects(None).await.ok()?.pop()?.status {
+                    EffectStatus::Failed(reason) => Some(reason),
+                    _ => None,
+                }
+            })
+            .await;
         assert!(reason.contains("crashed"), "{reason}");
 
         await_all_replicas(&group, &system).await;
@@ -39,9 +40,8 @@ async fn effect_that_crashes_after_its_timeout_is_set_aside() {
 
 #[tokio::test]
 async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
-    let directory = Directory::default();
     let group =
-        Group::start(&directory, Some(Bug { place: Place::WorkflowCode, fault: Fault::Overflow }));
+        SupervisedGroup::start(Some(Bug { place: Place::WorkflowCode, fault: Fault::Overflow }));
 
     let scenario = async {
         let client = group.client().await;
@@ -52,7 +52,8 @@ async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
         workflow.start(Audit).await.unwrap();
 
         group.begin("the workflow is set aside");
-        until(async || set_aside(&system).await.contains(&key)).await;
+        WAIT.until("the workflow is set aside", async || set_aside(&system).await.contains(&key))
+            .await;
         await_all_replicas(&group, &system).await;
 
         group.begin("the workflow is deleted");
@@ -61,12 +62,18 @@ async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
 
         // The reply tells the client which replica is the primary.
         system.actor::<Account>("bystander").request(Message::Deposit).await.unwrap();
-        group.kill_and_restart(eventually(async || client.primary_hint()).await.replica);
+        group.kill_and_restart(
+            WAIT.until_some("the client knows the primary", async || client.primary_hint())
+                .await
+                .replica,
+        );
         await_all_replicas(&group, &system).await;
 
         group.begin("a new workflow with the same key completes");
         workflow.start(Audit).await.unwrap();
-        eventually(async || workflow.result().await.ok()).await.expect("the new workflow succeeds");
+        WAIT.until_some("the workflow ends", async || workflow.result().await.ok())
+            .await
+            .expect("the new workflow succeeds");
         assert!(set_aside(&system).await.is_empty(), "the new workflow is blamed");
     };
 
@@ -74,9 +81,10 @@ async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
 }
 
 /// Calls a bystander until every replica has committed a new operation.
-async fn await_all_replicas(group: &Group<'_>, system: &ActorSystem) {
+async fn await_all_replicas(group: &SupervisedGroup, system: &ActorSystem) {
     let bystander = system.actor::<Account>("bystander");
-    let failure = eventually(async || bystander.request(Message::Deposit).await.err());
+    let failure =
+        WAIT.until_some("a call fails", async || bystander.request(Message::Deposit).await.err());
 
     tokio::select! {
         () = group.await_progress_of_all() => {}
@@ -86,8 +94,7 @@ async fn await_all_replicas(group: &Group<'_>, system: &ActorSystem) {
 
 /// Runs `provoke`, which meets a bug twenty times.
 async fn assert_paused(place: Place, name: &str, provoke: impl AsyncFn(&ActorSystem)) {
-    let directory = Directory::default();
-    let group = Group::start(&directory, Some(Bug { place, fault: Fault::Overflow }));
+    let group = SupervisedGroup::start(Some(Bug { place, fault: Fault::Overflow }));
 
     let scenario = async {
         let system = group.connect().await;
@@ -95,7 +102,9 @@ async fn assert_paused(place: Place, name: &str, provoke: impl AsyncFn(&ActorSys
         provoke(&system).await;
 
         group.begin("the code is paused");
-        let paused = eventually(async || system.stats().await.ok()?.paused_code.pop()).await;
+        let paused = WAIT
+            .until_some("the code is paused", async || system.stats().await.ok()?.paused_code.pop())
+            .await;
         assert!(paused.to_string().contains(name), "{paused}");
         await_all_replicas(&group, &system).await;
     };
@@ -121,15 +130,17 @@ async fn a_handler_or_an_effect_that_crashes_for_many_actors_is_paused() {
 
 #[tokio::test]
 async fn a_query_that_crashes_for_many_actors_ends_few_processes() {
-    let directory = Directory::default();
-    let group = Group::start(&directory, Some(Bug { place: Place::Query, fault: Fault::Overflow }));
+    let group = SupervisedGroup::start(Some(Bug { place: Place::Query, fault: Fault::Overflow }));
 
     let scenario = async {
         let system = group.connect().await;
         group.add_cause();
         for key in (0..30).map(fault::culprit) {
             let culprit = system.actor::<Account>(key);
-            eventually(async || culprit.request(Message::Deposit).await.ok()).await;
+            WAIT.until_some("the call succeeds", async || {
+                culprit.request(Message::Deposit).await.ok()
+            })
+            .await;
             assert!(culprit.query(Deposits).await.is_err());
         }
         await_all_replicas(&group, &system).await;

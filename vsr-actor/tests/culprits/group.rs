@@ -3,7 +3,7 @@
 use crate::{
     application::Bank,
     fault::{Bug, CAUSE_FILE, STRIKES_FILE},
-    server::{REPLICAS, client_address, commit_file},
+    server::{REPLICAS, commit_file, peer_variable},
 };
 use std::{
     cell::{Cell, RefCell},
@@ -13,39 +13,51 @@ use std::{
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use vsr_actor::{ClientConfig, ClientSecurity, RemoteClient, ReplicaId, actors::ActorSystem};
-use vsr_test_support::{Process, free_ports};
+use vsr_test_support::{Ports, Process, ProcessGroup, Wait};
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(crate) struct Group<'a> {
-    directory: &'a Path,
+/// Its time limit is never reached, because [`SupervisedGroup::supervise`] enforces a shorter one.
+pub(crate) const WAIT: Wait = Wait::every(POLL_INTERVAL).at_most(Duration::from_secs(3600));
+
+pub(crate) struct SupervisedGroup {
     bug: Option<Bug>,
-    first_port: u16,
     release: Cell<u32>,
     processes: RefCell<Vec<Process>>,
     ended: Cell<usize>,
     goal: RefCell<String>,
+    // Last, so that the processes have ended before their directory is removed.
+    group: ProcessGroup,
 }
 
-impl<'a> Group<'a> {
-    pub(crate) fn start(directory: &'a Path, bug: Option<Bug>) -> Self {
+impl SupervisedGroup {
+    pub(crate) fn start(bug: Option<Bug>) -> Self {
         let group = Self {
-            directory,
             bug,
-            first_port: free_ports(2 * REPLICAS.len() as u16),
             release: Cell::new(1),
             processes: RefCell::default(),
             ended: Cell::new(0),
             goal: RefCell::new("the group starts".into()),
+            group: ProcessGroup::new(REPLICAS.len()),
         };
 
         group.restart_all();
         group
     }
 
+    pub(crate) fn directory(&self) -> &Path {
+        &self.group.directory
+    }
+
+    fn ports(&self, id: ReplicaId) -> Ports {
+        self.group.ports[id.0 as usize]
+    }
+
     fn spawn(&self, id: ReplicaId) -> Process {
+        let peers = REPLICAS.map(|peer| (peer_variable(peer), self.ports(peer).peer_address()));
+
         let mut command = Command::new("sh");
         command
             .args([
@@ -53,9 +65,10 @@ impl<'a> Group<'a> {
                 r#"ulimit -c 0 && exec "$0" --ignored --nocapture --exact server::replica"#,
             ])
             .arg(env::current_exe().unwrap())
-            .current_dir(self.directory)
+            .current_dir(self.directory())
             .env("CULPRITS_ID", id.0.to_string())
-            .env("CULPRITS_FIRST_PORT", self.first_port.to_string())
+            .envs(peers)
+            .env("CULPRITS_CLIENTS", self.ports(id).client_address())
             .env("CULPRITS_RELEASE", self.release.get().to_string())
             .env("CULPRITS_BUG", self.bug.map(Bug::name).unwrap_or_default())
             // Printing a backtrace can take longer than a handler may.
@@ -63,7 +76,7 @@ impl<'a> Group<'a> {
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
 
-        Process::logging_to(&mut command, &self.directory.join(format!("log-{}", id.0)))
+        Process::logging_to(&mut command, &self.directory().join(format!("log-{}", id.0)))
     }
 
     /// Runs `scenario` while restarting processes. Panics if it takes too long, or too many processes end.
@@ -129,7 +142,7 @@ impl<'a> Group<'a> {
         let mut config = ClientConfig::default();
         config.deadline = Duration::from_secs(3600);
 
-        let addresses = REPLICAS.map(|id| client_address(self.first_port, id));
+        let addresses = REPLICAS.map(|id| self.ports(id).client_address());
         let builder = RemoteClient::builder().config(config).lazy();
         builder.connect(addresses, ClientSecurity::none()).await.unwrap()
     }
@@ -141,9 +154,13 @@ impl<'a> Group<'a> {
     /// Waits until every replica has committed more than any has now. The group must be under load.
     pub(crate) async fn await_progress_of_all(&self) {
         self.begin("every replica commits");
-        let highest = eventually(async || self.commits()?.into_iter().max()).await;
+        let highest = WAIT
+            .until_some("every replica reports its commits", async || {
+                self.commits()?.into_iter().max()
+            })
+            .await;
 
-        until(async || {
+        WAIT.until("every replica has committed more", async || {
             self.commits().is_some_and(|commits| commits.iter().all(|&commit| commit > highest))
         })
         .await;
@@ -154,11 +171,11 @@ impl<'a> Group<'a> {
     }
 
     pub(crate) fn add_cause(&self) {
-        fs::write(self.directory.join(CAUSE_FILE), "").unwrap();
+        fs::write(self.directory().join(CAUSE_FILE), "").unwrap();
     }
 
     pub(crate) fn remove_cause(&self) {
-        fs::remove_file(self.directory.join(CAUSE_FILE)).unwrap();
+        fs::remove_file(self.directory().join(CAUSE_FILE)).unwrap();
     }
 
     pub(crate) fn strikes(&self) -> String {
@@ -171,20 +188,6 @@ impl<'a> Group<'a> {
     }
 
     fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.directory.join(file)).unwrap_or_default()
+        fs::read_to_string(self.directory().join(file)).unwrap_or_default()
     }
-}
-
-/// Repeats `attempt` until it returns a value. [`Group::supervise`] enforces the deadline.
-pub(crate) async fn eventually<T>(attempt: impl AsyncFn() -> Option<T>) -> T {
-    loop {
-        if let Some(value) = attempt().await {
-            return value;
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-pub(crate) async fn until(condition: impl AsyncFn() -> bool) {
-    eventually(async || condition().await.then_some(())).await;
 }

@@ -4,7 +4,7 @@
 use crate::{
     application::Bank,
     fault::{CULPRIT, Fault, culprit, is_thread_of_handlers},
-    group::until,
+    group::POLL_INTERVAL,
     server::{TIMEOUT, config, is_replica_process},
 };
 use std::{
@@ -12,7 +12,6 @@ use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     thread,
 };
-use tokio::time::timeout;
 use vsr_actor::{
     Handle, InProcessNetwork, ReplicaBuilder, ReplicaId,
     actors::{
@@ -22,7 +21,9 @@ use vsr_actor::{
         workflows::{Workflow, WorkflowContext, WorkflowError},
     },
 };
-use vsr_test_support::{Directory, PATIENCE};
+use vsr_test_support::{Directory, PATIENCE, Wait};
+
+const WAIT: Wait = Wait::every(POLL_INTERVAL);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Reading {
@@ -140,16 +141,12 @@ fn hang_if(condition: bool) {
     }
 }
 
-async fn wait_until(goal: &str, condition: impl AsyncFn() -> bool) {
-    assert!(timeout(PATIENCE, until(condition)).await.is_ok(), "timed out waiting until {goal}");
-}
-
 async fn start<const VERSION: u32>(directory: &Directory) -> (Handle<Bank<VERSION>>, ActorSystem) {
     let id = ReplicaId(0);
     let (transport, _) = InProcessNetwork::default().connect(id, 1);
     let builder = ReplicaBuilder::new(id, [id], Bank::<VERSION>::default()).transport(transport);
     let replica = builder.config(config()).data_dir(directory.join("data")).start().await.unwrap();
-    wait_until("the version is active", async || replica.members().now.version == VERSION).await;
+    WAIT.until("the version is active", async || replica.members().now.version == VERSION).await;
 
     let system = ActorSystem::new(replica.client()).with_deadline(PATIENCE);
     (replica, system)
@@ -173,7 +170,7 @@ async fn deploy_hanging_upgrade(
     let (replica, system) = start::<2>(directory).await;
     // The first result of version 2 starts the migration.
     system.actor::<Gauge>("ada").request(Reading::Empty).await.unwrap();
-    wait_until("the migration ends", async || system.stats().await.unwrap().migrations.is_empty())
+    WAIT.until("the migration ends", async || system.stats().await.unwrap().migrations.is_empty())
         .await;
 
     (replica, system)
@@ -200,7 +197,7 @@ async fn a_migration_resumes_after_its_culprits_are_deleted() {
         assert!(system.delete_actor(Gauge::NAME, &key).await.unwrap());
     }
 
-    wait_until("the bystander is migrated", async || is_bystander_migrated(&system).await).await;
+    WAIT.until("the bystander is migrated", async || is_bystander_migrated(&system).await).await;
 }
 
 #[tokio::test]
@@ -255,7 +252,7 @@ async fn a_slow_index_does_not_make_earlier_deliveries_run_again_and_again() {
     let (_replica, system) = start::<1>(&directory).await;
     system.actor::<Gauge>(BYSTANDER).request(Reading::Spreads(CULPRITS)).await.unwrap();
 
-    wait_until("each culprit has its message", async || {
+    WAIT.until("each culprit has its message", async || {
         let gauges = system.stats().await.unwrap().actors[Gauge::NAME];
         let runs = SLOW_RUNS.load(Relaxed);
         assert!(runs <= RUNS_MAX, "{runs} runs for {CULPRITS} messages");
@@ -274,11 +271,11 @@ async fn a_new_run_completes_under_the_key_of_a_deleted_workflow_that_hangs() {
         async || system.stats().await.unwrap().workflows.remove(Calibration::NAME).unwrap();
 
     assert!(workflow.start(Calibration { hangs: true }).await.unwrap());
-    wait_until("the first run is stuck", async || counts().await.stuck == 1).await;
+    WAIT.until("the first run is stuck", async || counts().await.stuck == 1).await;
     system.delete_workflow(Calibration::NAME, CULPRIT).await.unwrap();
 
     assert!(workflow.start(Calibration { hangs: false }).await.unwrap());
-    wait_until("the second run stops", async || counts().await.running == 0).await;
+    WAIT.until("the second run stops", async || counts().await.running == 0).await;
 
     let counts = counts().await;
     assert_eq!((counts.completed, counts.stuck), (1, 0));
@@ -297,6 +294,6 @@ async fn an_effect_has_a_tokio_task_id() {
     let reading = async || gauge.state().await.unwrap().0.reading;
     gauge.request(Reading::RequestsTaskId).await.unwrap();
 
-    wait_until("the effect returns", async || reading().await != Reading::RequestsTaskId).await;
+    WAIT.until("the effect returns", async || reading().await != Reading::RequestsTaskId).await;
     assert_eq!(reading().await, Reading::HasTaskId);
 }

@@ -2,13 +2,13 @@
 
 use crate::{
     application::{Account, Message},
-    group::{Group, eventually, until},
+    group::{SupervisedGroup, WAIT},
     scenario::{account, names_account, set_aside},
 };
 use futures_util::future::join_all;
 use std::cell::Cell;
 use vsr_actor::actors::ActorSystem;
-use vsr_test_support::{Directory, PATIENCE};
+use vsr_test_support::PATIENCE;
 
 const HOT: &str = "hot";
 const CALLERS: u64 = 4;
@@ -18,8 +18,7 @@ const KILLS: usize = 10;
 
 #[tokio::test]
 async fn repeated_kills_of_the_primary_blame_nothing() {
-    let directory = Directory::default();
-    let group = Group::start(&directory, None);
+    let group = SupervisedGroup::start(None);
     let is_over = Cell::new(false);
 
     let scenario = async {
@@ -43,7 +42,7 @@ async fn call_until(system: &ActorSystem, is_over: &Cell<bool>) -> u64 {
     calls
 }
 
-async fn kill_primaries(group: &Group<'_>, is_over: &Cell<bool>) {
+async fn kill_primaries(group: &SupervisedGroup, is_over: &Cell<bool>) {
     let client = group.client().await;
     let system = ActorSystem::remote(client.clone());
 
@@ -59,7 +58,11 @@ async fn kill_primaries(group: &Group<'_>, is_over: &Cell<bool>) {
             .request(Message::Deposit)
             .await
             .expect("no call is blamed");
-        group.kill_and_restart(eventually(async || client.primary_hint()).await.replica);
+        group.kill_and_restart(
+            WAIT.until_some("the client knows the primary", async || client.primary_hint())
+                .await
+                .replica,
+        );
     }
 
     group.begin("the last calls return");
@@ -67,19 +70,24 @@ async fn kill_primaries(group: &Group<'_>, is_over: &Cell<bool>) {
 }
 
 async fn await_deliveries(system: &ActorSystem, count: u64) {
-    until(async || {
+    WAIT.until("all messages have arrived", async || {
         assert!(set_aside(system).await.is_empty(), "a message or an effect is blamed");
         account(system, HOT).await.has_received(count)
     })
     .await;
 }
 
-async fn check_nothing_is_blamed(group: &Group<'_>, system: &ActorSystem, calls: u64) {
+async fn check_nothing_is_blamed(group: &SupervisedGroup, system: &ActorSystem, calls: u64) {
     group.begin("every timer, message and effect has arrived");
     await_deliveries(system, calls).await;
 
     let hot = account(system, HOT).await;
     assert_eq!([hot.deposits, hot.timers, hot.transfers, hot.mails], [calls; 4]);
-    assert_eq!(eventually(async || system.stats().await.ok()).await.failures_total, 0);
+    assert_eq!(
+        WAIT.until_some("the group answers", async || system.stats().await.ok())
+            .await
+            .failures_total,
+        0
+    );
     assert_eq!(group.logs().lines().find(|line| names_account(line, HOT)), None);
 }

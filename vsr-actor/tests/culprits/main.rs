@@ -21,9 +21,9 @@ mod table;
 
 use application::{Account, Message};
 use fault::{Bug, Fault, Place};
-use group::{Group, eventually};
+use group::{SupervisedGroup, WAIT};
 use table::Cell;
-use vsr_test_support::{Directory, PATIENCE};
+use vsr_test_support::PATIENCE;
 
 #[test]
 fn sample_of_cells() {
@@ -75,8 +75,7 @@ fn every_cell() {
 
 #[tokio::test]
 async fn dead_letter_of_a_crashing_timer_succeeds_once_its_cause_is_gone() {
-    let directory = Directory::default();
-    let group = Group::start(&directory, Some(Bug { place: Place::Timer, fault: Fault::Overflow }));
+    let group = SupervisedGroup::start(Some(Bug { place: Place::Timer, fault: Fault::Overflow }));
 
     let scenario = async {
         let system = group.connect().await;
@@ -85,7 +84,11 @@ async fn dead_letter_of_a_crashing_timer_succeeds_once_its_cause_is_gone() {
         culprit.request(Message::SetTimer).await.unwrap();
 
         group.begin("the timer becomes a dead letter");
-        let letter = eventually(async || system.dead_letters(None).await.ok()?.pop()).await;
+        let letter = WAIT
+            .until_some("there is a dead letter", async || {
+                system.dead_letters(None).await.ok()?.pop()
+            })
+            .await;
         assert_eq!(letter.to.key(), fault::culprit(0));
         assert!(group.ended() > 0, "the timer has ended no process");
 

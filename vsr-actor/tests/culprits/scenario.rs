@@ -3,7 +3,7 @@
 use crate::{
     application::{Account, Audit, Deposits, Message},
     fault::{self, CULPRIT, Place},
-    group::{Group, POLL_INTERVAL, eventually, until},
+    group::{POLL_INTERVAL, SupervisedGroup, WAIT},
     server::TIMEOUT,
     table,
 };
@@ -30,7 +30,7 @@ const SENDER: &str = "sender";
 const WORKFLOW_RECHECK: Duration = Duration::from_secs(5);
 
 struct Scenario<'a> {
-    group: &'a Group<'a>,
+    group: &'a SupervisedGroup,
     place: Place,
     culprits: Vec<String>,
     /// The client that provokes the bug.
@@ -46,7 +46,7 @@ struct Tally {
     sent: u64,
 }
 
-pub(crate) async fn run(group: &Group<'_>, cell: table::Cell) {
+pub(crate) async fn run(group: &SupervisedGroup, cell: table::Cell) {
     let scenario = Scenario {
         group,
         place: cell.bug.place,
@@ -128,7 +128,10 @@ impl Scenario<'_> {
         if self.place != Place::IndexPass {
             self.group.begin("version 2 is active");
             let sender = self.bystander.actor::<Account>(SENDER);
-            until(async || sender.request(Message::SetTimer).await.unwrap().version == 2).await;
+            WAIT.until("version 2 is active", async || {
+                sender.request(Message::SetTimer).await.unwrap().version == 2
+            })
+            .await;
         }
     }
 
@@ -177,7 +180,7 @@ impl Scenario<'_> {
         let required = if self.has_pass() { 1 } else { self.culprits.len() };
 
         self.group.begin("the status can be read");
-        until(async || {
+        WAIT.until("the culprits are blamed", async || {
             let named = self.named().await;
             let struck = self.struck();
             let blamed = struck.iter().filter(|key| named.contains(key)).count();
@@ -242,15 +245,21 @@ impl Scenario<'_> {
         });
 
         self.group.begin("a bystander's query is answered");
-        assert_eq!(eventually(async || probe.query(Deposits).await.ok()).await, receipt.deposits);
+        assert_eq!(
+            WAIT.until_some("the query succeeds", async || probe.query(Deposits).await.ok()).await,
+            receipt.deposits
+        );
 
         self.group.begin("a bystander's timer, message and effect arrive");
-        until(async || account(&self.caller, PROBE).await.has_received(round + 1)).await;
+        WAIT.until("the message has arrived", async || {
+            account(&self.caller, PROBE).await.has_received(round + 1)
+        })
+        .await;
 
         self.group.begin("a bystander's workflow completes");
         let workflow = self.caller.workflow::<Audit>(format!("{PROBE}-{round}"));
         workflow.start(Audit).await.expect("a bystander's workflow starts");
-        eventually(async || workflow.result().await.ok())
+        WAIT.until_some("the workflow ends", async || workflow.result().await.ok())
             .await
             .expect("a bystander's workflow completes");
     }
@@ -285,7 +294,11 @@ impl Scenario<'_> {
 
 /// Returns an account as it is stored.
 pub(crate) async fn account(system: &ActorSystem, key: &str) -> Account {
-    let stored = eventually(async || system.inspect(Account::NAME, key).await.ok()).await;
+    let stored = WAIT
+        .until_some("the account is readable", async || {
+            system.inspect(Account::NAME, key).await.ok()
+        })
+        .await;
     stored.map(|actor| actor.state.decode().unwrap()).unwrap_or_default()
 }
 
@@ -295,15 +308,22 @@ pub(crate) fn names_account(log: &str, key: &str) -> bool {
 
 /// Returns the sorted keys of all dead letters, failed effects, and stuck or failed workflows.
 pub(crate) async fn set_aside(system: &ActorSystem) -> Vec<String> {
-    let letters = eventually(async || system.dead_letters(None).await.ok()).await;
+    let letters = WAIT
+        .until_some("the dead letters are listed", async || system.dead_letters(None).await.ok())
+        .await;
     let mut keys: Vec<String> = letters.iter().map(|letter| letter.to.key().into()).collect();
 
-    let mut effects = eventually(async || system.effects(None).await.ok()).await;
+    let mut effects =
+        WAIT.until_some("the effects are listed", async || system.effects(None).await.ok()).await;
     effects.retain(|effect| matches!(effect.status, EffectStatus::Failed(_)));
     keys.extend(effects.iter().map(|effect| effect.actor.key().into()));
 
     // A workflow may be stuck because of a failed effect, which is listed already.
-    let mut runs = eventually(async || system.workflows(Audit::NAME, None).await.ok()).await;
+    let mut runs = WAIT
+        .until_some("the workflows are listed", async || {
+            system.workflows(Audit::NAME, None).await.ok()
+        })
+        .await;
     runs.retain(|run| (run.stuck.is_some() || run.error.is_some()) && !keys.contains(&run.key));
     keys.extend(runs.into_iter().map(|run| run.key));
 

@@ -59,15 +59,14 @@ fn exit_with_parent() {
 
 /// Returns when the replica has stopped.
 async fn serve<const VERSION: u32>(id: ReplicaId) {
-    let first_port = setting("CULPRITS_FIRST_PORT").unwrap();
-    let tcp = bind(first_port, id).await;
+    let tcp = bind(id).await;
     let builder = ReplicaBuilder::new(id, REPLICAS, Bank::<VERSION>::default());
     let replica =
         tcp.start(builder.config(config()).data_dir(format!("data-{}", id.0))).await.unwrap();
 
     let port = ClientPort::new(&replica);
-    let _listener =
-        port.listen(client_address(first_port, id), ClientSecurity::none()).await.unwrap();
+    let address: SocketAddr = setting("CULPRITS_CLIENTS").unwrap();
+    let _listener = port.listen(address, ClientSecurity::none()).await.unwrap();
     tokio::spawn(effects().run(replica.clone()));
     tokio::spawn(report_commits(replica.clone()));
 
@@ -75,12 +74,12 @@ async fn serve<const VERSION: u32>(id: ReplicaId) {
     eprintln!("the replica has stopped: {result:?}");
 }
 
-async fn bind(first_port: u16, id: ReplicaId) -> Tcp {
-    let peers = StaticAddresses::new(REPLICAS.map(|peer| (peer, peer_address(first_port, peer))));
+async fn bind(id: ReplicaId) -> Tcp {
+    let peers = StaticAddresses::new(REPLICAS.map(|peer| (peer, peer_address(peer))));
     let mut tcp_config = TcpConfig::of(&config(), id, REPLICAS);
     tcp_config.retry_max = Duration::from_millis(200);
 
-    Tcp::bind(peer_address(first_port, id), tcp_config, peers).await.unwrap()
+    Tcp::bind(peer_address(id), tcp_config, peers).await.unwrap()
 }
 
 pub(crate) fn config() -> Config {
@@ -104,10 +103,11 @@ pub(crate) fn commit_file(id: ReplicaId) -> String {
     format!("commit-{}", id.0)
 }
 
-fn peer_address(first_port: u16, id: ReplicaId) -> SocketAddr {
-    ([127, 0, 0, 1], first_port + id.0 as u16).into()
+/// Returns the name of the variable that holds a replica's address for its peers.
+pub(crate) fn peer_variable(id: ReplicaId) -> String {
+    format!("CULPRITS_PEER_{}", id.0)
 }
 
-pub(crate) fn client_address(first_port: u16, id: ReplicaId) -> SocketAddr {
-    peer_address(first_port + REPLICAS.len() as u16, id)
+fn peer_address(id: ReplicaId) -> SocketAddr {
+    setting(&peer_variable(id)).unwrap()
 }

@@ -1,6 +1,6 @@
 //! Runs cells in parallel, and reports each on one line.
 
-use crate::{fault::Bug, group::Group, scenario};
+use crate::{fault::Bug, group::SupervisedGroup, scenario};
 use std::{
     any::Any,
     env,
@@ -10,7 +10,7 @@ use std::{
     thread,
     time::Instant,
 };
-use vsr_test_support::{Directory, PATIENCE};
+use vsr_test_support::PATIENCE;
 
 pub(crate) const ENDED_PER_CULPRIT_MAX: usize = 5;
 
@@ -51,15 +51,14 @@ impl Cell {
 
     fn run_and_report(self) {
         let began = Instant::now();
-        let directory = Directory::default();
-        let group = Group::start(&directory, Some(self.bug));
+        let group = SupervisedGroup::start(Some(self.bug));
         let result = catch_unwind(AssertUnwindSafe(|| self.run(&group)));
 
         let seconds = began.elapsed().as_secs_f64();
         let verdict = match &result {
             Ok(()) => "ok".into(),
             Err(panic) => {
-                format!("FAILED: {} (logs in {})", text_of(&**panic), directory.display())
+                format!("FAILED: {} (logs in {})", text_of(&**panic), group.directory().display())
             }
         };
 
@@ -73,7 +72,7 @@ impl Cell {
     }
 
     #[tokio::main(flavor = "current_thread")]
-    async fn run(self, group: &Group<'_>) {
+    async fn run(self, group: &SupervisedGroup) {
         let patience = if self.culprits == 1 { PATIENCE } else { 5 * PATIENCE };
 
         group

@@ -3,7 +3,7 @@
 use crate::{
     SECOND, UNRAISED, V1, V2, V3, V4,
     account::{Account, Message, Release, Route, Stored},
-    group::{Binary, Group},
+    group::{Binary, MixedGroup},
     schemas::{v2, v3},
 };
 use std::marker::PhantomData;
@@ -76,7 +76,7 @@ impl<R: Stored> Effect for Confirmation<R> {
     type Output = ();
 }
 
-async fn limit_effects(group: &Group, effects_max: u64) {
+async fn limit_effects(group: &MixedGroup, effects_max: u64) {
     let mut limits = group.system().stats().await.unwrap().limits;
     limits.effects_max = effects_max;
     group.system().set_limits(limits).await.unwrap();
@@ -84,7 +84,7 @@ async fn limit_effects(group: &Group, effects_max: u64) {
 }
 
 /// Debits the wallet. Its reply stays queued, because another order has used the capacity for effects.
-async fn queue_a_reply(group: &Group) {
+async fn queue_a_reply(group: &MixedGroup) {
     limit_effects(group, 1).await;
     group.actor::<Order<Receipt>>("other").request(Step::Confirm).await.unwrap();
     group.actor::<Order<Receipt>>("17").request(Step::Pay).await.unwrap();
@@ -96,7 +96,7 @@ async fn queue_a_reply(group: &Group) {
 
 /// Checks that the order gets no outcome from `binary`, and its receipt after a rollback.
 async fn assert_that_a_reply_survives(binary: Binary) {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     queue_a_reply(&group).await;
 
     if let Err(refusal) = group.deploy(binary).await {
@@ -123,7 +123,7 @@ async fn an_unreadable_reply_is_not_reported_as_a_failure_of_the_ask() {
 }
 
 /// Lets `binary` queue an ask with `terms` in its `then`. The next deploy delivers it.
-async fn queue_a_then<R: Release>(group: &mut Group, binary: Binary, terms: R::Terms) {
+async fn queue_a_then<R: Release>(group: &mut MixedGroup, binary: Binary, terms: R::Terms) {
     group.config.hold_deliveries = true;
     group.try_out(binary).await;
     group.config.hold_deliveries = false;
@@ -131,7 +131,7 @@ async fn queue_a_then<R: Release>(group: &mut Group, binary: Binary, terms: R::T
     group.actor::<Account<R>>("ada").request(Message::Enter(0, Route::Then, terms)).await.unwrap();
 }
 
-async fn retry_the_then<R: Release>(group: &Group) -> R::Terms {
+async fn retry_the_then<R: Release>(group: &MixedGroup) -> R::Terms {
     group.system().retry_dead_letters(None).await.unwrap();
     sleep(SECOND).await;
 
@@ -141,7 +141,7 @@ async fn retry_the_then<R: Release>(group: &Group) -> R::Terms {
 
 #[tokio::test(start_paused = true)]
 async fn a_then_with_a_removed_variant_holds_back_the_version() {
-    let mut group = Group::founded_by(V3).await;
+    let mut group = MixedGroup::founded_by(V3).await;
     let terms = v3::Terms { shipping: Some(v3::Shipping::Fax), ..Default::default() };
     queue_a_then::<v3::State>(&mut group, V3, terms).await;
 
@@ -156,7 +156,7 @@ async fn a_then_with_a_removed_variant_holds_back_the_version() {
 
 #[tokio::test(start_paused = true)]
 async fn a_then_with_a_new_variant_survives_restarts_of_the_old_binary() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     let terms = v2::Terms { shipping: Some(v2::Shipping::Courier), ..Default::default() };
     queue_a_then::<v2::State>(&mut group, V2, terms).await;
 

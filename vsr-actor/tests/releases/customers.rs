@@ -2,7 +2,7 @@
 
 use crate::{
     SECOND, V1, V2,
-    group::{Exit, FOUNDERS, Group},
+    group::{Exit, FOUNDERS, MixedGroup},
 };
 use std::collections::BTreeMap;
 use tokio::time::sleep;
@@ -60,7 +60,7 @@ impl Actor for NewCart {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_keeps_false_in_a_removed_field_whose_default_is_true() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     for product in [1, 2] {
         group.actor::<OldCart>("ada").request(product).await.unwrap();
     }
@@ -113,7 +113,7 @@ impl Actor for NewCustomer {
 
 #[tokio::test(start_paused = true)]
 async fn an_actor_with_a_removed_field_serves_after_a_rollback_and_a_second_deploy() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.actor::<OldCustomer>("ada").request(Some("555-0100".into())).await.unwrap();
 
     group.try_out(V2).await;
@@ -182,7 +182,7 @@ impl Actor for NewTill {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_primary_does_not_drop_some_zero_behind_many_other_zeros() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.restart(FOUNDERS[2], V2, Exit::Graceful).await.unwrap();
 
     let returned = (0..40).map(|product| (format!("product-{product}"), 0)).collect();

@@ -1,6 +1,6 @@
 //! Actors whose type has reached `effects_max` can still replace their effects, and can be deleted.
 
-use crate::{SECOND, V1, group::Group};
+use crate::{SECOND, V1, group::MixedGroup};
 use std::cell::Cell;
 use tokio::time::sleep;
 use vsr_actor::actors::{ActorLimits, Retry, prelude::*};
@@ -79,8 +79,8 @@ const EFFECTS_MAX: u64 = 2;
 /// A type may have ten times as many failed effects as active ones.
 const FAILED_EFFECTS_MAX: u64 = 10 * EFFECTS_MAX;
 
-async fn limited_group() -> Group {
-    let mut group = Group::founded_by(V1).await;
+async fn limited_group() -> MixedGroup {
+    let mut group = MixedGroup::founded_by(V1).await;
     group.run_effects(|| Effects::new().on(pay));
 
     let mut limits = ActorLimits::default();
@@ -90,7 +90,7 @@ async fn limited_group() -> Group {
 }
 
 /// Leaves each invoice with a failed effect, and with a timer that replaces the effect.
-async fn decline_payments(group: &Group, invoices: u64) {
+async fn decline_payments(group: &MixedGroup, invoices: u64) {
     for number in 0..invoices {
         let invoice = group.actor::<Invoice>(&number.to_string());
         invoice.request(Message::Pay(Payment::Declined)).await.unwrap();
@@ -99,7 +99,7 @@ async fn decline_payments(group: &Group, invoices: u64) {
     }
 }
 
-async fn assert_each_is_paid_once(group: &Group, invoices: u64) {
+async fn assert_each_is_paid_once(group: &MixedGroup, invoices: u64) {
     for number in 0..invoices {
         assert_eq!(
             group.state::<Invoice>(&number.to_string()).await.times_paid,

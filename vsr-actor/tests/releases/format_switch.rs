@@ -2,7 +2,7 @@
 
 use crate::{
     SECOND, UNRAISED, V0, V1,
-    group::{Binary, Exit, FOUNDERS, Group},
+    group::{Binary, Exit, FOUNDERS, MixedGroup},
 };
 use std::io;
 use tokio::{task::JoinSet, time::sleep};
@@ -55,8 +55,8 @@ impl Snapshot for Founder {
     }
 }
 
-async fn group_of_format_1() -> Group {
-    let mut group = Group::new();
+async fn group_of_format_1() -> MixedGroup {
+    let mut group = MixedGroup::new();
     let mut tasks = JoinSet::new();
     let mut founders = Vec::new();
     for id in FOUNDERS {
@@ -74,7 +74,7 @@ async fn group_of_format_1() -> Group {
     group
 }
 
-async fn roll_out(group: &mut Group, binary: Binary) {
+async fn roll_out(group: &mut MixedGroup, binary: Binary) {
     for id in group.voters {
         group.restart(id, binary, Exit::Graceful).await.unwrap();
         sleep(5 * SECOND).await;

@@ -5,18 +5,18 @@ use futures_util::future::LocalBoxFuture;
 use std::collections::BTreeMap;
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{
-    Change, Config, ErrorChain, Handle, Health, InProcessNetwork, Members, ReplicaBuilder,
-    ReplicaError, ReplicaId, StateMachine, Status, WatchStatus,
+    Change, Config, ErrorChain, Handle, Health, Members, ReplicaBuilder, ReplicaError, ReplicaId,
+    StateMachine, Status, WatchStatus,
     actors::{ActorRef, ActorTypes, prelude::*},
 };
-use vsr_test_support::Directory;
+use vsr_test_support::{Directory, ReplicaNetwork, Wait};
 
 pub(crate) const FOUNDERS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 
 /// An `Actors<..>` without its types.
 #[derive(Clone, Copy)]
 pub(crate) struct Binary {
-    start: fn(&Group, ReplicaId) -> LocalBoxFuture<'_, Result<Replica, ReplicaError>>,
+    start: fn(&MixedGroup, ReplicaId) -> LocalBoxFuture<'_, Result<Replica, ReplicaError>>,
 }
 
 impl Binary {
@@ -76,7 +76,7 @@ struct Replica {
 
 impl Replica {
     async fn start<T: ActorTypes, const VERSION: u32>(
-        group: &Group,
+        group: &MixedGroup,
         id: ReplicaId,
     ) -> Result<Self, ReplicaError> {
         let mut tasks = JoinSet::new();
@@ -109,22 +109,22 @@ pub(crate) enum Exit {
     Crash,
 }
 
-pub(crate) struct Group {
+pub(crate) struct MixedGroup {
     /// Applies to the replicas that start from now on.
     pub(crate) config: Config,
     pub(crate) voters: [ReplicaId; 3],
     replicas: BTreeMap<ReplicaId, Replica>,
-    network: InProcessNetwork,
+    network: ReplicaNetwork,
     directory: Directory,
 }
 
-impl Group {
+impl MixedGroup {
     pub(crate) fn new() -> Self {
         Self {
             config: Config::default(),
             voters: FOUNDERS,
             replicas: BTreeMap::new(),
-            network: InProcessNetwork::default(),
+            network: ReplicaNetwork::default(),
             directory: Directory::default(),
         }
     }
@@ -141,20 +141,12 @@ impl Group {
         id: ReplicaId,
         tasks: &mut JoinSet<()>,
     ) -> Result<Handle<M>, ReplicaError> {
-        let (transport, mut arrived) = self.network.connect(id, 1024);
         let create =
             if FOUNDERS.contains(&id) { ReplicaBuilder::new } else { ReplicaBuilder::join };
-        let builder =
-            create(id, FOUNDERS, M::default()).config(self.config.clone()).transport(transport);
-        let handle = builder.data_dir(self.directory.join(id.to_string())).start().await?;
-
-        let receiver = handle.clone();
-        tasks.spawn(async move {
-            while let Some(message) = arrived.recv().await {
-                receiver.deliver(message);
-            }
-        });
-        Ok(handle)
+        let builder = create(id, FOUNDERS, M::default())
+            .config(self.config.clone())
+            .data_dir(self.directory.join(id.to_string()));
+        self.network.try_start_in(tasks, id, builder).await
     }
 
     async fn start(&mut self, id: ReplicaId, binary: Binary) -> Result<(), String> {
@@ -186,15 +178,14 @@ impl Group {
 
     /// Waits until all replicas are ready, or returns why one has refused to start.
     pub(crate) async fn until_ready(&mut self) -> Result<(), String> {
-        for _ in 0..6000 {
+        let outcome = async || {
             let probes: Result<Vec<_>, _> =
                 self.replicas.values_mut().map(Replica::probe).collect();
-            if !probes?.contains(&false) {
-                return Ok(());
-            }
-            sleep(SECOND / 100).await;
-        }
-        panic!("a replica is not ready after a minute: {}", self.report());
+            probes.map(|ready| (!ready.contains(&false)).then_some(())).transpose()
+        };
+        let outcome = Wait::every(SECOND / 100).try_until_some(outcome).await;
+        outcome
+            .unwrap_or_else(|| panic!("a replica is not ready after a minute: {}", self.report()))
     }
 
     /// Takes one step of a rolling deploy.

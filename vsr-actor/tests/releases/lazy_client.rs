@@ -3,19 +3,16 @@
 use crate::{
     SECOND, Types3, Types4,
     account::Echo,
-    group::{FOUNDERS, Group},
+    group::{FOUNDERS, MixedGroup},
     schemas::v3,
 };
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::task::JoinSet;
 use vsr_actor::{ClientListener, ClientPort, ClientSecurity, RemoteClient, actors::prelude::*};
-use vsr_test_support::PATIENCE;
+use vsr_test_support::{PATIENCE, Wait};
 
 #[tokio::test]
 async fn the_first_call_of_an_older_lazy_client_may_set_a_removed_field() {
-    let group = Group::new();
+    let group = MixedGroup::new();
     let mut tasks = JoinSet::new();
     let mut replicas = Vec::new();
     let mut listeners = Vec::new();
@@ -26,12 +23,8 @@ async fn the_first_call_of_an_older_lazy_client_may_set_a_removed_field() {
         replicas.push(replica);
     }
 
-    let activation = async {
-        while replicas.iter().any(|replica| replica.members().now.version < 4) {
-            sleep(SECOND / 100).await;
-        }
-    };
-    timeout(PATIENCE, activation).await.expect("version 4 becomes active");
+    let is_active = async || replicas.iter().all(|replica| replica.members().now.version >= 4);
+    Wait::every(SECOND / 100).until("version 4 is active", is_active).await;
 
     let addresses = listeners.iter().map(ClientListener::local_addr);
     let client: RemoteClient<Actors<Types3, 3>> =

@@ -3,14 +3,14 @@
 use crate::{
     SECOND, V1, V2, V3,
     account::{Account, Message},
-    group::Group,
+    group::MixedGroup,
     schemas::{v1, v2, v3},
 };
 use tokio::time::sleep;
 
 #[tokio::test(start_paused = true)]
 async fn a_dormant_actor_keeps_a_computed_field_when_its_source_is_removed() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.actor::<Account<v1::State>>("ada").request(Message::Deposit(500)).await.unwrap();
 
     group.deploy(V2).await.unwrap();
@@ -25,7 +25,7 @@ async fn a_dormant_actor_keeps_a_computed_field_when_its_source_is_removed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_release_after_a_held_one_does_not_skip_its_migration() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.actor::<Account<v1::State>>("ada").request(Message::Deposit(500)).await.unwrap();
     group.try_out(V2).await;
 

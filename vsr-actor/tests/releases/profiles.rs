@@ -3,7 +3,7 @@
 
 use crate::{
     V1, V2,
-    group::{Exit, FOUNDERS, Group},
+    group::{Exit, FOUNDERS, MixedGroup},
 };
 use std::collections::{BTreeMap, HashSet};
 use vsr_actor::actors::prelude::*;
@@ -96,7 +96,7 @@ impl Actor for NewProfile {
 
 /// Sends `profile` through a new backup. The old primary must store all of it, or fail the call.
 async fn assert_an_old_primary_stores_all_or_nothing(profile: NewProfile) {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.restart(FOUNDERS[2], V2, Exit::Graceful).await.unwrap();
 
     let ada = group.through(FOUNDERS[2]).actor::<NewProfile>("ada");
@@ -110,7 +110,7 @@ async fn assert_an_old_primary_stores_all_or_nothing(profile: NewProfile) {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_keeps_none_in_a_new_field_whose_default_is_some() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.try_out(V2).await;
     let profile = NewProfile { expiry_days: None, ..Default::default() };
     group
@@ -133,7 +133,7 @@ async fn a_rollback_keeps_none_in_a_new_field_whose_default_is_some() {
 
 #[tokio::test(start_paused = true)]
 async fn a_removed_field_in_the_elements_of_a_hash_set_survives_a_trial_and_its_rollback() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     let old_contacts = || (0..100).map(|id| OldContact { id, fax: 1000 + id }).collect();
     let profile = OldProfile { contacts: old_contacts(), ..Default::default() };
     group.actor::<OldProfile>("ada").request(profile).await.unwrap();

@@ -1,6 +1,6 @@
 //! The ended runs of a removed workflow type can be deleted, and still expire.
 
-use crate::{SECOND, V1, V2, group::Group};
+use crate::{SECOND, V1, V2, group::MixedGroup};
 use std::time::Duration;
 use tokio::time::sleep;
 use vsr_actor::actors::{prelude::*, workflows::Workflow};
@@ -16,8 +16,8 @@ impl Workflow for Export {
     type Output = ();
 }
 
-async fn group_with_completed_export(key: &str) -> Group {
-    let mut group = Group::founded_by(V1).await;
+async fn group_with_completed_export(key: &str) -> MixedGroup {
+    let mut group = MixedGroup::founded_by(V1).await;
     group.run_effects(|| Effects::new().workflow(async |_: Export, _| Ok(())));
 
     let export = group.system().workflow::<Export>(key);
@@ -26,7 +26,7 @@ async fn group_with_completed_export(key: &str) -> Group {
     group
 }
 
-async fn completed_exports(group: &Group) -> u64 {
+async fn completed_exports(group: &MixedGroup) -> u64 {
     group.system().stats().await.unwrap().workflows[Export::NAME].completed
 }
 

@@ -3,7 +3,7 @@
 use crate::{
     SECOND, UNRAISED, V1, V2,
     account::{Account, Message, Route, parcel_service},
-    group::{Exit, FOUNDERS, Group},
+    group::{Exit, FOUNDERS, MixedGroup},
     schemas::{v1, v2},
 };
 use tokio::time::sleep;
@@ -15,8 +15,8 @@ fn overdraft(cents: u64) -> v2::Terms {
     v2::Terms { overdraft: Some(cents), ..Default::default() }
 }
 
-async fn rolled_back_after(message: Message<v2::Terms>) -> Group {
-    let mut group = Group::founded_by(V1).await;
+async fn rolled_back_after(message: Message<v2::Terms>) -> MixedGroup {
+    let mut group = MixedGroup::founded_by(V1).await;
     group.try_out(V2).await;
     group.actor::<New>("ada").request(message).await.expect("a group on trial serves");
 
@@ -54,7 +54,7 @@ async fn a_rollback_keeps_a_new_variant_despite_serde_other() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreadable_timer_of_the_same_version_does_not_prevent_a_rollback() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.deploy(UNRAISED).await.unwrap();
     let terms = v2::Terms { shipping: Some(v2::Shipping::Courier), ..Default::default() };
     group
@@ -73,7 +73,7 @@ async fn an_unreadable_timer_of_the_same_version_does_not_prevent_a_rollback() {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_primary_does_not_acknowledge_a_call_without_its_new_field() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.restart(FOUNDERS[2], V2, Exit::Graceful).await.unwrap();
 
     let ada = group.through(FOUNDERS[2]).actor::<New>("ada");
@@ -89,7 +89,7 @@ async fn an_old_primary_does_not_acknowledge_a_call_without_its_new_field() {
 }
 
 /// Lets first the old and then the new binary run effects, and returns the overdraft that `into_message` has seen.
-async fn overdraft_of_the_parcel(mut group: Group) -> Option<u64> {
+async fn overdraft_of_the_parcel(mut group: MixedGroup) -> Option<u64> {
     group.run_effects(parcel_service::<v1::State>);
     sleep(30 * SECOND).await;
 

@@ -3,7 +3,7 @@
 use crate::{
     SECOND, V1, V2, V3, V4,
     account::{Account, Message, Route},
-    group::{Exit, FOUNDERS, Group},
+    group::{Exit, FOUNDERS, MixedGroup},
     schemas::{v2, v3, v4},
 };
 use futures_util::future::try_join_all;
@@ -50,7 +50,7 @@ impl Actor for Card {
 
 #[tokio::test(start_paused = true)]
 async fn an_actor_that_no_longer_validates_fails_only_its_own_messages() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.actor::<Card>("ada").request(2030).await.unwrap();
 
     YEAR.store(2031, Ordering::SeqCst);
@@ -77,7 +77,7 @@ impl Actor for Coupon {
     }
 }
 
-async fn assert_that_release_2_takes_over(mut group: Group) {
+async fn assert_that_release_2_takes_over(mut group: MixedGroup) {
     group.deploy(V2).await.expect("the removed type is not in use");
     group.actor::<Account<v2::State>>("ada").request(Message::Deposit(1)).await.unwrap();
     assert_eq!(group.active_version(), 2);
@@ -85,7 +85,7 @@ async fn assert_that_release_2_takes_over(mut group: Group) {
 
 #[tokio::test(start_paused = true)]
 async fn a_type_can_be_removed_while_the_checkpoint_has_a_deleted_actor() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.actor::<Coupon>("spring").request(()).await.unwrap();
     group.deploy(V1).await.unwrap();
 
@@ -110,7 +110,7 @@ impl Workflow for Import {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_type_can_be_removed_while_ended_runs_are_retained() {
-    let mut group = Group::founded_by(V1).await;
+    let mut group = MixedGroup::founded_by(V1).await;
     group.run_effects(|| Effects::new().workflow(async |_: Import, _| Ok(())));
 
     let import = group.system().workflow::<Import>("once");
@@ -121,7 +121,7 @@ async fn a_workflow_type_can_be_removed_while_ended_runs_are_retained() {
 }
 
 /// Stores a variant that release 4 cannot read, and lets the backups apply it.
-async fn store_fax_shipping(group: &Group, key: &str) {
+async fn store_fax_shipping(group: &MixedGroup, key: &str) {
     let terms = v3::Terms { shipping: Some(v3::Shipping::Fax), ..Default::default() };
     group
         .actor::<Account<v3::State>>(key)
@@ -133,7 +133,7 @@ async fn store_fax_shipping(group: &Group, key: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_binary_starts_once_the_unreadable_actor_is_deleted() {
-    let mut group = Group::founded_by(V3).await;
+    let mut group = MixedGroup::founded_by(V3).await;
     store_fax_shipping(&group, "ada").await;
 
     let refusal =
@@ -149,7 +149,7 @@ async fn a_refused_binary_starts_once_the_unreadable_actor_is_deleted() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upgraded_backup_restarts_after_the_old_primary_stores_an_unreadable_value() {
-    let mut group = Group::founded_by(V3).await;
+    let mut group = MixedGroup::founded_by(V3).await;
     group.actor::<Account<v3::State>>("ada").request(Message::Deposit(1)).await.unwrap();
 
     for &backup in &FOUNDERS[1..] {
@@ -165,7 +165,7 @@ async fn an_upgraded_backup_restarts_after_the_old_primary_stores_an_unreadable_
 }
 
 /// Opens more accounts than a start decodes, and returns the key that is stored last.
-async fn open_many_accounts(group: &Group) -> String {
+async fn open_many_accounts(group: &MixedGroup) -> String {
     let system = group.system();
     let open = async |number: u32| {
         system.actor::<Account<v3::State>>(number.to_string()).request(Message::Deposit(1)).await
@@ -183,7 +183,7 @@ async fn open_many_accounts(group: &Group) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreadable_actor_that_only_the_background_scan_finds_holds_back_the_version() {
-    let mut group = Group::founded_by(V3).await;
+    let mut group = MixedGroup::founded_by(V3).await;
     let last = open_many_accounts(&group).await;
     store_fax_shipping(&group, &last).await;
 

@@ -1,35 +1,40 @@
 //! Starts the processes of a site.
 
-use crate::http;
 use auction::Types;
+use std::ops::Deref;
 use vsr_actor::{
     ClientSecurity, RemoteClient,
     actors::{ActorError, ActorSystem, Actors},
 };
-use vsr_test_support::{Directory, Process, command, free_ports, until};
+use vsr_test_support::{Process, ProcessGroup, free_ports, until};
 
 pub(crate) const CURRENT: &str = env!("CARGO_BIN_EXE_auction");
 pub(crate) const NEXT: &str = env!("CARGO_BIN_EXE_auction-next");
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-/// The directory and the ports of a site.
+/// A group of servers, and the ports of the front ends and of the mock.
 pub(crate) struct Site {
-    pub(crate) directory: Directory,
-    pub(crate) peers: Vec<u16>,
-    pub(crate) clients: Vec<u16>,
-    pub(crate) admins: Vec<u16>,
+    group: ProcessGroup,
     pub(crate) fronts: [u16; 2],
     pub(crate) mock: u16,
 }
 
+impl Deref for Site {
+    type Target = ProcessGroup;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
+}
+
 impl Site {
     pub(crate) fn new(servers: u16) -> Self {
-        let (first, directory) = (free_ports(3 + 3 * servers), Directory::default());
-        let row = |row: u16| (0..servers).map(|id| first + 3 + row * servers + id).collect();
-        directory.write("secret", SECRET);
-        let (peers, clients, admins) = (row(0), row(1), row(2));
-        Self { directory, peers, clients, admins, fronts: [first, first + 1], mock: first + 2 }
+        let group = ProcessGroup::new(servers.into());
+        group.directory.write("secret", SECRET);
+
+        let first = free_ports(3);
+        Self { group, fronts: [first, first + 1], mock: first + 2 }
     }
 
     /// Starts the mock, one server and the first front end.
@@ -39,10 +44,6 @@ impl Site {
         site.await_ready(0);
         let front = site.start_front(CURRENT, 0);
         (site, [mock, server, front])
-    }
-
-    pub(crate) fn spawn(&self, binary: &str, line: &str) -> Process {
-        Process::spawn(&mut command(binary, line, &self.directory), &self.directory)
     }
 
     /// Runs a command that must succeed, and returns its output.
@@ -66,16 +67,11 @@ impl Site {
     }
 
     pub(crate) fn start_server_with(&self, binary: &str, id: usize, flags: &str) -> Process {
-        let peers = self
-            .peers
-            .iter()
-            .enumerate()
-            .map(|(id, port)| format!(" --peer {id}=127.0.0.1:{port}"));
-        let (peers, mock) = (peers.collect::<String>(), format!("http://127.0.0.1:{}", self.mock));
-        let (clients, admin, is_group) = (self.clients[id], self.admins[id], self.peers.len() > 1);
+        let mock = format!("http://127.0.0.1:{}", self.mock);
+        let is_group = self.ports.len() > 1;
+        let serve = self.serve_line(id);
         let line = format!(
-            "AUCTION_AUTO_REPLACE={is_group} serve --id {id} --data data-{id} {peers}
-             --clients 127.0.0.1:{clients} --admin 127.0.0.1:{admin} --client-secret-file secret
+            "AUCTION_AUTO_REPLACE={is_group} {serve} --client-secret-file secret
              --payment-url {mock}/charges --webhook-url {mock}/webhooks
              --heartbeat-timeout 1s --snapshot-interval 500 {flags}"
         );
@@ -83,7 +79,7 @@ impl Site {
     }
 
     fn servers(&self) -> Vec<String> {
-        self.clients.iter().map(|port| format!("127.0.0.1:{port}")).collect()
+        self.ports.iter().map(|ports| ports.client_address()).collect()
     }
 
     /// Starts a front end, and waits until it listens.
@@ -94,10 +90,6 @@ impl Site {
             .spawn(binary, &format!("front --listen 127.0.0.1:{port} --servers {servers} {flags}"));
         port_after(&front, "Auctions: ");
         front
-    }
-
-    pub(crate) fn await_ready(&self, id: usize) -> serde_json::Value {
-        http::await_value(self.admins[id], "/status", "/ready", true)
     }
 
     /// Calls the servers directly, as an operator would.

@@ -38,8 +38,8 @@ fn one_command_runs_everything_and_survives_a_crash() {
 fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
     let site = Site::new(3);
     let mut ports = vec![(3100, site.mock), (3001, site.fronts[0]), (3002, site.fronts[1])];
-    for (first, row) in [(7400, &site.peers), (7500, &site.clients), (8400, &site.admins)] {
-        ports.extend((first..).zip(row.iter().copied()));
+    for (id, own) in (0..).zip(&site.ports) {
+        ports.extend([(7400 + id, own.peers), (7500 + id, own.clients), (8400 + id, own.admin)]);
     }
     let (mut variables, mut processes) = (String::new(), Vec::new());
     for line in commands(1) {
@@ -65,7 +65,8 @@ fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
         .split('`')
         .find_map(|code| code.strip_prefix("auction actors "))
         .expect("it is shown");
-    let show = show.replace("NAME", "seller").replace(":8402", &format!(":{}", site.admins[2]));
+    let show =
+        show.replace("NAME", "seller").replace(":8402", &format!(":{}", site.ports[2].admin));
     assert!(site.run(&format!("actors {show}")).contains("\"cents\": 200"));
     for mut process in processes.into_iter().rev() {
         assert!(!process.output().contains("is not a setting"), "{}", process.output());

@@ -9,7 +9,7 @@ use serde_json::json;
 #[test]
 fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
     let site = Site::new(1);
-    let ([port, _], admin) = (site.fronts, format!("--admin 127.0.0.1:{}", site.admins[0]));
+    let ([port, _], admin) = (site.fronts, format!("--admin 127.0.0.1:{}", site.ports[0].admin));
     let mut server = site.start_server(CURRENT, 0);
     site.await_ready(0);
     let front = site.start_front(CURRENT, 0);
@@ -30,8 +30,10 @@ fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
     drop(front);
     server.stop();
     std::fs::remove_dir_all(site.directory.join("data-0")).expect("it exists");
-    let advice = site
-        .run(&format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", site.peers[0]));
+    let advice = site.run(&format!(
+        "restore --from backup --data data-0 --peer 0=127.0.0.1:{}",
+        site.ports[0].peers
+    ));
     let cluster =
         advice.split_once("--cluster-id ").and_then(|it| it.1.split('`').next()).expect(&advice);
     let _server = site.start_server_with(CURRENT, 0, &format!("--cluster-id {cluster}"));

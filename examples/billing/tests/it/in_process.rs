@@ -2,13 +2,13 @@
 
 use crate::{
     domain::{App, Balance, Billing, Customer, TopUp},
-    site::{Ports, body, peers},
+    site::{Application, body, peers},
 };
 use axum::{Router, routing};
 use std::{future::pending, process::ExitCode, thread, time::Duration};
 use tokio::{net::TcpListener, task::spawn_blocking};
 use vsr_server::{Program, ServeError, prelude::*, settings::Layer};
-use vsr_test_support::{Directory, get};
+use vsr_test_support::{Directory, Ports, get};
 
 static APP: App = App { sender: String::new() };
 
@@ -111,7 +111,7 @@ async fn spawn_makes_the_effects_and_opens_the_gateway() {
     let directory = Directory::default();
     let ports = Ports::free();
     let flags =
-        flags(0, &[ports], &directory).set("http-listen", format!("127.0.0.1:{}", ports.web));
+        flags(0, &[ports], &directory).set("http-listen", format!("127.0.0.1:{}", ports.http));
     let server = Server::<Billing>::with_effects_from("billing", effects)
         .gateway(Gateway::new("billing").query::<Customer, Balance>());
     assert_eq!(server.spawn(flags.clone()).await.unwrap_err().to_string(), "the sender is missing");

@@ -1,6 +1,6 @@
 //! The application through its own command line.
 
-use crate::site::{Site, peers};
+use crate::site::{Application, Site, peers};
 use std::{io::Write, net::TcpStream, sync::mpsc, thread};
 use vsr_test_support::{PATIENCE, until};
 
@@ -90,7 +90,7 @@ fn a_backup_is_restored_and_started_with_the_advised_command() {
         site.run(0, &format!("restore --from monday --data new --peer {}", peers(&site.ports)));
     assert_has(&advice, "with --replica-join.");
     let start = advice.split('`').nth(1).and_then(|line| line.strip_prefix("billing ")).unwrap();
-    let mut server = site.spawn(&format!("{} {}", start.replace('\'', ""), ports.flags()));
+    let mut server = site.spawn(&format!("{} {}", start.replace('\'', ""), ports.web_flags()));
     assert_eq!(ports.get("/balance/ada"), "7 cents");
 
     operator("effects resume");
@@ -147,7 +147,7 @@ fn a_stalled_client_does_not_prevent_a_graceful_stop() {
     let mut server = site.spawn(&site.web_command(0));
     site.ports[0].await_ready();
 
-    let mut stalled = TcpStream::connect(("127.0.0.1", site.ports[0].web)).unwrap();
+    let mut stalled = TcpStream::connect(("127.0.0.1", site.ports[0].http)).unwrap();
     stalled.write_all(b"GET /balance/ada HTTP/1.1\r\n").unwrap();
     assert_eq!(site.ports[0].get("/balance/ada"), "0 cents");
     server.stop();

@@ -1,44 +1,40 @@
 //! Runs the application's binary.
 
-use vsr_test_support::{Directory, Process, command, free_ports, get, http, until};
+use std::ops::Deref;
+use vsr_test_support::{Ports, Process, ProcessGroup, get, http, until};
 
-/// The ports of one process.
-#[derive(Clone, Copy)]
-pub(crate) struct Ports {
-    pub(crate) peers: u16,
-    pub(crate) admin: u16,
-    pub(crate) web: u16,
+/// The application that listens on some ports.
+pub(crate) trait Application {
+    /// Returns the flags for all ports but that of the peers.
+    fn web_flags(self) -> String;
+    fn await_ready(self);
+    fn get(self, path: &str) -> String;
+    fn post(self, path: &str, key: &str, json: &str) -> Result<String, String>;
 }
 
-impl Ports {
-    pub(crate) fn free() -> Self {
-        let first = free_ports(3);
-        Self { peers: first, admin: first + 1, web: first + 2 }
-    }
-
-    /// Returns the flags for all ports but that of the peers.
-    pub(crate) fn flags(self) -> String {
-        let Self { admin, web, .. } = self;
+impl Application for Ports {
+    fn web_flags(self) -> String {
+        let Self { admin, http, .. } = self;
         format!(
-            "--listen 127.0.0.1:{web} --replica-admin 127.0.0.1:{admin} --replica-clients 127.0.0.1:0"
+            "--listen 127.0.0.1:{http} --replica-admin 127.0.0.1:{admin} --replica-clients 127.0.0.1:0"
         )
     }
 
-    pub(crate) fn await_ready(self) {
+    fn await_ready(self) {
         until(|| body(get(("127.0.0.1", self.admin), "/readyz")));
     }
 
-    pub(crate) fn get(self, path: &str) -> String {
-        until(|| body(get(("127.0.0.1", self.web), path)))
+    fn get(self, path: &str) -> String {
+        until(|| body(get(("127.0.0.1", self.http), path)))
     }
 
-    pub(crate) fn post(self, path: &str, key: &str, json: &str) -> Result<String, String> {
+    fn post(self, path: &str, key: &str, json: &str) -> Result<String, String> {
         let request = format!(
             "POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nIdempotency-Key: {key}\r\n\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{json}",
             json.len()
         );
-        body(http(("127.0.0.1", self.web), &request, None))
+        body(http(("127.0.0.1", self.http), &request, None))
     }
 }
 
@@ -57,30 +53,29 @@ pub(crate) fn peers(ports: &[Ports]) -> String {
     peers.collect::<Vec<_>>().join(",")
 }
 
-pub(crate) struct Site {
-    directory: Directory,
-    pub(crate) ports: Vec<Ports>,
+pub(crate) struct Site(ProcessGroup);
+
+impl Deref for Site {
+    type Target = ProcessGroup;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
 }
 
 impl Site {
     pub(crate) fn new(replicas: usize) -> Self {
-        Self {
-            directory: Directory::default(),
-            ports: (0..replicas).map(|_| Ports::free()).collect(),
-        }
+        Self(ProcessGroup::new(replicas))
     }
 
     pub(crate) fn web_command(&self, id: usize) -> String {
         let peers = peers(&self.ports);
-        let ports = self.ports[id].flags();
+        let ports = self.ports[id].web_flags();
         format!("web --replica-id {id} --replica-data data-{id} --replica-peer {peers} {ports}")
     }
 
     pub(crate) fn spawn(&self, line: &str) -> Process {
-        Process::spawn(
-            &mut command(env!("CARGO_BIN_EXE_billing"), line, &self.directory),
-            &self.directory,
-        )
+        self.0.spawn(env!("CARGO_BIN_EXE_billing"), line)
     }
 
     /// Runs a command that must exit with this code, and returns its output.

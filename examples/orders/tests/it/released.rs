@@ -55,7 +55,7 @@ async fn record(
     }
 }
 
-struct Group {
+struct RecordedShop {
     servers: Vec<Process>,
     shop: Shop,
     recorder: Arc<Recorder>,
@@ -63,7 +63,7 @@ struct Group {
     variables: String,
 }
 
-impl Group {
+impl RecordedShop {
     fn new(servers: u16, recorder: Recorder) -> Self {
         let shop = Shop::new(servers);
         let recorder = Arc::new(recorder);
@@ -169,14 +169,14 @@ fn released_requests(release: &str) -> String {
 #[test]
 fn the_workflows_in_the_directories_finish_with_their_keys() {
     for release in RELEASES {
-        let requests = Group::from_directories(release, CURRENT).finish(NEXT);
+        let requests = RecordedShop::from_directories(release, CURRENT).finish(NEXT);
         assert_eq!(requests, released_requests(release), "{release}");
     }
 }
 
 #[test]
 fn the_workflows_in_the_backup_of_format_1_finish_with_their_keys() {
-    let group = Group::from_backup(FIRST, CURRENT);
+    let group = RecordedShop::from_backup(FIRST, CURRENT);
 
     // An order of format 1 has no state and takes no update, but a clerk still finds it.
     group.shop.await_output("actors find order needs-approval", "waiting\n");
@@ -188,7 +188,7 @@ fn the_workflows_in_the_backup_of_format_1_finish_with_their_keys() {
 
 #[test]
 fn the_workflows_in_the_latest_backup_keep_their_updates_and_finish_with_their_keys() {
-    let group = Group::from_backup(LATEST, CURRENT);
+    let group = RecordedShop::from_backup(LATEST, CURRENT);
 
     let state = serde_json::json!({ "stage": "awaiting-approval", "address": "office" });
     await_state(&group.shop, "waiting", &state);
@@ -207,7 +207,7 @@ fn write_the_fixtures() {
     let library = std::env::var("LIBFAKETIME").unwrap();
     let clock = |seconds| format!("LD_PRELOAD={library} DONT_FAKE_MONOTONIC=1 FAKETIME=+{seconds}");
 
-    let mut group = Group::new(3, Recorder { has_outage: true, ..Recorder::default() });
+    let mut group = RecordedShop::new(3, Recorder { has_outage: true, ..Recorder::default() });
     group.restart(&former, &clock(CENTURY));
     group.shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
     group.shop.ok(r#"actors send product desk {"Add":{"count":9,"cents":40000}}"#);
@@ -247,7 +247,7 @@ fn write_the_fixtures() {
     let mut tar = command("tar", "--sparse -cz data-0 data-1 data-2 -f", &group.shop.directory);
     assert!(tar.arg(fixture(LATEST, "directories.tar.gz")).status().unwrap().success());
 
-    let requests = Group::from_directories(LATEST, &former).finish(&former_next);
-    assert_eq!(Group::from_backup(LATEST, &former).finish(&former_next), requests);
+    let requests = RecordedShop::from_directories(LATEST, &former).finish(&former_next);
+    assert_eq!(RecordedShop::from_backup(LATEST, &former).finish(&former_next), requests);
     fs::write(fixture(LATEST, "requests.txt"), requests).unwrap();
 }

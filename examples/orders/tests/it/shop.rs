@@ -3,31 +3,43 @@
 use super::*;
 use orders::mock::{self, Ledger};
 use serde_json::{Value, json};
+use std::ops::Deref;
 use tokio::runtime::Runtime;
 use vsr_actor::{
     ClientSecurity, RemoteClient,
     actors::{ActorSystem, ActorTypes, Actors, Effects},
 };
 use vsr_server::{Running, Server};
-use vsr_test_support::{Directory, Process, command, free_ports, get, until};
+use vsr_test_support::{Ports, Process, ProcessGroup, free_ports, get, until};
 
 pub(crate) const CURRENT: &str = env!("CARGO_BIN_EXE_orders");
 pub(crate) const NEXT: &str = env!("CARGO_BIN_EXE_orders-next");
 
 pub(crate) struct Shop {
     pub(crate) runtime: Runtime,
-    pub(crate) directory: Directory,
+    group: ProcessGroup,
     pub(crate) servers: u16,
-    /// The port of the mock. Each server has the next four.
-    first_port: u16,
+    mock_port: u16,
+}
+
+impl Deref for Shop {
+    type Target = ProcessGroup;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 impl Shop {
     /// Starts the mock.
     pub(crate) fn new(servers: u16) -> Self {
-        let (runtime, first_port) = (Runtime::new().unwrap(), free_ports(1 + 4 * servers));
-        runtime.block_on(async { mock::spawn(([127, 0, 0, 1], first_port).into()) }).unwrap();
-        Self { runtime, directory: Directory::default(), servers, first_port }
+        let runtime = Runtime::new().unwrap();
+        let mock_port = free_ports(1);
+        runtime.block_on(async { mock::spawn(([127, 0, 0, 1], mock_port).into()) }).unwrap();
+
+        // Commands name the first server's port even if there is no server.
+        let group = ProcessGroup::new(servers.max(1).into());
+        Self { runtime, group, servers, mock_port }
     }
 
     /// Also starts one server, with pens and desks.
@@ -45,16 +57,17 @@ impl Shop {
 
     /// Returns the ports for peers, clients, operators and the gateway.
     pub(crate) fn ports(&self, id: u16) -> [u16; 4] {
-        [1, 2, 3, 4].map(|index| self.first_port + 4 * id + index)
+        let Ports { peers, clients, admin, http } = self.group.ports[usize::from(id)];
+        [peers, clients, admin, http]
     }
 
     pub(crate) fn provider_url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.first_port)
+        format!("http://127.0.0.1:{}", self.mock_port)
     }
 
     pub(crate) fn spawn(&self, binary: &str, line: &str) -> Process {
         let line = format!("ORDERS_PROVIDER_URL={} {line}", self.provider_url());
-        Process::spawn(&mut command(binary, &line, &self.directory), &self.directory)
+        self.group.spawn(binary, &line)
     }
 
     /// `before` has variables, and `serve` follows it. With a shorter heartbeat timeout, a busy machine causes one view
@@ -96,7 +109,7 @@ impl Shop {
 
     /// Replaces the only server, which must have stopped, with one from the file `backup`.
     pub(crate) fn restore(&self) -> Process {
-        std::fs::remove_dir_all(self.directory.join("data-0")).unwrap();
+        self.lose_disk(0);
         let line =
             format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", self.ports(0)[0]);
         let mut command = self.spawn(CURRENT, &line);
@@ -152,14 +165,11 @@ impl Shop {
     }
 
     pub(crate) fn status(&self, id: u16) -> Result<Value, String> {
-        json(self.ports(id)[2], "/status")
+        self.group.status(id.into())
     }
 
     pub(crate) fn await_ready(&self, id: u16) -> Value {
-        until(|| {
-            self.status(id)
-                .and_then(|it| if it["ready"] == true { Ok(it) } else { Err(it.to_string()) })
-        })
+        self.group.await_ready(id.into())
     }
 
     /// Waits until the servers' version is active and its migration has ended. The next version refuses to start before that.
@@ -192,7 +202,7 @@ impl Shop {
     }
 
     pub(crate) fn ledger(&self) -> Ledger {
-        json(self.first_port, "/").unwrap()
+        json(self.mock_port, "/").unwrap()
     }
 
     pub(crate) fn connect(&self) -> ActorSystem {

@@ -7,7 +7,7 @@ use super::{
     program::{Part, is_well_formed},
     world::{WORLD, World, world},
 };
-use crate::group::{Group, SECOND};
+use crate::group::{SECOND, SagaGroup};
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use vsr_actor::{
@@ -61,7 +61,7 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
     world(|world| world.choices = choices);
     evict_workflows(false);
 
-    let mut group = Group::<Types>::new(replicas, effects()).await;
+    let mut group = SagaGroup::<Types>::new(replicas, effects()).await;
     // Events then also meet turns and calls in flight.
     let _latency = group.cluster.rule(|_, _, _| Verdict::Delay(SECOND / 100));
     group.system.workflow(ROOT).start(Job::Run(program.into())).await.unwrap();
@@ -102,7 +102,7 @@ fn has_dropped(saga: &WorkflowInfo) -> bool {
 }
 
 /// Returns all sagas with their results.
-async fn drive(group: &mut Group<Types>, questions: &mut Vec<String>) -> Vec<WorkflowInfo> {
+async fn drive(group: &mut SagaGroup<Types>, questions: &mut Vec<String>) -> Vec<WorkflowInfo> {
     let mut last_choice = None;
     for round in 0..ROUNDS_MAX {
         // While nothing else happens, one moment is as good as the next.
@@ -129,7 +129,7 @@ async fn drive(group: &mut Group<Types>, questions: &mut Vec<String>) -> Vec<Wor
     sagas
 }
 
-async fn cause(group: &mut Group<Types>, event: Event) {
+async fn cause(group: &mut SagaGroup<Types>, event: Event) {
     let system = group.system.clone();
     world(|world| {
         // A step from before a failover may have begun, and a delay may use up a deadline or a key's lifetime.
@@ -168,13 +168,13 @@ async fn cause(group: &mut Group<Types>, event: Event) {
                 system.discard_effects(Some(effect.id)).await.unwrap();
             }
         }
-        Restore(seconds) if group.restored.is_none() => restore(group, seconds).await,
+        Restore(seconds) if !group.is_restored() => restore(group, seconds).await,
         Restore(_) => {}
     }
 }
 
 /// Follows rule 8, slowly.
-async fn restore(group: &mut Group<Types>, lost_seconds: u32) {
+async fn restore(group: &mut SagaGroup<Types>, lost_seconds: u32) {
     let attempts = world(|world| world.attempts.len());
     let backup = group.backup().await;
     for _ in 0..lost_seconds {
@@ -205,7 +205,7 @@ fn believed(sagas: &[WorkflowInfo]) -> BTreeMap<String, i64> {
         .collect()
 }
 
-async fn describe(group: &Group<Types>, sagas: &[WorkflowInfo]) {
+async fn describe(group: &SagaGroup<Types>, sagas: &[WorkflowInfo]) {
     println!("standing: {:?}", operator::standing(&group.system).await);
     for saga in sagas {
         println!("{} is {}: {:?} {:?}", saga.key, saga.status, saga.error, saga.stuck);

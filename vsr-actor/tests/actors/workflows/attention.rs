@@ -20,8 +20,8 @@ async fn code(input: u64, cx: Cx, _: World) -> Ended {
 }
 
 /// Starts the workflows a second apart.
-async fn group_with(flows: &[(&str, u64)]) -> Group {
-    let group = Group::start(code).await;
+async fn group_with(flows: &[(&str, u64)]) -> FlowGroup {
+    let group = FlowGroup::start(code).await;
     for (key, input) in flows {
         group.begin(key, *input).await;
         sleep(SECOND).await;
@@ -29,7 +29,7 @@ async fn group_with(flows: &[(&str, u64)]) -> Group {
     group
 }
 
-async fn listed(group: &Group) -> Vec<String> {
+async fn listed(group: &FlowGroup) -> Vec<String> {
     let page = group.system.workflows_needing_operator("flow", None).await.unwrap();
     page.rows.into_iter().map(|info| info.key).collect()
 }
@@ -68,7 +68,7 @@ async fn a_workflow_that_stays_stuck_keeps_its_place_in_the_list() {
 
 #[tokio::test(start_paused = true)]
 async fn the_list_continues_on_the_next_page() {
-    let group = Group::start(code).await;
+    let group = FlowGroup::start(code).await;
     let keys: Vec<_> = (100..205).map(|number| number.to_string()).collect();
     for key in &keys {
         group.begin(key, GETS_STUCK).await;

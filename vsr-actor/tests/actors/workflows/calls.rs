@@ -24,7 +24,7 @@ async fn every_operation_takes_effect_once_although_the_primary_and_the_runner_k
         assert!(cx.now() >= began + 3 * SECOND * input as u32 && cx.random() != random);
         Ok(format!("{random} {child}"))
     }
-    let mut group = Group::start(code).await;
+    let mut group = FlowGroup::start(code).await;
     let flow = group.begin("parent", 5).await;
     while flow.status().await.unwrap().unwrap().ended_at.is_none() {
         sleep(Duration::from_millis(1700)).await;
@@ -49,7 +49,7 @@ async fn every_operation_takes_effect_once_although_the_primary_and_the_runner_k
 
 #[tokio::test(start_paused = true)]
 async fn the_first_start_wins_until_the_retention_has_passed() {
-    let group = Group::start(async |input, _, _| Ok(input.to_string())).await;
+    let group = FlowGroup::start(async |input, _, _| Ok(input.to_string())).await;
     let flow = group.begin("key", 1).await;
     assert_eq!(ended(&flow).await, Ok("1".into()));
     sleep(HOUR - 5 * SECOND).await;
@@ -67,7 +67,7 @@ async fn the_first_start_wins_until_the_retention_has_passed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_result_does_not_reach_the_next_workflow_with_its_key() {
-    let group = Group::start(async |input, cx, _| {
+    let group = FlowGroup::start(async |input, cx, _| {
         let slow = async move |_| Ok((sleep(SECOND * input as u32).await, input.to_string()).1);
         cx.step("slow", slow).await
     })
@@ -82,7 +82,7 @@ async fn a_late_result_does_not_reach_the_next_workflow_with_its_key() {
 
 #[tokio::test(start_paused = true)]
 async fn an_early_signal_is_queued_and_the_sender_of_any_other_is_told() {
-    let group = Group::start(echo).await;
+    let group = FlowGroup::start(echo).await;
     let nobody = group.system.workflow::<Flow>("nobody");
     assert_eq!(nobody.signal("a".into()).await, Err(Failure::NoWorkflow.into()));
     assert_eq!(
@@ -120,7 +120,7 @@ fn a_wait_that_is_dropped_loses_no_signal() {
 
 #[tokio::test(start_paused = true)]
 async fn callers_cannot_send_the_messages_of_the_library() {
-    let group = Group::start(echo).await;
+    let group = FlowGroup::start(echo).await;
     group.begin("key", 0).await;
     for json in [r#"{"Internal": "Wake"}"#, r#"{"StartChild": [0, {"run": 1, "id": 0}]}"#] {
         let sent = group
@@ -136,7 +136,7 @@ async fn callers_cannot_send_the_messages_of_the_library() {
 
 #[tokio::test(start_paused = true)]
 async fn parents_share_a_child_with_the_same_input() {
-    let group = Group::start(async |input, cx, world| match input {
+    let group = FlowGroup::start(async |input, cx, world| match input {
         0..10 => world.step(&cx, "work", 1).await.and(done()),
         _ => cx.child("shared", Flow(input / 10)).await,
     })
@@ -152,7 +152,7 @@ async fn parents_share_a_child_with_the_same_input() {
 
 #[tokio::test(start_paused = true)]
 async fn the_timeline_has_attempts_and_errors_and_the_list_has_every_workflow() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         world.step(&cx, "work", input as u32).await?;
         done()
     })
@@ -179,7 +179,7 @@ async fn the_timeline_has_attempts_and_errors_and_the_list_has_every_workflow() 
 
 #[tokio::test(start_paused = true)]
 async fn each_step_has_its_own_settings_and_can_be_held() {
-    let mut group = Group::start(echo).await;
+    let mut group = FlowGroup::start(echo).await;
     let effects = group.world.effects(async |_, cx, world| {
         let (limited, patient) =
             tokio::join!(world.step(&cx, "limited", 3), world.step(&cx, "patient", 3));

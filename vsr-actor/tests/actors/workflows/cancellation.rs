@@ -5,7 +5,7 @@ use futures_util::future::{join_all, try_join_all};
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_workflow_that_completes_sends_the_message_that_it_did_not_await() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         world.step(&cx, "charge", 1).await?;
         drop(cx.send::<Probe>("credits", vec![Note(30)]));
@@ -23,7 +23,7 @@ async fn a_cancelled_workflow_that_completes_sends_the_message_that_it_did_not_a
 
 #[tokio::test(start_paused = true)]
 async fn only_the_running_steps_of_a_cancelled_batch_finish() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |count, cx, world| {
         let payments = join_all((0..count).map(|_| world.step(&cx, "pay", 1))).await;
         payments.into_iter().collect::<Result<(), _>>().and(done())
@@ -42,7 +42,7 @@ async fn only_the_running_steps_of_a_cancelled_batch_finish() {
 #[tokio::test(start_paused = true)]
 async fn a_held_step_does_not_run_after_a_cancellation() {
     let group =
-        Group::start(async |_, cx, world| world.step(&cx, "pay", 1).await.and(done())).await;
+        FlowGroup::start(async |_, cx, world| world.step(&cx, "pay", 1).await.and(done())).await;
     group.system.hold_effects(Some("pay")).await.unwrap();
     let flow = group.begin("key", 0).await;
     sleep(SECOND).await;
@@ -58,7 +58,7 @@ async fn a_held_step_does_not_run_after_a_cancellation() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_that_ignores_a_cancelled_step_sends_the_message_whose_future_it_holds() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         let _credit = cx.send::<Probe>("credits", vec![Note(30)]);
         _ = world.step(&cx, "mail", 1).await;
@@ -76,7 +76,7 @@ async fn a_workflow_that_ignores_a_cancelled_step_sends_the_message_whose_future
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_batch_undoes_exactly_the_steps_that_have_begun() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |count, cx, world| {
         try_join_all((0..count).map(|_| world.charge(&cx))).await.and(done())
     });
@@ -91,7 +91,7 @@ async fn a_cancelled_batch_undoes_exactly_the_steps_that_have_begun() {
 
 #[tokio::test(start_paused = true)]
 async fn the_successor_of_a_cancelled_workflow_becomes_a_dead_letter() {
-    let group = Group::start(async |month, cx, world| {
+    let group = FlowGroup::start(async |month, cx, world| {
         world.step(&cx, "charge", 1).await?;
         if month == 0 {
             drop(cx.child("june", Flow(1)));

@@ -2,6 +2,7 @@
 
 use super::*;
 use std::collections::HashMap;
+use tokio::task::JoinHandle;
 use vsr_actor::{Verdict, actors::reads::Reads};
 
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);

@@ -34,7 +34,7 @@ async fn read_later<R: FailureReason>(_: u64, cx: Cx, _: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_renamed_field_makes_the_workflow_stuck_until_a_rollback() {
-    let mut group = Group::start(read_later::<Original>).await;
+    let mut group = FlowGroup::start(read_later::<Original>).await;
     let flow = group.begin("key", 0).await;
     sleep(SECOND).await;
 

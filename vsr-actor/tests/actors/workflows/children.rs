@@ -31,7 +31,7 @@ async fn checkout(role: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_later_parent_of_an_undone_child_is_stuck_until_an_operator_decides() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     assert_eq!(group.result(FAILING_PARENT).await, Err("sold out".into()));
 
     let later = group.begin("later", PARENT).await;
@@ -45,7 +45,7 @@ async fn a_later_parent_of_an_undone_child_is_stuck_until_an_operator_decides() 
 
 #[tokio::test(start_paused = true)]
 async fn a_later_parent_of_a_cancelled_child_fails_and_is_not_cancelled() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     let owner = group.begin("owner", PARENT).await;
     sleep(SECOND).await;
     owner.cancel().await.unwrap();
@@ -61,7 +61,7 @@ async fn a_later_parent_of_a_cancelled_child_fails_and_is_not_cancelled() {
 
 #[tokio::test(start_paused = true)]
 async fn a_parent_continues_after_one_of_its_children_is_cancelled() {
-    let group = Group::start(async |role, cx, _| {
+    let group = FlowGroup::start(async |role, cx, _| {
         if role == CHILD {
             return cx.sleep(10 * SECOND).await.and(done());
         }
@@ -78,7 +78,7 @@ async fn a_parent_continues_after_one_of_its_children_is_cancelled() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_parent_does_not_cancel_the_child_of_another() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     let owner = group.begin("owner", PARENT).await;
     sleep(SECOND).await;
 
@@ -89,13 +89,13 @@ async fn a_failing_parent_does_not_cancel_the_child_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_cannot_be_its_own_child() {
-    let group = Group::start(|input, cx, _| cx.child(cx.key(), Flow(input))).await;
+    let group = FlowGroup::start(|input, cx, _| cx.child(cx.key(), Flow(input))).await;
     assert_eq!(group.result(0).await, Err(Failure::OwnChild.into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_start_that_is_not_awaited_leaves_a_dead_letter() {
-    let group = Group::start(async |input, cx, _| {
+    let group = FlowGroup::start(async |input, cx, _| {
         drop(cx.child("taken", Flow(input + 1)));
         done()
     })
@@ -114,7 +114,7 @@ async fn a_refused_start_that_is_not_awaited_leaves_a_dead_letter() {
 
 #[tokio::test(start_paused = true)]
 async fn running_children_do_not_count_as_operations_in_flight() {
-    let group = Group::start(async |role, cx, _| {
+    let group = FlowGroup::start(async |role, cx, _| {
         if role == CHILD {
             return cx.sleep(DAY).await.and(done());
         }
@@ -133,7 +133,7 @@ async fn running_children_do_not_count_as_operations_in_flight() {
 
 #[tokio::test(start_paused = true)]
 async fn a_child_that_starts_again_after_a_restore_has_the_same_step_keys() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     let directory = Directory::new();
     std::fs::create_dir_all(&directory.0).unwrap();
     let backup = directory.0.join("backup");
@@ -170,7 +170,7 @@ async fn a_child_that_starts_again_after_a_restore_has_the_same_step_keys() {
 
 #[tokio::test(start_paused = true)]
 async fn a_shared_child_is_cancelled_when_its_last_parent_is_cancelled() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     let owner = group.begin("owner", PARENT).await;
     sleep(SECOND).await;
     let later = group.begin("later", PARENT).await;
@@ -187,7 +187,7 @@ async fn a_shared_child_is_cancelled_when_its_last_parent_is_cancelled() {
 
 #[tokio::test(start_paused = true)]
 async fn a_later_parent_of_an_undone_grandchild_is_stuck() {
-    let group = Group::start(async |role, cx, world| match role {
+    let group = FlowGroup::start(async |role, cx, world| match role {
         CHILD => world.charge(&cx).await.and(done()),
         PARENT => cx.child("payment", Flow(CHILD)).await,
         _ => {
@@ -207,7 +207,7 @@ async fn a_later_parent_of_an_undone_grandchild_is_stuck() {
 
 #[tokio::test(start_paused = true)]
 async fn a_parent_beyond_the_limit_of_parents_is_stuck_and_completes_after_the_child() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     // This allows one parent.
     group.system.limit(|limits| limits.outputs_max = 40).await;
     let owner = group.begin("owner", PARENT).await;
@@ -223,7 +223,7 @@ async fn a_parent_beyond_the_limit_of_parents_is_stuck_and_completes_after_the_c
 
 #[tokio::test(start_paused = true)]
 async fn an_undone_child_does_not_expire_until_an_operator_accepts_its_result() {
-    let group = Group::start(checkout).await;
+    let group = FlowGroup::start(checkout).await;
     assert_eq!(group.result(FAILING_PARENT).await, Err("sold out".into()));
 
     let later = group.begin("later", PARENT).await;
@@ -257,7 +257,7 @@ async fn ship_in_background(role: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_background_child_continues_if_its_parent_completes_without_noticing_a_cancellation() {
-    let group = Group::start(ship_in_background).await;
+    let group = FlowGroup::start(ship_in_background).await;
     let parent = group.begin("parent", PARENT).await;
     sleep(3 * SECOND / 2).await;
 
@@ -270,7 +270,7 @@ async fn a_background_child_continues_if_its_parent_completes_without_noticing_a
 
 #[tokio::test(start_paused = true)]
 async fn a_background_child_continues_if_its_parent_fails_after_a_commit() {
-    let group = Group::start(ship_in_background).await;
+    let group = FlowGroup::start(ship_in_background).await;
     assert_eq!(group.result(FAILING_PARENT).await, Err("bounced".into()));
 
     assert_eq!(ended(&group.system.workflow("shipment")).await, done());
@@ -282,7 +282,7 @@ async fn undoing_a_call_that_follows_a_shared_child_does_not_block_a_later_paren
     const DEBIT: u64 = 1;
     const CREDIT: u64 = 2;
 
-    let group = Group::start(async |role, cx, world| {
+    let group = FlowGroup::start(async |role, cx, world| {
         if role == CHILD {
             return world.step(&cx, "check", 1).await.and(done());
         }
@@ -322,7 +322,7 @@ async fn tied_checkout(role: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_owner_awaits_its_shared_child_and_runs_the_tied_action() {
-    let group = Group::start(tied_checkout).await;
+    let group = FlowGroup::start(tied_checkout).await;
     let owner = group.begin("owner", PARENT).await;
     sleep(SECOND).await;
     let receipt = group.begin("receipt", PARENT).await;
@@ -337,7 +337,7 @@ async fn a_cancelled_owner_awaits_its_shared_child_and_runs_the_tied_action() {
 #[tokio::test(start_paused = true)]
 async fn a_shared_child_is_cancelled_when_both_parents_with_tied_actions_are_cancelled() {
     for order in [["owner", "later"], ["later", "owner"]] {
-        let group = Group::start(tied_checkout).await;
+        let group = FlowGroup::start(tied_checkout).await;
         for key in ["owner", "later"] {
             group.begin(key, PARENT).await;
             sleep(SECOND).await;

@@ -52,7 +52,7 @@ async fn original(input: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn changed_code_stops_only_the_workflows_that_no_longer_match_and_a_rollback_resumes_them() {
-    let mut group = Group::start(original).await;
+    let mut group = FlowGroup::start(original).await;
     let flows = [
         group.begin("same", 0).await,
         group.begin("waiting", 1).await,
@@ -124,7 +124,7 @@ fn other_values_match_the_journal_but_another_type_or_a_kept_sleep_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn code_that_breaks_a_rule_is_stuck_and_says_why() {
-    let group = Group::start(async |input, cx, _| {
+    let group = FlowGroup::start(async |input, cx, _| {
         match input {
             0 => sleep(SECOND).await,
             1 => {
@@ -152,7 +152,7 @@ async fn code_that_breaks_a_rule_is_stuck_and_says_why() {
 
 #[tokio::test(start_paused = true)]
 async fn a_step_that_uses_the_context_fails_and_says_why() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         let inner = cx.clone();
         cx.step("nested", async move |_| Ok(inner.random().to_string())).await
     })

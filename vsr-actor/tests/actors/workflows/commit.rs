@@ -15,7 +15,7 @@ async fn order(input: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_lifts_an_earlier_cancellation_and_refuses_a_later_one() {
-    let group = Group::start(order).await;
+    let group = FlowGroup::start(order).await;
     let flow = group.begin("key", 0).await;
     sleep(SECOND / 2).await;
     assert_eq!(flow.cancel().await, Ok(true));
@@ -32,14 +32,14 @@ async fn a_commit_lifts_an_earlier_cancellation_and_refuses_a_later_one() {
 
 #[tokio::test(start_paused = true)]
 async fn an_error_after_a_commit_runs_only_the_later_actions() {
-    let group = Group::start(order).await;
+    let group = FlowGroup::start(order).await;
     assert_eq!(group.result(1).await, Err("no address".into()));
     assert_eq!(group.world.names(), ["ship", "invoice", "apologise"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_parent_receives_the_result_of_its_committed_child() {
-    let group = Group::start(async |input, cx, world| match input {
+    let group = FlowGroup::start(async |input, cx, world| match input {
         0 => order(0, cx, world).await,
         _ => cx.child("child", Flow(0)).await,
     })
@@ -74,7 +74,7 @@ fn interrupting_each_operation_finds_a_missing_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_before_a_commit_is_sent_despite_a_cancellation_and_a_later_error() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         drop(cx.send::<Probe>("credits", vec![Note(30)]));
         cx.commit();
@@ -92,7 +92,7 @@ async fn a_message_before_a_commit_is_sent_despite_a_cancellation_and_a_later_er
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_a_cancellation_drops_a_step_without_a_result_before_a_commit() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         tokio::select! {
             shipped = world.step(&cx, "ship", 2) => shipped?,
@@ -115,7 +115,7 @@ async fn an_operator_decides_if_a_cancellation_drops_a_step_without_a_result_bef
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_a_failure_hides_a_successful_step_before_a_commit() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         let mail: Pending<()> = cx.step("mail", async |_| {
             sleep(3 * SECOND).await;
@@ -140,7 +140,7 @@ async fn an_operator_decides_if_a_failure_hides_a_successful_step_before_a_commi
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_a_child_fails_after_its_commit() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         if input == 1 {
             return order(input, cx, world).await;
         }
@@ -159,7 +159,7 @@ async fn an_operator_decides_if_a_child_fails_after_its_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_refuses_a_cancellation_while_earlier_steps_wait_to_start() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         let payments: Vec<_> = (0..25).map(|_| world.step(&cx, "pay", 1)).collect();
         cx.commit();
@@ -179,7 +179,7 @@ async fn a_commit_refuses_a_cancellation_while_earlier_steps_wait_to_start() {
 
 #[tokio::test(start_paused = true)]
 async fn a_committed_workflow_that_returns_an_earlier_cancellation_ends_as_failed() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         let delay = cx.sleep(HOUR);
         world.step(&cx, "ship", 1).await?;
@@ -201,7 +201,7 @@ async fn a_committed_workflow_that_returns_an_earlier_cancellation_ends_as_faile
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_a_cancelled_child_drops_a_step_before_its_commit() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         if cx.key() == "shipment" {
             within(&cx, 10 * SECOND, world.step(&cx, "ship", 1)).await?;
         } else {
@@ -225,7 +225,7 @@ async fn an_operator_decides_if_a_cancelled_child_drops_a_step_before_its_commit
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_a_grandchild_fails_after_its_commit() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         if cx.key() == "shipment" {
             world.step(&cx, "ship", 1).await?;
             cx.commit();

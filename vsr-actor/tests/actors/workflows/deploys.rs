@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn check(group: &Group, effects: Effects) -> WorkflowCheck {
+async fn check(group: &FlowGroup, effects: Effects) -> WorkflowCheck {
     let replay = move |actors: &Flows| effects.check_workflows(actors);
     group.cluster.client().read_linearizable(replay).await.unwrap()
 }
@@ -31,7 +31,7 @@ async fn the_check_warns_of_a_message_that_was_sent_with_another_value() {
         cx.sleep(DAY).await.and(done())
     }
 
-    let group = Group::start(|_, cx, _| code(cx, 30)).await;
+    let group = FlowGroup::start(|_, cx, _| code(cx, 30)).await;
     group.begin("key", 0).await;
     sleep(SECOND).await;
     assert_eq!(check(&group, group.world.effects(|_, cx, _| code(cx, 30))).await.warnings, []);
@@ -51,7 +51,7 @@ async fn an_added_undo_action_does_not_shift_the_keys_of_running_ones() {
         Err("declined".into())
     }
 
-    let mut group = Group::start(|_, cx, world| code(cx, world, &["refund"; 2])).await;
+    let mut group = FlowGroup::start(|_, cx, world| code(cx, world, &["refund"; 2])).await;
     group.begin("key", 0).await;
     sleep(SECOND / 2).await;
 
@@ -81,7 +81,7 @@ fn an_added_random_number_makes_a_workflow_stuck() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_is_stuck_until_its_code_is_registered() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     group.deploy(Effects::new());
     let flow = group.begin("key", 0).await;
     assert_eq!(group.stuck("key").await, "it has no code: register that with `Effects::workflow`");

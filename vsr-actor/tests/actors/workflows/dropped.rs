@@ -11,7 +11,7 @@ async fn is_charged_in_time(cx: &Cx, world: &World) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn code_that_undoes_a_dropped_step_itself_is_neither_doubled_nor_stopped() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         if is_charged_in_time(&cx, &world).await || input == 0 {
             world.undo(&cx, "refund");
         } else {
@@ -28,7 +28,7 @@ async fn code_that_undoes_a_dropped_step_itself_is_neither_doubled_nor_stopped()
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_if_the_code_has_done_something_else_or_would_have_committed() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         if input == 1 {
             world.undo(&cx, "refund");
         }
@@ -66,7 +66,7 @@ async fn an_operator_decides_if_the_code_has_done_something_else_or_would_have_c
 
 #[tokio::test(start_paused = true)]
 async fn a_branch_is_undone_although_another_has_failed_in_its_first_poll() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let debit = async {
             cx.call::<Counter>("debits", 1).await?;
             world.undo(&cx, "credit");
@@ -95,7 +95,7 @@ fn a_tied_action_gets_the_value_and_skips_an_operation_that_never_began() {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_repeats_a_call_that_has_changed_nothing_but_no_message_with_a_new_value() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         cx.undo(async |cx: Cx| {
             cx.call::<Probe>("refunds", vec![Note(cx.random())]).await?;
             if cx.call::<Probe>("is open", vec![]).await? == 0 {
@@ -118,7 +118,7 @@ async fn a_retry_repeats_a_call_that_has_changed_nothing_but_no_message_with_a_n
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_decides_about_a_dropped_step_without_a_result() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         tokio::select! {
             charged = world.step(&cx, "charge", 2) => charged?,
             _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),
@@ -135,7 +135,7 @@ async fn an_operator_decides_about_a_dropped_step_without_a_result() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_step_does_not_run_the_undo_call_to_an_actor_that_was_never_called() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         tokio::select! {
             checked = world.step(&cx, "check", 1) => checked?,
             _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),
@@ -155,7 +155,7 @@ async fn a_dropped_step_does_not_run_the_undo_call_to_an_actor_that_was_never_ca
 
 #[tokio::test(start_paused = true)]
 async fn the_loser_of_a_race_needs_no_decision_about_a_later_undo_action() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let quote = |seconds: u32| {
             cx.step_with("quote", seconds, async |seconds, _| {
                 sleep(seconds * SECOND).await;
@@ -179,7 +179,7 @@ async fn the_loser_of_a_race_needs_no_decision_about_a_later_undo_action() {
 
 #[tokio::test(start_paused = true)]
 async fn both_steps_of_a_dropped_join_are_undone() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         tokio::select! {
             biased;
             _ = join_all([world.step(&cx, "charge", 1), world.step(&cx, "charge", 1)]) => {}
@@ -197,7 +197,7 @@ async fn both_steps_of_a_dropped_join_are_undone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_times_out_undoes_exactly_the_steps_that_have_begun() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |count, cx, world| {
         tokio::select! {
             biased;
@@ -213,7 +213,7 @@ async fn a_batch_that_times_out_undoes_exactly_the_steps_that_have_begun() {
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_behind_a_failed_one_is_found_although_it_was_never_polled() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         let reserved = cx.call::<Probe>("stock", vec![Panic]);
         let debited = cx.call::<Counter>("debits", 1);
         reserved.await?;
@@ -241,7 +241,7 @@ async fn an_operation_behind_a_failed_one_is_found_although_it_was_never_polled(
 async fn the_number_of_replays_after_a_failure_does_not_grow_with_the_number_of_timeouts() {
     static RUNS: AtomicUsize = AtomicUsize::new(0);
 
-    let group = Group::start(async |timeouts, cx, world| {
+    let group = FlowGroup::start(async |timeouts, cx, world| {
         RUNS.fetch_add(1, SeqCst);
         world.undo(&cx, "refund");
         for _ in 0..timeouts {
@@ -260,7 +260,7 @@ async fn the_number_of_replays_after_a_failure_does_not_grow_with_the_number_of_
 
 #[tokio::test(start_paused = true)]
 async fn a_timeout_needs_no_decision_if_its_undo_action_clearly_precedes_it() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         within(&cx, SECOND / 2, world.step(&cx, "charge", u32::MAX)).await?;
 
@@ -276,7 +276,7 @@ async fn a_timeout_needs_no_decision_if_its_undo_action_clearly_precedes_it() {
 /// This code has the same shape as one with a cleanup first and each action behind its step.
 #[tokio::test(start_paused = true)]
 async fn a_timeout_asks_an_operator_if_each_undo_action_may_belong_to_either_neighbour() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "release");
         world.step(&cx, "reserve", 1).await?;
 
@@ -294,7 +294,7 @@ async fn a_timeout_asks_an_operator_if_each_undo_action_may_belong_to_either_nei
 
 #[tokio::test(start_paused = true)]
 async fn a_step_that_is_repeated_after_a_timeout_does_not_double_the_next_undo_action() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         for limit in [SECOND / 2, 10 * SECOND] {
             if within(&cx, limit, world.step(&cx, "quote", 1)).await.is_ok() {
                 break;
@@ -312,7 +312,7 @@ async fn a_step_that_is_repeated_after_a_timeout_does_not_double_the_next_undo_a
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_check_with_an_empty_tied_action_needs_no_decision() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let check = world.step(&cx, "check", u32::MAX).undo(&cx, async |_, _| Ok(()));
         within(&cx, SECOND / 2, check).await?;
 

@@ -3,14 +3,14 @@
 use super::*;
 use futures_util::future::try_join_all;
 
-async fn raise_the_limit_once_stuck(group: &Group) {
+async fn raise_the_limit_once_stuck(group: &FlowGroup) {
     assert_contains(&group.stuck("key").await, "raise state_bytes_max");
     group.system.limit(|limits| limits.state_bytes_max = 1 << 20).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_result_that_cannot_be_encoded_makes_the_workflow_stuck() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "release");
         // This value would be decoded as `None`.
         cx.step("charge", async |_| Ok(Some(serde_json::Value::Null))).await.and(done())
@@ -24,7 +24,7 @@ async fn a_result_that_cannot_be_encoded_makes_the_workflow_stuck() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_with_a_full_journal_completes_once_the_limit_is_raised() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         world.step(&cx, "ship", 1).await?;
         for _ in 0..10 {
@@ -68,7 +68,7 @@ fn replies_are_stored_beyond_the_room_for_results_of_steps() {
 
 #[tokio::test(start_paused = true)]
 async fn messages_that_are_not_awaited_outlast_a_full_journal() {
-    let group = Group::start(async |count, cx, _| {
+    let group = FlowGroup::start(async |count, cx, _| {
         for note in 0..count {
             drop(cx.send::<Probe>("ledger", vec![Note(note)]));
         }
@@ -86,7 +86,7 @@ async fn messages_that_are_not_awaited_outlast_a_full_journal() {
 
 #[tokio::test(start_paused = true)]
 async fn queued_signals_outlast_a_full_journal() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         cx.sleep(5 * SECOND).await?;
         let mut handled = String::new();
         while let Some(signal) = cx.signal(SECOND).await? {
@@ -108,7 +108,7 @@ async fn queued_signals_outlast_a_full_journal() {
 
 #[tokio::test(start_paused = true)]
 async fn a_signal_does_not_fire_the_timeout_of_a_step_whose_result_is_too_large() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         tokio::select! {
             receipt = cx.step("pay", async |_| Ok("x".repeat(70_000))) => receipt.and(done()),
             _ = cx.sleep(60 * SECOND) => world.step(&cx, "pay by cheque", 1).await.and(done()),
@@ -139,7 +139,7 @@ async fn fill_journal(cx: &Cx) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_journal_makes_a_workflow_stuck_although_the_code_wraps_internal_errors() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         fill_journal(&cx).await.map_err(|error| match error {
             WorkflowError::Failed(_) => error,
@@ -156,7 +156,7 @@ async fn a_full_journal_makes_a_workflow_stuck_although_the_code_wraps_internal_
 
 #[tokio::test(start_paused = true)]
 async fn code_that_handles_a_full_journal_awaits_its_child_without_getting_stuck() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         let deadline = cx.sleep(60 * SECOND);
         if cx.key() == "child" {
             return deadline.await.and(done());
@@ -179,7 +179,7 @@ async fn code_that_handles_a_full_journal_awaits_its_child_without_getting_stuck
 
 #[tokio::test(start_paused = true)]
 async fn code_that_matches_a_full_journal_fails_with_its_own_message_and_is_undone() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.step(&cx, "charge", 1).await?;
         world.undo(&cx, "refund");
 
@@ -200,7 +200,7 @@ async fn code_that_matches_a_full_journal_fails_with_its_own_message_and_is_undo
 
 #[tokio::test(start_paused = true)]
 async fn code_that_sends_a_report_after_any_error_completes_with_a_full_journal() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         _ = fill_journal(&cx).await;
         drop(cx.send::<Probe>("report", vec![Note(1)]));
         done()

@@ -127,7 +127,7 @@ async fn a_unique_key_gives_the_same_step_keys_in_another_group_but_not_after_a_
 
 #[tokio::test(start_paused = true)]
 async fn a_step_runs_at_most_once_through_failovers_and_the_retry_of_its_undo_action() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |_, cx, world| {
         let wire = world.step(&cx, "wire", 1);
         cx.undo(async move |cx: Cx| {

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 
 #[tokio::test(start_paused = true)]
 async fn a_full_journal_makes_a_workflow_stuck_and_keeps_room_to_undo_it_after_a_cancellation() {
-    let group = Group::start(async |input, cx, _| {
+    let group = FlowGroup::start(async |input, cx, _| {
         let add = |key: &'static str| cx.call::<Counter>(key, 1);
         loop {
             for added in join_all((0..input).map(|_| add("done"))).await {
@@ -28,7 +28,7 @@ async fn a_full_journal_makes_a_workflow_stuck_and_keeps_room_to_undo_it_after_a
 
 #[tokio::test(start_paused = true)]
 async fn thousands_of_operations_are_started_in_batches() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         let (calls, sleeps) =
             ((0..1100).map(|_| cx.call::<Counter>("sum", 1)), (0..1100).map(|_| cx.sleep(SECOND)));
         let (calls, sleeps) = tokio::join!(join_all(calls), join_all(sleeps));
@@ -46,7 +46,7 @@ async fn thousands_of_operations_are_started_in_batches() {
 
 #[tokio::test(start_paused = true)]
 async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_raised() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         world.undo(&cx, "undo");
         let large = |bytes| cx.step("large", async move |_| Ok("x".repeat(bytes)));
         match input {
@@ -90,7 +90,7 @@ async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_r
 
 #[tokio::test(start_paused = true)]
 async fn only_an_operator_can_cancel_a_step_whose_result_is_too_large() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         tokio::select! {
             label = cx.step("ship", async |_| Ok("x".repeat(70_000))) => label,
@@ -111,7 +111,7 @@ async fn only_an_operator_can_cancel_a_step_whose_result_is_too_large() {
 
 #[tokio::test(start_paused = true)]
 async fn only_code_that_handles_a_full_journal_receives_the_error() {
-    let group = Group::start(async |input, cx, _| {
+    let group = FlowGroup::start(async |input, cx, _| {
         for _ in 0..500 {
             match (input, cx.step("track", async |_| Ok(())).await) {
                 (0, Err(WorkflowError::JournalFull)) | (1, Err(_)) => {
@@ -139,7 +139,7 @@ async fn only_code_that_handles_a_full_journal_receives_the_error() {
 
 #[tokio::test(start_paused = true)]
 async fn a_result_for_which_there_is_no_room_is_a_dead_letter_that_outlasts_a_discard() {
-    let group = Group::start(async |input, cx, _| match input {
+    let group = FlowGroup::start(async |input, cx, _| match input {
         0 => Ok("x".repeat(20_000)),
         _ => Ok(cx.child("child", Flow(0)).await?.len().to_string()),
     })
@@ -157,7 +157,7 @@ async fn a_result_for_which_there_is_no_room_is_a_dead_letter_that_outlasts_a_di
 #[tokio::test(start_paused = true)]
 async fn an_output_of_the_largest_size_reaches_callers_and_parents() {
     const BYTES: usize = (64 << 10) - 3;
-    let group = Group::start(async |input, cx, _| match input {
+    let group = FlowGroup::start(async |input, cx, _| match input {
         0 => cx.sleep(SECOND).await.map(|()| "x".repeat(BYTES)),
         _ => cx.child("child", Flow(0)).await,
     })
@@ -167,7 +167,7 @@ async fn an_output_of_the_largest_size_reaches_callers_and_parents() {
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_signals_is_refused_and_each_accepted_one_arrives() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         cx.sleep(600 * SECOND).await?;
         let mut count = 0;
         while cx.signal(SECOND).await?.is_some() {
@@ -190,7 +190,7 @@ async fn a_flood_of_signals_is_refused_and_each_accepted_one_arrives() {
 #[tokio::test(start_paused = true)]
 async fn starts_are_refused_while_too_many_workflows_wait_for_a_step() {
     let group =
-        Group::start(async |_, cx, world| world.step(&cx, "mail", 1).await.and(done())).await;
+        FlowGroup::start(async |_, cx, world| world.step(&cx, "mail", 1).await.and(done())).await;
     group.system.limit(|it| it.effects_max = 5).await;
     group.system.hold_effects(Some("mail")).await.unwrap();
     let mut flows = Vec::new();
@@ -211,19 +211,20 @@ async fn starts_are_refused_while_too_many_workflows_wait_for_a_step() {
     }
 }
 
-async fn ends_or_is_stuck(group: &Group, flow: &WorkflowRef<Flow>) {
+/// Starts a workflow, and checks its status after ten minutes. None of its messages may be a dead letter.
+async fn assert_settles(group: &FlowGroup, expected: WorkflowStatus) -> WorkflowInfo {
+    let flow = group.begin("key", 0).await;
     sleep(600 * SECOND).await;
-    let status = flow.status().await.unwrap().unwrap().status;
-    let dead_letters = group.system.stats().await.unwrap().dead_letters;
-    assert!(
-        status != WorkflowStatus::Running && dead_letters == 0,
-        "{status}, {dead_letters} dead letters"
-    );
+
+    let info = flow.status().await.unwrap().unwrap();
+    assert_eq!(info.status, expected, "{info:?}");
+    assert_eq!(group.system.stats().await.unwrap().dead_letters, 0);
+    info
 }
 
 #[tokio::test(start_paused = true)]
 async fn long_errors_of_steps_in_flight_fit_into_the_journal() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "release");
         let fail = |_| cx.step("mail", async |_| Err(Retry::never("x".repeat(1000)).into()));
         let steps: Vec<Pending<()>> = (0..25).map(fail).collect();
@@ -231,13 +232,13 @@ async fn long_errors_of_steps_in_flight_fit_into_the_journal() {
     })
     .await;
     group.system.limit(|it| it.state_bytes_max = 20_000).await;
-    ends_or_is_stuck(&group, &group.begin("key", 0).await).await;
+    assert_settles(&group, WorkflowStatus::Failed).await;
     assert_eq!(group.world.names(), ["release"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn undo_actions_that_need_more_room_than_their_steps_do_not_hang_the_workflow() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         for _ in 0..200 {
             cx.step("charge", async |_| Ok(())).await?;
             cx.undo(|cx| cx.step("refund", async |_| Ok("x".repeat(100))));
@@ -246,7 +247,11 @@ async fn undo_actions_that_need_more_room_than_their_steps_do_not_hang_the_workf
     })
     .await;
     group.system.limit(|it| it.state_bytes_max = 20_000).await;
-    ends_or_is_stuck(&group, &group.begin("key", 0).await).await;
+    let info = assert_settles(&group, WorkflowStatus::Stuck).await;
+    assert_contains(
+        &info.stuck.unwrap(),
+        "no room for the next undo action: raise state_bytes_max",
+    );
 }
 
 #[test]
@@ -266,7 +271,7 @@ fn a_timeout_fires_although_all_places_are_taken() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_ends_with_more_steps_in_flight_than_outputs_max() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let timeout = cx.sleep(SECOND);
         let _steps: Vec<_> = (0..400).map(|_| world.step(&cx, "slow", 1)).collect();
         timeout.await.and(done())
@@ -274,13 +279,13 @@ async fn a_workflow_ends_with_more_steps_in_flight_than_outputs_max() {
     .await;
     group.system.limit(|it| it.outputs_max = 200).await;
     group.system.hold_effects(Some("slow")).await.unwrap();
-    ends_or_is_stuck(&group, &group.begin("key", 0).await).await;
+    assert_settles(&group, WorkflowStatus::Completed).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_can_handle_the_refusal_of_a_key_that_is_too_long() {
     let group =
-        Group::start(async |_, cx, _| match cx.call::<Counter>("x".repeat(2000), 1).await {
+        FlowGroup::start(async |_, cx, _| match cx.call::<Counter>("x".repeat(2000), 1).await {
             Err(WorkflowError::Refused(Failure::TooLarge { limit, .. })) => {
                 cx.call::<Probe>("bob", vec![Note(30)]).await?;
                 Ok(format!("exceeds {limit}"))
@@ -295,7 +300,7 @@ async fn a_workflow_can_handle_the_refusal_of_a_key_that_is_too_long() {
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_can_be_cancelled_after_outputs_max_is_lowered_below_its_steps_in_flight() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         join_all((0..50).map(|_| world.step(&cx, "pay", 1))).await;
         cx.sleep(DAY).await.and(done())

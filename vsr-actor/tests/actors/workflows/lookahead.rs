@@ -10,7 +10,7 @@ const NETWORK_DELAY: Duration = Duration::from_millis(20);
 
 #[tokio::test(start_paused = true)]
 async fn a_workflow_takes_two_operations_more_than_it_has_steps() {
-    let group = Group::start(async |steps, cx, _| {
+    let group = FlowGroup::start(async |steps, cx, _| {
         for step in 0..steps {
             cx.step_with("work", step, async |_, _| Ok(())).await?;
         }
@@ -29,7 +29,7 @@ async fn a_workflow_takes_two_operations_more_than_it_has_steps() {
 }
 
 /// Returns in the middle of a first step that takes a second.
-async fn begin_step(group: &Group) -> WorkflowRef<Flow> {
+async fn begin_step(group: &FlowGroup) -> WorkflowRef<Flow> {
     let flow = group.begin("key", 0).await;
     sleep(SECOND / 2).await;
     assert_eq!(group.world.names(), ["charge"]);
@@ -43,7 +43,7 @@ async fn charge_and_ship(_: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancellation_during_a_step_prevents_the_next() {
-    let group = Group::start(charge_and_ship).await;
+    let group = FlowGroup::start(charge_and_ship).await;
     let flow = begin_step(&group).await;
 
     assert_eq!(flow.cancel().await, Ok(true));
@@ -53,7 +53,7 @@ async fn a_cancellation_during_a_step_prevents_the_next() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hold_of_turns_during_a_step_delays_the_next() {
-    let group = Group::start(charge_and_ship).await;
+    let group = FlowGroup::start(charge_and_ship).await;
     let flow = begin_step(&group).await;
 
     group.system.hold_effects(TURNS).await.unwrap();
@@ -69,7 +69,7 @@ async fn a_hold_of_turns_during_a_step_delays_the_next() {
 async fn no_code_behind_a_step_runs_while_turns_are_held() {
     for held in [TURNS, None] {
         let (passes, passed) = mpsc::channel();
-        let group = Group::start(move |_, cx, world| {
+        let group = FlowGroup::start(move |_, cx, world| {
             let passes = passes.clone();
             async move {
                 world.charge(&cx).await?;
@@ -92,7 +92,7 @@ async fn no_code_behind_a_step_runs_while_turns_are_held() {
 
 #[tokio::test(start_paused = true)]
 async fn the_time_behind_a_slow_step_is_not_before_its_end() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let began = cx.now();
         world.charge(&cx).await?;
         Ok(cx.now().duration_since(began).unwrap().as_millis().to_string())
@@ -113,7 +113,7 @@ async fn replays_stay_few_after_a_guessed_turn_was_refused() {
     let (starts, started) = mpsc::channel();
     let step_end = Arc::new(tokio::sync::Notify::new());
     let gate = step_end.clone();
-    let group = Group::start(move |steps, cx, _| {
+    let group = FlowGroup::start(move |steps, cx, _| {
         starts.send(()).unwrap();
         let gate = gate.clone();
         async move {
@@ -216,7 +216,7 @@ async fn an_update_of_an_idle_workflow_is_not_executed_while_turns_are_held() {
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_behind_a_step_neither_repeats_nor_loses_it() {
-    let mut group = Group::start(async |_, cx, world| {
+    let mut group = FlowGroup::start(async |_, cx, world| {
         world.charge(&cx).await?;
         panic!("a bug")
     })
@@ -234,8 +234,7 @@ async fn a_panic_behind_a_step_neither_repeats_nor_loses_it() {
 async fn a_hang_behind_a_step_neither_repeats_nor_loses_it() {
     let mut config = config();
     config.handler_timeout = SECOND;
-    let cluster = Cluster::builder(1, Flows::default).config(config).start().await.unwrap();
-    let system = ActorSystem::new(cluster.client());
+    let mut group = Group::start(1, config).await;
 
     let (release, released) = mpsc::channel::<()>();
     let released = Arc::new(Mutex::new(released));
@@ -248,8 +247,8 @@ async fn a_hang_behind_a_step_neither_repeats_nor_loses_it() {
             done()
         }
     });
-    let runner = tokio::spawn(effects.run_in(&cluster));
-    let group = Group { cluster, system, world, runner };
+    group.deploy(effects);
+    let group = FlowGroup { group, world };
     let flow = group.begin("key", 0).await;
     group.stuck("key").await;
 

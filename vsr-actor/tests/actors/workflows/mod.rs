@@ -37,8 +37,7 @@ mod upgrades;
 
 use super::*;
 use std::{marker::Send, sync::Mutex};
-use tokio::task::JoinHandle;
-use vsr_actor::actors::{EffectConfig, Retry, workflows::*};
+use vsr_actor::actors::{ActorTypes, EffectConfig, Retry, workflows::*};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -55,7 +54,8 @@ impl Workflow for Flow {
 
 type Cx = WorkflowContext<Flow>;
 type Ended = Result<String, WorkflowError>;
-pub(super) type Flows = Actors<(Probe, Counter, Run<Flow>)>;
+pub(super) type FlowTypes = (Probe, Counter, Run<Flow>);
+pub(super) type Flows = Actors<FlowTypes>;
 
 /// An actor that can reply with an error. The tests mock its handler.
 #[derive(Default, Serialize, Deserialize)]
@@ -120,11 +120,18 @@ impl World {
     }
 }
 
-struct Group {
-    cluster: Cluster<Flows>,
-    system: ActorSystem,
+/// A group that runs one test's code for [`Flow`].
+struct FlowGroup {
+    group: Group<FlowTypes>,
     world: World,
-    runner: JoinHandle<()>,
+}
+
+impl Deref for FlowGroup {
+    type Target = Group<FlowTypes>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 /// Idle hours pass quickly.
@@ -134,25 +141,27 @@ fn patient() -> Config {
     config
 }
 
-impl Group {
+/// Starts three replicas whose timers are the same in every run.
+async fn seeded_group<T: ActorTypes>() -> Group<T> {
+    let mut config = patient();
+    config.seed = Some(7);
+    Group::start(3, config).await
+}
+
+impl FlowGroup {
     async fn start<F>(code: impl Fn(u64, Cx, World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Ended> + Send + 'static,
     {
-        let (cluster, world) = (
-            Cluster::builder(3, Flows::default).config(patient()).start().await.unwrap(),
-            World::default(),
-        );
-        let (system, runner) = (
-            ActorSystem::new(cluster.client()),
-            tokio::spawn(world.effects(code).run_in(&cluster)),
-        );
-        Self { cluster, system, world, runner }
+        let mut group = Group::start(3, patient()).await;
+        let world = World::default();
+        group.deploy(world.effects(code));
+        Self { group, world }
     }
 
     /// Replaces the runner, and with it all futures.
     fn deploy(&mut self, effects: Effects) {
-        std::mem::replace(&mut self.runner, tokio::spawn(effects.run_in(&self.cluster))).abort();
+        self.group.deploy(effects);
     }
 
     async fn begin(&self, key: &str, input: u64) -> WorkflowRef<Flow> {

@@ -9,7 +9,7 @@ async fn ship(_: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn deleting_the_effect_of_a_step_makes_the_workflow_stuck_until_a_retry() {
-    let group = Group::start(ship).await;
+    let group = FlowGroup::start(ship).await;
     group.system.hold_effects(Some("ship")).await.unwrap();
     let flow = group.begin("key", 0).await;
     sleep(SECOND).await;
@@ -27,7 +27,7 @@ async fn deleting_the_effect_of_a_step_makes_the_workflow_stuck_until_a_retry() 
 
 #[tokio::test(start_paused = true)]
 async fn a_step_that_is_set_aside_is_repeated_once_and_then_waits_for_a_retry() {
-    let mut group = Group::start(ship).await;
+    let mut group = FlowGroup::start(ship).await;
     let flow = group.begin("key", 0).await;
     for _ in 0..5 {
         sleep(SECOND / 2).await;
@@ -35,12 +35,12 @@ async fn a_step_that_is_set_aside_is_repeated_once_and_then_waits_for_a_retry() 
     }
     assert_contains(&group.stuck("key").await, "set aside");
 
-    let repeated = async {
-        while group.world.keys("ship").len() == 5 {
-            sleep(SECOND / 10).await;
-        }
-    };
-    timeout(10 * SECOND, repeated).await.expect("it is repeated without an operator");
+    Wait::every(SECOND / 10)
+        .at_most(10 * SECOND)
+        .until("the step is repeated without an operator", async || {
+            group.world.keys("ship").len() != 5
+        })
+        .await;
     for _ in 0..5 {
         sleep(SECOND / 2).await;
         group.deploy(group.world.effects(ship));
@@ -56,7 +56,7 @@ async fn a_step_that_is_set_aside_is_repeated_once_and_then_waits_for_a_retry() 
 
 #[tokio::test(start_paused = true)]
 async fn lowering_the_size_limit_does_not_turn_the_result_of_a_step_into_a_dead_letter() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         cx.step("label", async |_| Ok("x".repeat(30_000))).await?;
         ship(input, cx, world).await
     })
@@ -72,7 +72,7 @@ async fn lowering_the_size_limit_does_not_turn_the_result_of_a_step_into_a_dead_
 
 #[tokio::test(start_paused = true)]
 async fn the_timeline_has_the_errors_of_more_steps_than_one_page_of_effects() {
-    let group = Group::start(async |count, cx, world| {
+    let group = FlowGroup::start(async |count, cx, world| {
         try_join_all((0..count).map(|_| world.step(&cx, "mail", u32::MAX))).await.and(done())
     })
     .await;
@@ -86,7 +86,7 @@ async fn the_timeline_has_the_errors_of_more_steps_than_one_page_of_effects() {
 
 #[tokio::test(start_paused = true)]
 async fn the_timeline_marks_a_step_as_dropped_if_the_workflow_ends_before_it() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         let _mail = world.step(&cx, "mail", u32::MAX);
         cx.sleep(5 * SECOND).await.and(done())
     })
@@ -103,7 +103,7 @@ async fn the_timeline_marks_a_step_as_dropped_if_the_workflow_ends_before_it() {
 async fn a_step_after_a_sleep_has_the_trace_of_the_start() {
     const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         cx.sleep(SECOND).await?;
         let trace =
             cx.step("mail", async |attempt| Ok(attempt.trace.map(|trace| trace.to_string())));

@@ -30,7 +30,7 @@ async fn a_reordered_loop_is_stuck_before_it_repeats_a_call() {
         done()
     }
 
-    let mut group = Group::start(|_, cx, _| book(cx, [1, 2, 3])).await;
+    let mut group = FlowGroup::start(|_, cx, _| book(cx, [1, 2, 3])).await;
     group.begin("key", 0).await;
     sleep(3 * SECOND).await;
     group.deploy(group.world.effects(|_, cx, _| book(cx, [3, 2, 1])));
@@ -57,7 +57,7 @@ async fn a_step_beats_its_later_timeout_although_both_end_before_the_next_poll()
         cx.signal(DAY).await.and(done())
     }
 
-    let mut group = Group::start(code).await;
+    let mut group = FlowGroup::start(code).await;
     let flow = group.begin("key", 0).await;
     sleep(60 * SECOND).await;
 

@@ -115,10 +115,16 @@ pub(super) async fn finish(parcel: &WorkflowRef<Parcel>) -> String {
 }
 
 pub(super) struct Depot {
-    pub(super) system: ActorSystem,
+    group: Group<Run<Parcel>>,
     pub(super) parcel: WorkflowRef<Parcel>,
-    cluster: Cluster<Actors<Run<Parcel>>>,
-    runner: JoinHandle<()>,
+}
+
+impl Deref for Depot {
+    type Target = Group<Run<Parcel>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.group
+    }
 }
 
 impl Depot {
@@ -129,25 +135,19 @@ impl Depot {
     where
         F: Future<Output = Ended> + Send + 'static,
     {
-        let cluster =
-            Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
-        let system = ActorSystem::new(cluster.client());
-        let runner = tokio::spawn(Effects::new().workflow(code).run_in(&cluster));
+        let mut group = seeded_group().await;
+        group.deploy(Effects::new().workflow(code));
 
-        let parcel = system.workflow("key");
+        let parcel = group.system.workflow("key");
         parcel.start(Parcel).await.unwrap();
         sleep(SECOND).await;
-        Self { system, parcel, cluster, runner }
+        Self { group, parcel }
     }
 
     /// Replaces the primary with one that runs these effects.
     pub(super) async fn fail_over(&mut self, effects: Effects) {
-        self.runner.abort();
-        let primary = self.cluster.primary().await.unwrap();
-        self.cluster.crash(primary).await.unwrap();
-        self.cluster.restart(primary).await.unwrap();
-
-        self.runner = tokio::spawn(effects.run_in(&self.cluster));
+        self.group.crash_primary().await;
+        self.group.deploy(effects);
         self.system.with_deadline(HOUR).stats().await.unwrap();
     }
 }

@@ -67,7 +67,7 @@ fn a_long_reason_is_not_cut_and_one_above_the_limit_becomes_its_text() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejection_is_final_and_undoes_all_but_its_own_step() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "restock");
         charge(&cx).undo(&cx, move |cx, _| world.step(&cx, "refund", 1)).await.and(done())
     })
@@ -81,7 +81,7 @@ async fn a_rejection_is_final_and_undoes_all_but_its_own_step() {
 
 #[tokio::test(start_paused = true)]
 async fn the_reason_of_a_child_reaches_its_parent_and_its_watchers() {
-    let group = Group::start(async |input, cx, _| match input {
+    let group = FlowGroup::start(async |input, cx, _| match input {
         0 => charge(&cx).await.and(done()),
         _ => Ok(format!(
             "{:?}",

@@ -52,7 +52,7 @@ fn a_call_that_succeeds_after_try_join_has_failed_is_undone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_step_that_succeeds_after_its_timeout_is_undone() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         tokio::select! {
             _ = world.step(&cx, "charge", 1) => world.undo(&cx, "refund"),
             _ = cx.sleep(SECOND / 2) => return Err("timed out".into()),

@@ -91,39 +91,34 @@ impl Bank {
 }
 
 struct Shop {
-    cluster: Cluster<Actors<Run<Tab>>>,
-    system: ActorSystem,
+    group: Group<Run<Tab>>,
     tab: WorkflowRef<Tab>,
     bank: Bank,
-    runner: Option<JoinHandle<()>>,
+    is_deployed: bool,
 }
 
 impl Shop {
     /// Starts a workflow, which waits for the first deploy of its code.
     async fn open() -> Self {
-        let cluster =
-            Cluster::builder(3, Actors::default).config(patient()).seed(7).start().await.unwrap();
-        let system = ActorSystem::new(cluster.client());
-        let tab = system.workflow("key");
+        let group = seeded_group().await;
+        let tab = group.system.workflow("key");
         tab.start(Tab).await.unwrap();
-        Self { cluster, system, tab, bank: Bank::default(), runner: None }
+        Self { group, tab, bank: Bank::default(), is_deployed: false }
     }
 
     async fn deploy<F>(&mut self, code: impl Fn(TabCx, Bank) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Ended> + Send + 'static,
     {
-        if let Some(runner) = &self.runner {
-            runner.abort();
-            let primary = self.cluster.primary().await.unwrap();
-            self.cluster.crash(primary).await.unwrap();
-            self.cluster.restart(primary).await.unwrap();
-            self.system.with_deadline(HOUR).stats().await.unwrap();
+        if self.is_deployed {
+            self.group.crash_primary().await;
+            self.group.system.with_deadline(HOUR).stats().await.unwrap();
         }
 
         let bank = self.bank.clone();
         let effects = Effects::new().workflow(move |Tab, cx| code(cx, bank.clone()));
-        self.runner = Some(tokio::spawn(effects.run_in(&self.cluster)));
+        self.group.deploy(effects);
+        self.is_deployed = true;
         sleep(5 * SECOND).await;
     }
 
@@ -138,7 +133,7 @@ impl Shop {
 
     async fn repair_and_retry(&self) {
         *self.bank.refused.lock().unwrap() = None;
-        self.system.retry_workflow("tab", "key").await.unwrap();
+        self.group.system.retry_workflow("tab", "key").await.unwrap();
     }
 
     async fn assert_settles(&self, status: WorkflowStatus, expected: &[&str]) -> WorkflowInfo {
@@ -272,7 +267,7 @@ async fn a_looser_condition_that_ends_a_wait_before_an_accepted_update_makes_the
     }
 
     shop.deploy(|cx, bank| charge_batch(cx, bank, 2)).await;
-    shop.system.retry_workflow("tab", "key").await.unwrap();
+    shop.group.system.retry_workflow("tab", "key").await.unwrap();
     let info = shop.assert_settles(WorkflowStatus::Stuck, &[]).await;
     assert_contains(&info.stuck.unwrap(), "before an update that was accepted");
 }

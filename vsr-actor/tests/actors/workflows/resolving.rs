@@ -6,7 +6,7 @@ fn add_failing_undo(cx: &Cx, name: &'static str) {
     cx.undo(move |cx| cx.step::<(), _>(name, async |_| Err(Retry::never("down").into())));
 }
 
-async fn undo_error(group: &Group) -> String {
+async fn undo_error(group: &FlowGroup) -> String {
     let result = group.result(0).await;
     let Err(WorkflowError::UndoFailed(error)) = result else {
         panic!("expected a failed undo, got {result:?}")
@@ -16,7 +16,7 @@ async fn undo_error(group: &Group) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn the_error_names_each_undo_action_that_has_failed() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         add_failing_undo(&cx, "refund");
         add_failing_undo(&cx, "release");
         Err("sold out".into())
@@ -30,7 +30,7 @@ async fn the_error_names_each_undo_action_that_has_failed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_error_of_a_failed_undo_also_names_a_dropped_step_that_needs_a_decision() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.step(&cx, "charge", 1).await?;
         add_failing_undo(&cx, "refund");
 
@@ -54,7 +54,7 @@ async fn the_error_of_a_failed_undo_also_names_a_dropped_step_that_needs_a_decis
 
 #[tokio::test(start_paused = true)]
 async fn a_resolved_workflow_keeps_its_unread_signals() {
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         add_failing_undo(&cx, "refund");
         Err("sold out".into())
     })

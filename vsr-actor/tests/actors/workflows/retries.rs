@@ -92,7 +92,7 @@ async fn a_retry_sends_a_different_message_to_the_same_actor() {
             Err("sold out".into())
         }
     };
-    let mut group = Group::start(code(false)).await;
+    let mut group = FlowGroup::start(code(false)).await;
     let flow = group.begin("key", 0).await;
     assert!(matches!(ended(&flow).await, Err(WorkflowError::UndoFailed(_))));
 
@@ -104,7 +104,7 @@ async fn a_retry_sends_a_different_message_to_the_same_actor() {
 
 #[tokio::test(start_paused = true)]
 async fn the_retry_of_a_failed_at_most_once_step_needs_a_decision() {
-    let mut group = Group::start(async |_, _, _| done()).await;
+    let mut group = FlowGroup::start(async |_, _, _| done()).await;
     let effects = group.world.effects(async |_, cx, world| {
         cx.undo(move |cx| world.step(&cx, "refund", 2));
         Err("sold out".into())
@@ -179,7 +179,7 @@ async fn the_second_retry_renews_an_expired_token_from_an_earlier_step() {
             Err("sold out".into())
         }
     };
-    let mut group = Group::start(code(0)).await;
+    let mut group = FlowGroup::start(code(0)).await;
     let flow = group.begin("key", 0).await;
     assert_contains(&ended(&flow).await.unwrap_err().to_string(), "closed");
 

@@ -9,8 +9,8 @@ async fn mail(succeeds_at: u64, cx: Cx, world: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn other_workflows_finish_while_a_graceful_stop_waits_for_a_slow_step() {
-    let group = Group::start(mail).await;
-    group.runner.abort();
+    let group = FlowGroup::start(mail).await;
+    group.stop_runner();
     let effects = group.world.effects(|seconds, cx, _| {
         cx.step("work", async move |_| {
             sleep(Duration::from_secs(seconds)).await;
@@ -36,7 +36,7 @@ async fn other_workflows_finish_while_a_graceful_stop_waits_for_a_slow_step() {
 
 #[tokio::test(start_paused = true)]
 async fn backoff_min_applies_although_it_exceeds_the_default_maximum() {
-    let mut group = Group::start(mail).await;
+    let mut group = FlowGroup::start(mail).await;
     let mut config = EffectConfig::new();
     config.backoff_min = HOUR;
     group.deploy(group.world.effects(mail).step_config::<Flow>("mail", config));
@@ -52,7 +52,7 @@ async fn backoff_min_applies_although_it_exceeds_the_default_maximum() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limit_holds_when_the_runner_is_replaced() {
-    let mut group = Group::start(mail).await;
+    let mut group = FlowGroup::start(mail).await;
     let config = EffectConfig::new().rate_limit(1, 60 * SECOND);
     let effects = group.world.effects(mail).step_config::<Flow>("mail", config);
     group.deploy(effects.clone());
@@ -73,7 +73,7 @@ async fn a_rate_limit_holds_when_the_runner_is_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_plain_effect_that_runs_at_most_once_is_given_up_after_an_error_or_a_failover() {
-    let mut group = Group::start(mail).await;
+    let mut group = FlowGroup::start(mail).await;
     let world = group.world.clone();
     let effects = Effects::new().on_with(
         EffectConfig::new().at_most_once(),
@@ -103,8 +103,8 @@ async fn a_plain_effect_that_runs_at_most_once_is_given_up_after_an_error_or_a_f
 
 #[tokio::test(start_paused = true)]
 async fn a_graceful_stop_leaves_a_new_step_with_limited_attempts_to_the_next_runner() {
-    let mut group = Group::start(mail).await;
-    group.runner.abort();
+    let mut group = FlowGroup::start(mail).await;
+    group.stop_runner();
     let effects = group.world.effects(async |input, cx, world| {
         world.step(&cx, if input == 0 { "mail" } else { "wire" }, 1).await.and(done())
     });

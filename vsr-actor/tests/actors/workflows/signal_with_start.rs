@@ -12,7 +12,7 @@ async fn collect(_: u64, cx: Cx, _: World) -> Ended {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_signal_starts_the_workflow_and_later_ones_are_queued() {
-    let group = Group::start(collect).await;
+    let group = FlowGroup::start(collect).await;
     let flow = group.system.workflow("key");
     for _ in 0..2 {
         assert_eq!(
@@ -36,7 +36,7 @@ async fn the_first_signal_starts_the_workflow_and_later_ones_are_queued() {
 
 #[tokio::test(start_paused = true)]
 async fn a_signal_that_is_refused_starts_nothing() {
-    let group = Group::start(collect).await;
+    let group = FlowGroup::start(collect).await;
     group.system.limit(|limits| limits.state_bytes_max = 10_000).await;
     let flow = group.system.workflow("key");
 

@@ -25,7 +25,7 @@ fn an_unread_signal_stays_in_the_timeline_with_its_value() {
 async fn code_that_drains_its_signals_receives_each_one_that_was_accepted() {
     const MILLISECOND: Duration = Duration::from_millis(1);
 
-    let group = Group::start(async |_, cx, _| {
+    let group = FlowGroup::start(async |_, cx, _| {
         cx.sleep(SECOND).await?;
         let mut received = String::new();
         while let Some(signal) = cx.signal(Duration::ZERO).await? {
@@ -53,7 +53,8 @@ async fn code_that_drains_its_signals_receives_each_one_that_was_accepted() {
 #[tokio::test(start_paused = true)]
 async fn a_late_signal_loses_against_a_timeout_that_waits_behind_other_timers() {
     let group =
-        Group::start(async |_, cx, _| cx.signal(10 * SECOND).await?.ok_or("expired".into())).await;
+        FlowGroup::start(async |_, cx, _| cx.signal(10 * SECOND).await?.ok_or("expired".into()))
+            .await;
     join_all((0..30).map(async |key| group.begin(&key.to_string(), 0).await)).await;
     sleep(SECOND).await;
     let flow = group.begin("last", 0).await;

@@ -56,7 +56,7 @@ async fn restored(
 #[ignore = "writes the fixture for a new format"]
 async fn write_the_fixture() {
     assert!(!Path::new(BACKUP_2).exists(), "a released fixture must not change");
-    let group = Group::start(code_2).await;
+    let group = FlowGroup::start(code_2).await;
     group.system.hold_effects(Some("charge")).await.unwrap();
     group.begin("parent", 1).await.signal("hello".into()).await.unwrap();
     sleep(10 * SECOND).await;

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_cancellation_lets_a_failing_step_finish_and_does_not_reach_the_undo_actions() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "release");
         world.step(&cx, "charge", 4).await?;
         cx.undo(|cx| cx.sleep(10 * SECOND));
@@ -38,7 +38,7 @@ fn a_cancellation_during_the_undo_actions_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn children_are_cancelled_and_undone_before_their_parent() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         world.undo(&cx, if input == 0 { "child" } else { "parent" });
         match input {
             0 => cx.sleep(DAY).await.and(done()),
@@ -63,7 +63,7 @@ async fn children_are_cancelled_and_undone_before_their_parent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_step_is_not_tried_again_and_the_undo_actions_wait_for_its_attempt() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "refund");
         tokio::select! {
             _ = world.step(&cx, "charge", 1000) => done(),
@@ -84,7 +84,7 @@ async fn a_dropped_step_is_not_tried_again_and_the_undo_actions_wait_for_its_att
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_undo_action_never_expires_and_a_retry_runs_only_it_with_the_same_key() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         world.undo(&cx, "release");
         cx.undo(move |cx| {
             cx.step("refund", async move |attempt| {
@@ -118,7 +118,7 @@ async fn a_failed_undo_action_never_expires_and_a_retry_runs_only_it_with_the_sa
 
 #[tokio::test(start_paused = true)]
 async fn a_turn_that_an_operator_discards_or_deletes_is_taken_again() {
-    let group = Group::start(async |_, _, _| done()).await;
+    let group = FlowGroup::start(async |_, _, _| done()).await;
     group.system.hold_effects(Some("workflow-turn")).await.unwrap();
     let flows = [group.begin("discarded", 0).await, group.begin("deleted", 0).await];
     let turns = group.system.effects(None).await.unwrap();
@@ -131,7 +131,7 @@ async fn a_turn_that_an_operator_discards_or_deletes_is_taken_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_runs_the_child_of_an_undo_action_again_once_that_is_deleted() {
-    let group = Group::start(async |input, cx, world| {
+    let group = FlowGroup::start(async |input, cx, world| {
         if input == 0 {
             let refund = cx.step("refund", async move |attempt| {
                 world.0.lock().unwrap().push(("refund", attempt.key));
@@ -156,7 +156,7 @@ async fn a_retry_runs_the_child_of_an_undo_action_again_once_that_is_deleted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_of_undo_actions_does_not_spin_on_sleeps_that_the_end_has_removed() {
-    let group = Group::start(async |_, cx, world| {
+    let group = FlowGroup::start(async |_, cx, world| {
         cx.undo(move |cx| {
             cx.step("refund", async move |attempt| {
                 world.0.lock().unwrap().push(("refund", attempt.key));

@@ -1,6 +1,6 @@
 //! Data is never read with types that have changed, however it reaches a replica.
 
-use crate::common::{Directory, deliver};
+use crate::common::Directory;
 use serde::de::DeserializeOwned;
 use std::{
     fmt::Debug,
@@ -9,14 +9,14 @@ use std::{
     path::Path,
     sync::{Arc, Mutex},
 };
-use tokio::task::JoinSet;
 use vsr_actor::{
-    Backup, Config, FileLog, Frozen, Handle, InProcessNetwork, Message, ReplicaBuilder,
-    ReplicaError, ReplicaId, Transport,
+    Backup, Config, FileLog, Frozen, Handle, Message, ReplicaBuilder, ReplicaError, ReplicaId,
+    Transport,
     observe::Event,
     prelude::*,
     vsr_core::{Body, ClusterId, DescriptionMessage, Part, Suffix},
 };
+use vsr_test_support::ReplicaNetwork;
 
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 
@@ -266,10 +266,7 @@ async fn a_types_file_that_cannot_be_used_stops_the_start() {
 }
 
 #[derive(Default)]
-struct Network {
-    network: InProcessNetwork,
-    pumps: JoinSet<()>,
-}
+struct Network(ReplicaNetwork);
 
 /// Changes or drops what a replica sends.
 struct Filtered<F>(Box<dyn Transport>, F);
@@ -297,11 +294,7 @@ impl Network {
         builder: ReplicaBuilder<M>,
         filter: impl FnMut(Message) -> Option<Message> + Send + 'static,
     ) -> Handle<M> {
-        let (transport, arrived) = self.network.connect(id, 1024);
-        let replica =
-            builder.transport(Filtered(transport, filter)).start().await.expect("it starts");
-        deliver(&mut self.pumps, arrived, &replica);
-        replica
+        self.0.start_wrapped(id, builder, |transport| Filtered(transport, filter)).await
     }
 
     /// Starts replica 1 and adds it to the group of `first` as a learner.

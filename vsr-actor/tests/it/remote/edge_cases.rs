@@ -1,11 +1,11 @@
 //! Rare orders of events, slow connections and wrong addresses.
 
 use super::{
-    Items, Ledger, NewerWrite as Newer, Write, config, connect_newer, items, ms,
+    Items, Ledger, NewerWrite as Newer, WAIT, Write, config, connect_newer, items, ms,
     network::{Fault, Network},
     start,
     strangers::hello,
-    until, with_queries,
+    with_queries,
 };
 use std::{
     io,
@@ -202,7 +202,7 @@ async fn a_client_that_every_port_refuses_says_why() {
     let (new, _) = start(1, config).await;
     old.crash(R0).await.unwrap();
     network.lead_to(&new, with_queries);
-    until(|| client.primary_hint().is_none()).await;
+    WAIT.until("the client knows no primary", async || client.primary_hint().is_none()).await;
     let error = client.request(Write::Add(1)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotExecuted);
     assert!(error.to_string().contains("cluster-9"), "{error}");

@@ -1,11 +1,11 @@
 //! On connections that do not break, every call gets its reply, however slow or long the line is.
 
 use super::{
-    Items, Ledger, NewerWrite, Report, Write, config, connect_newer, items,
+    Items, Ledger, NewerWrite, Report, WAIT, Write, config, connect_newer, items,
     line::Line,
     ms,
     network::{Fault, Network},
-    start, until, with_queries,
+    start, with_queries,
 };
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
@@ -20,7 +20,7 @@ const R0: ReplicaId = ReplicaId(0);
 async fn settled(network: &Network) -> RemoteClient<Ledger> {
     let client = network.connect::<Ledger>().await;
     client.request(Write::Add(0)).await.unwrap();
-    until(|| network.connections() == 3).await;
+    WAIT.until("three connections are open", async || network.connections() == 3).await;
     sleep(ms(1000)).await;
     client.with_deadline(Duration::from_secs(60))
 }
@@ -126,7 +126,10 @@ async fn a_request_that_only_one_replica_accepts_keeps_its_place() {
             }
         });
     }
-    until(|| replicas.iter().all(|replica| replica.status().is_ready())).await;
+    WAIT.until("all replicas are ready", async || {
+        replicas.iter().all(|replica| replica.status().is_ready())
+    })
+    .await;
     let ports: Vec<_> =
         replicas.iter().map(|replica| with_queries(ClientPort::new(replica))).collect();
     let network = Network::serving(move |id, stream| {

@@ -17,6 +17,9 @@ use crate::common::{
 };
 use std::{sync::Arc, time::Duration};
 use vsr_actor::{ClientPort, Config, ConnectError, Query, RemoteClient, prelude::*};
+use vsr_test_support::Wait;
+
+const WAIT: Wait = Wait::every(Duration::from_millis(1));
 
 /// Keeps what it is given, in order, so that loss, repetition and disorder are visible.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -144,15 +147,4 @@ async fn start(replicas: usize, config: Config) -> (Arc<Cluster<Ledger>>, Networ
 
 async fn items(cluster: &Cluster<Ledger>) -> Vec<u64> {
     cluster.client().query(Items).await.unwrap()
-}
-
-/// Waits in virtual time until a condition holds.
-async fn until(mut holds: impl FnMut() -> bool) {
-    for _ in 0..60_000 {
-        if holds() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    panic!("the condition does not hold after a minute");
 }

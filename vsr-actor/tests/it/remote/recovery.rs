@@ -1,6 +1,6 @@
 //! While the group serves and one given address works, a client recovers.
 
-use super::{Items, Ledger, Write, config, ms, network::Network, start, until, with_queries};
+use super::{Items, Ledger, WAIT, Write, config, ms, network::Network, start, with_queries};
 use std::{
     io,
     sync::{
@@ -64,7 +64,7 @@ async fn an_outage_is_retryable_although_one_address_is_outdated() {
     for id in cluster.ids() {
         cluster.crash(*id).await.unwrap();
     }
-    until(|| client.primary_hint().is_none()).await;
+    WAIT.until("the client knows no primary", async || client.primary_hint().is_none()).await;
     let error = client.request(Write::Add(1)).await.unwrap_err();
     assert!(error.is_retryable(), "{error}");
     let error = connect().await.unwrap_err();

@@ -1,11 +1,11 @@
 //! One test for each way in which a connection can endanger exactly-once execution.
 
 use super::{
-    At, Items, Ledger, Write, config, items,
+    At, Items, Ledger, WAIT, Write, config, items,
     network::{Fault, Network},
     start,
     strangers::register,
-    until, with_queries,
+    with_queries,
 };
 use std::{
     sync::{
@@ -198,7 +198,7 @@ async fn another_cluster_is_refused() {
     let (new, _) = start(1, config).await;
     old.crash(ReplicaId(0)).await.unwrap();
     network.lead_to(&new, with_queries);
-    until(|| client.primary_hint().is_none()).await;
+    WAIT.until("the client knows no primary", async || client.primary_hint().is_none()).await;
     assert_eq!(client.request(Write::Add(1)).await.unwrap_err().outcome(), Outcome::NotExecuted);
     assert!(items(&new).await.is_empty());
     let pinned = network
@@ -238,7 +238,7 @@ async fn requests_go_to_the_primary_over_one_connection_and_follow_it() {
     let (cluster, network) = start(3, Config::default()).await;
     cluster.handle(ReplicaId(0)).unwrap().hand_over(Some(ReplicaId(2))).await.unwrap();
     let client = network.connect::<Ledger>().await;
-    until(|| network.connections() == 3).await;
+    WAIT.until("three connections are open", async || network.connections() == 3).await;
     for round in 0..2 {
         let (primary, used) = (cluster.primary().await.unwrap(), Arc::new(Mutex::new(Vec::new())));
         sleep(Duration::from_millis(200)).await;
@@ -299,7 +299,7 @@ async fn the_trace_context_reaches_the_replicas() {
     client.request(Write::Add(1)).await.unwrap();
     assert_eq!(seen.load(Ordering::Relaxed), 0);
     client.with_trace(trace).request(Write::Add(2)).await.unwrap();
-    until(|| seen.load(Ordering::Relaxed) >= 3).await;
+    WAIT.until("three events carry the trace", async || seen.load(Ordering::Relaxed) >= 3).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -309,5 +309,5 @@ async fn dropping_the_client_ends_its_tasks_and_connections() {
     let before = metrics.num_alive_tasks();
     let ticket = network.connect::<Ledger>().await.try_submit(Write::Add(1)).unwrap();
     assert_eq!(ticket.await.unwrap().0, 0, "a ticket keeps the client alive");
-    until(|| metrics.num_alive_tasks() <= before).await;
+    WAIT.until("the tasks have ended", async || metrics.num_alive_tasks() <= before).await;
 }

@@ -1,6 +1,6 @@
 //! Peers that violate the protocol or its limits. The frames are built from docs/formats.md.
 
-use super::{Items, Ledger, Write, items, network::Network, start, until};
+use super::{Items, Ledger, WAIT, Write, items, network::Network, start};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream},
@@ -152,7 +152,7 @@ async fn a_client_that_never_reads_is_disconnected_after_a_bounded_backlog() {
         .write_all(&[hello().await, frame(&[&1_u32.to_le_bytes(), &[0; 8], &[7; 16]])].concat())
         .await
         .unwrap();
-    until(|| cluster.statuses()[0].protocol.sessions == 1).await;
+    WAIT.until("one session is open", async || cluster.statuses()[0].protocol.sessions == 1).await;
     let other = network.connect::<Ledger>().await;
     let (began, mut sent) = (Instant::now(), 0_u64);
     loop {

@@ -9,15 +9,14 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    task::{JoinSet, yield_now},
+    task::yield_now,
     time::{Instant, advance},
 };
 use vsr_actor::{
-    Cluster, InProcessNetwork, LogStorage, MemoryStorage, Message, ReplicaBuilder, ReplicaId,
-    Transport,
+    Cluster, LogStorage, MemoryStorage, Message, ReplicaBuilder, ReplicaId, Transport,
     vsr_core::{Body, OpNumber},
 };
-use vsr_test_support::{Disk, Fault};
+use vsr_test_support::{Disk, Fault, ReplicaNetwork};
 
 /// What a group sends.
 #[derive(Clone, Default)]
@@ -63,21 +62,17 @@ impl Transport for Watched {
 /// How many operations the proposals have while no acknowledgement arrives: as long as time stands still, and
 /// a little later. Twelve requests come one by one.
 async fn proposals<S: LogStorage>(storage: fn() -> S) -> [Vec<usize>; 2] {
-    let (network, sent, ids) =
-        (InProcessNetwork::default(), Sent::default(), [0, 1, 2].map(ReplicaId));
-    let (mut replicas, mut pumps) = (Vec::new(), JoinSet::new());
+    let mut network = ReplicaNetwork::default();
+    let sent = Sent::default();
+    let ids = [0, 1, 2].map(ReplicaId);
+
+    let mut replicas = Vec::new();
     for id in ids {
-        let (way, mut arrived) = network.connect(id, 1024);
-        let transport = Watched { way, sent: sent.clone() };
         let builder = ReplicaBuilder::new(id, ids, Journal::default()).storage(storage());
-        let replica = builder.transport(transport).start().await.expect("it is new");
-        replicas.push(replica.clone());
-        pumps.spawn(async move {
-            while let Some(message) = arrived.recv().await {
-                replica.deliver(message);
-            }
-        });
+        let watch = |way| Watched { way, sent: sent.clone() };
+        replicas.push(network.start_wrapped(id, builder, watch).await);
     }
+
     let client = replicas[0].client();
     client.request(Ask::Read).await.expect("the session is open");
     assert!(replicas[0].status().protocol.is_primary);

@@ -1,13 +1,14 @@
 //! A replica whose committed log differs from its group's is detected, and reports it (P13).
 
-use crate::common::{Journal, add, deliver, read};
+use crate::common::{Journal, add, read};
 use std::time::Duration;
-use tokio::{task::JoinSet, time::timeout};
+use tokio::time::timeout;
 use vsr_actor::{
-    Appended, Handle, Health, InProcessNetwork, LogStorage, MemoryStorage, Persisted,
-    ReplicaBuilder, ReplicaError, ReplicaId, StorageError,
+    Appended, Handle, Health, LogStorage, MemoryStorage, Persisted, ReplicaBuilder, ReplicaError,
+    ReplicaId, StorageError,
     vsr_core::{OpNumber, Restored, StopReason, Write},
 };
+use vsr_test_support::ReplicaNetwork;
 
 /// A storage into which somebody may have copied the log of another group: its record stays its own.
 struct Disk {
@@ -40,32 +41,20 @@ async fn foreign_log() -> MemoryStorage {
     kept
 }
 
-/// Three replicas in one process, as a cluster has them, on storages that can be changed.
-#[derive(Default)]
-struct Group {
-    network: InProcessNetwork,
-    pumps: JoinSet<()>,
-}
-
-impl Group {
-    async fn start(&mut self, id: ReplicaId, storage: Disk) -> Handle<Journal> {
-        let (transport, arrived) = self.network.connect(id, 1024);
-        let builder = ReplicaBuilder::new(id, [0, 1, 2].map(ReplicaId), Journal::default());
-        let started = builder.transport(transport).storage(storage).start().await;
-        let replica = started.expect("the storage fits together");
-        deliver(&mut self.pumps, arrived, &replica);
-        replica
-    }
+async fn start(network: &mut ReplicaNetwork, id: ReplicaId, storage: Disk) -> Handle<Journal> {
+    let builder = ReplicaBuilder::new(id, [0, 1, 2].map(ReplicaId), Journal::default());
+    network.start(id, builder.storage(storage)).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_whose_log_was_changed_stops_and_the_others_continue() {
-    let (mut group, kept) = (Group::default(), [(); 3].map(|()| MemoryStorage::default()));
+    let mut network = ReplicaNetwork::default();
+    let kept = [(); 3].map(|()| MemoryStorage::default());
     let ids = [0, 1, 2].map(ReplicaId);
     let own = |id: ReplicaId| Disk { own: kept[id.0 as usize].clone(), foreign: None };
     let mut replicas = Vec::new();
     for id in ids {
-        replicas.push(group.start(id, own(id)).await);
+        replicas.push(start(&mut network, id, own(id)).await);
     }
     let client = replicas[1].client();
     for item in 1..=3 {
@@ -73,7 +62,7 @@ async fn a_replica_whose_log_was_changed_stops_and_the_others_continue() {
     }
     replicas.pop().expect("three").shutdown().await.expect("nothing failed");
     let foreign = Some(foreign_log().await);
-    let changed = group.start(ids[2], Disk { foreign, ..own(ids[2]) }).await;
+    let changed = start(&mut network, ids[2], Disk { foreign, ..own(ids[2]) }).await;
     // What it hears does not follow its log, and its primary knows that it had more: it asks for the group's,
     // and compares.
     assert_eq!(add(&client, 4).await, Ok(4));

@@ -43,14 +43,14 @@ impl Transport for Watched {
 }
 
 /// Three replicas in epoch 1. The first one is the primary.
-struct Group {
+struct WatchedNodes {
     network: NodeNetwork,
     nodes: [Node; 3],
     replicas: Vec<Handle<Counter>>,
     log: Arc<Mutex<Log>>,
 }
 
-impl Group {
+impl WatchedNodes {
     async fn start() -> Self {
         let (network, log) = (NodeNetwork::default(), Arc::<Mutex<Log>>::default());
         let watched = Watched {
@@ -81,7 +81,7 @@ impl Group {
 
 #[tokio::test(start_paused = true)]
 async fn a_change_that_a_view_change_dropped_is_an_error() {
-    let group = Group::start().await;
+    let group = WatchedNodes::start().await;
     let [first, second, _] = &group.replicas[..] else { panic!("there are three") };
     group.log.lock().expect("no panic").fails_at_next_proposal = true;
     let removal = first.change(first.members().now.change().without(IDS[2]));
@@ -103,7 +103,7 @@ async fn a_change_that_a_view_change_dropped_is_an_error() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_change_leaves_no_address_in_the_transport() {
-    let group = Group::start().await;
+    let group = WatchedNodes::start().await;
     let primary = &group.replicas[0];
     let now = primary.members().now;
     let refused = now.change().at(IDS[2], "wrong:1").instead_of(IDS[0], IDS[1]);
@@ -122,7 +122,7 @@ async fn a_refused_change_leaves_no_address_in_the_transport() {
 
 #[tokio::test(start_paused = true)]
 async fn the_transport_learns_of_a_membership_before_the_replica_enters_it() {
-    let group = Group::start().await;
+    let group = WatchedNodes::start().await;
     let (id, log) = (ReplicaId(3), Arc::<Mutex<Log>>::default());
     let network = group.network.clone();
     let node = Node::new(id, Watched { inner: network.transport(id), network, log: log.clone() });

@@ -1,47 +1,34 @@
 //! A second seeded group next to a running one, and reconfigurations right after a crash.
 
-use crate::common::{Directory, deliver};
+use crate::common::Directory;
 use std::time::Duration;
-use tokio::{task::JoinSet, time::advance};
+use tokio::time::advance;
 use vsr_actor::{
-    ChangeError, Cluster, Config, FileLog, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId,
-    doc_example::Counter, vsr_core::Unready,
+    ChangeError, Cluster, Config, FileLog, Handle, ReplicaBuilder, ReplicaId, doc_example::Counter,
+    vsr_core::Unready,
 };
+use vsr_test_support::ReplicaNetwork;
 
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 
-#[derive(Default)]
-struct Machines {
-    network: InProcessNetwork,
-    pumps: JoinSet<()>,
-}
+/// Starts a group of one from a state with the total 100.
+async fn seed(network: &mut ReplicaNetwork, directory: &Directory) -> Handle<Counter> {
+    let id = IDS[0];
+    let log = FileLog::new(&directory.0);
+    log.seed(id, &Config::default(), Counter { total: 100 }).await.expect("the directory is empty");
 
-impl Machines {
-    async fn start(&mut self, id: ReplicaId, builder: ReplicaBuilder<Counter>) -> Handle<Counter> {
-        let (transport, arrived) = self.network.connect(id, 1024);
-        let replica = builder.transport(transport).start().await.expect("it starts");
-        deliver(&mut self.pumps, arrived, &replica);
-        replica
-    }
-
-    async fn seed(&mut self, directory: &Directory) -> Handle<Counter> {
-        let (id, log) = (IDS[0], FileLog::new(&directory.0));
-        log.seed(id, &Config::default(), Counter { total: 100 })
-            .await
-            .expect("the directory is empty");
-        self.start(id, ReplicaBuilder::new(id, [id], Counter::default()).storage(log)).await
-    }
+    network.start(id, ReplicaBuilder::new(id, [id], Counter::default()).storage(log)).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_second_seed_is_suspended_and_the_living_group_keeps_serving() {
-    let (mut machines, disks) = (Machines::default(), [Directory::new(), Directory::new()]);
-    let founder = machines.seed(&disks[0]).await;
+    let (mut network, disks) = (ReplicaNetwork::default(), [Directory::new(), Directory::new()]);
+    let founder = seed(&mut network, &disks[0]).await;
     assert_eq!(founder.client().request(0).await, Ok(100));
     let mut others = Vec::new();
     for id in [IDS[1], IDS[2]] {
         others
-            .push(machines.start(id, ReplicaBuilder::join(id, [IDS[0]], Counter::default())).await);
+            .push(network.start(id, ReplicaBuilder::join(id, [IDS[0]], Counter::default())).await);
         let now = founder
             .change(founder.members().now.change().learner(id, ""))
             .await
@@ -57,7 +44,7 @@ async fn a_second_seed_is_suspended_and_the_living_group_keeps_serving() {
     founder.shutdown().await.expect("it hands over");
     assert_eq!(others[0].client().request(1).await, Ok(101));
 
-    let again = machines.seed(&disks[1]).await;
+    let again = seed(&mut network, &disks[1]).await;
     let mut status = again.watch_status();
     while status.latest().protocol.unready != Some(Unready::Rival) {
         status.next().await.expect("it keeps running");
@@ -90,12 +77,12 @@ async fn a_voter_that_crashed_a_moment_ago_does_not_count_for_a_change() {
 
 #[tokio::test(start_paused = true)]
 async fn an_applicant_that_stopped_a_moment_ago_is_not_admitted() {
-    let mut machines = Machines::default();
+    let mut network = ReplicaNetwork::default();
     let founder =
-        machines.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], Counter::default())).await;
+        network.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], Counter::default())).await;
     assert_eq!(founder.client().request(1).await, Ok(1));
     let applicant =
-        machines.start(IDS[1], ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default())).await;
+        network.start(IDS[1], ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default())).await;
     let mut members = founder.watch_members();
     while members.latest().outside.is_empty() {
         members.next().await.expect("it runs");
@@ -107,7 +94,7 @@ async fn an_applicant_that_stopped_a_moment_ago_is_not_admitted() {
 }
 
 /// Lets a forced replica 0 stop replica 1, in a group of two with a history id and few sessions.
-async fn stop_a_member_by_force(machines: &mut Machines, root: &Directory) -> Handle<Counter> {
+async fn stop_a_member_by_force(network: &mut ReplicaNetwork, root: &Directory) -> Handle<Counter> {
     let mut config = Config::default();
     config.replicated.sessions_max = 8;
     log_of(root, IDS[0]).seed(IDS[0], &config, Counter::default()).await.unwrap();
@@ -121,8 +108,8 @@ async fn stop_a_member_by_force(machines: &mut Machines, root: &Directory) -> Ha
         cluster.crash(id).await.unwrap();
     }
     log_of(root, IDS[0]).force(Counter::default()).await.unwrap();
-    let forced = machines.start(IDS[0], stored(root, IDS[0])).await;
-    assert!(machines.start(IDS[1], stored(root, IDS[1])).await.join().await.is_err());
+    let forced = network.start(IDS[0], stored(root, IDS[0])).await;
+    assert!(network.start(IDS[1], stored(root, IDS[1])).await.join().await.is_err());
     forced
 }
 
@@ -136,12 +123,12 @@ fn stored(root: &Directory, id: ReplicaId) -> ReplicaBuilder<Counter> {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_a_force_has_stopped_is_forced_with_its_own_limits_and_history() {
-    let (mut machines, root) = (Machines::default(), Directory::new());
-    let first = stop_a_member_by_force(&mut machines, &root).await;
+    let (mut network, root) = (ReplicaNetwork::default(), Directory::new());
+    let first = stop_a_member_by_force(&mut network, &root).await;
     assert_eq!(first.client().request(100).await, Ok(120));
     let record = log_of(&root, IDS[1]).force(Counter::default()).await.unwrap();
     assert_eq!(record.membership.unwrap().limits.sessions_max, 8);
-    let second = machines.start(IDS[1], stored(&root, IDS[1])).await;
+    let second = network.start(IDS[1], stored(&root, IDS[1])).await;
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert!(first.status().health.is_running(), "the second is only a rival");
     first.shutdown().await.unwrap();
@@ -150,13 +137,13 @@ async fn a_member_that_a_force_has_stopped_is_forced_with_its_own_limits_and_his
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_joins_adopts_the_limits_of_its_group() {
-    let (mut machines, disk) = (Machines::default(), Directory::new());
-    let founder = machines.seed(&disk).await;
+    let (mut network, disk) = (ReplicaNetwork::default(), Directory::new());
+    let founder = seed(&mut network, &disk).await;
     assert_eq!(founder.client().request(0).await, Ok(100));
     let mut config = Config::default();
     (config.replicated.sessions_max, config.replicated.window) = (1, 5000);
     let joiner = ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default()).config(config);
-    let joiner = machines.start(IDS[1], joiner).await;
+    let joiner = network.start(IDS[1], joiner).await;
     founder.change(founder.members().now.change().learner(IDS[1], "")).await.unwrap();
     for total in 101..104 {
         assert_eq!(joiner.client().request(1).await, Ok(total));

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use std::time::Duration;
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 use vsr_actor::{Config, LinkSpeed, Message, ReplicaId, Transport, prelude::*, vsr_core::Body};
+use vsr_test_support::Wait;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
@@ -30,13 +31,13 @@ impl StateMachine for Documents {
     }
 }
 
-struct Group(Cluster<Documents>);
+struct DocumentCluster(Cluster<Documents>);
 
 fn link(megabits: u32, round_trip_ms: u32) -> LinkSpeed {
     LinkSpeed::megabits(megabits).delay(MILLISECOND * round_trip_ms / 2)
 }
 
-impl Group {
+impl DocumentCluster {
     async fn start(megabits: u32) -> Self {
         let cluster = Cluster::builder(3, Documents::default).seed(7).start().await.unwrap();
         cluster.set_links(link(megabits, 2));
@@ -85,17 +86,10 @@ impl Group {
     /// Waits until the far replica is at most this many operations behind.
     async fn assert_catches_up(&self, behind: u64, within: Duration) {
         let applied = |id| self.0.handle(id).unwrap().status().protocol.applied.0;
-        let caught_up = async {
-            while applied(FAR) + behind < applied(PRIMARY) {
-                sleep(10 * MILLISECOND).await;
-            }
-        };
-        assert!(
-            timeout(within, caught_up).await.is_ok(),
-            "{} of {}",
-            applied(FAR),
-            applied(PRIMARY)
-        );
+        let has_caught_up = async || (applied(FAR) + behind >= applied(PRIMARY)).then_some(());
+        let waited =
+            Wait::every(10 * MILLISECOND).at_most(within).try_until_some(has_caught_up).await;
+        assert!(waited.is_some(), "{} of {}", applied(FAR), applied(PRIMARY));
     }
 
     fn assert_no_failover(&self) {
@@ -111,7 +105,7 @@ async fn assert_answered(load: JoinSet<Duration>, within: Duration) {
 #[tokio::test(start_paused = true)]
 async fn a_stall_delays_requests_little_more_than_it_lasts() {
     for (stall, latency_max) in [(400 * MILLISECOND, 500 * MILLISECOND), (SECOND, 2 * SECOND)] {
-        let group = Group::start(100).await;
+        let group = DocumentCluster::start(100).await;
         let load = group.load(PRIMARY, 720, 50_000, 6);
         sleep(2 * SECOND).await;
 
@@ -124,7 +118,7 @@ async fn a_stall_delays_requests_little_more_than_it_lasts() {
 
 #[tokio::test(start_paused = true)]
 async fn two_replicas_survive_an_import_through_the_backup() {
-    let group = Group::start(100).await;
+    let group = DocumentCluster::start(100).await;
     group.0.isolate(FAR).unwrap();
 
     assert_answered(group.load(NEAR, 160, 50_000, 0), 1300 * MILLISECOND).await;
@@ -133,13 +127,13 @@ async fn two_replicas_survive_an_import_through_the_backup() {
 
 #[tokio::test(start_paused = true)]
 async fn an_import_through_a_backup_is_not_paced_by_retries() {
-    let group = Group::start(10_000).await;
+    let group = DocumentCluster::start(10_000).await;
     assert_answered(group.load(NEAR, 1000, 100_000, 0), 300 * MILLISECOND).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_may_take_longer_on_the_link_than_the_timeout() {
-    let group = Group::start(20).await;
+    let group = DocumentCluster::start(20).await;
     let start = Instant::now();
 
     assert_answered(group.load(PRIMARY, 1, 4_000_000, 0), 1700 * MILLISECOND).await;
@@ -149,7 +143,7 @@ async fn an_operation_may_take_longer_on_the_link_than_the_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn the_group_serves_after_its_primary_dies_during_an_import() {
-    let group = Group::start(100).await;
+    let group = DocumentCluster::start(100).await;
     let _import = group.load(PRIMARY, 256, 50_000, 0);
     sleep(384 * MILLISECOND).await;
 
@@ -159,7 +153,7 @@ async fn the_group_serves_after_its_primary_dies_during_an_import() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_backup_delays_nobody_and_catches_up_at_the_rate_of_its_link() {
-    let group = Group::start(1000).await;
+    let group = DocumentCluster::start(1000).await;
     group.set_far_links(link(20, 2));
 
     assert_answered(group.load(PRIMARY, 500, 100_000, 5), 20 * MILLISECOND).await;
@@ -168,7 +162,7 @@ async fn a_slow_backup_delays_nobody_and_catches_up_at_the_rate_of_its_link() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_recovers_its_log_while_clients_write() {
-    let group = Group::start(1000).await;
+    let group = DocumentCluster::start(1000).await;
     group.store(110).await;
     group.set_far_links(link(100, 30));
     group.lose_far_log().await;
@@ -179,7 +173,7 @@ async fn a_replica_recovers_its_log_while_clients_write() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_recovers_its_log_at_ten_megabits() {
-    let group = Group::start(1000).await;
+    let group = DocumentCluster::start(1000).await;
     group.store(5).await;
     group.set_far_links(link(10, 2));
 
@@ -189,7 +183,7 @@ async fn a_replica_recovers_its_log_at_ten_megabits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_far_backup_catches_up_after_a_second_without_its_link() {
-    let group = Group::start(1000).await;
+    let group = DocumentCluster::start(1000).await;
     group.set_far_links(link(1000, 80));
     let _load = group.load(PRIMARY, 900, 100_000, 6);
     sleep(2 * SECOND).await;
@@ -223,7 +217,7 @@ async fn a_duplicated_request_does_not_hide_a_lost_one() {
     let builder = Cluster::builder(3, Documents::default)
         .config(config)
         .transport(|_, inner| Box::new(Unreliable { inner, copies: vec![0, 2] }));
-    let group = Group(builder.seed(7).start().await.unwrap());
+    let group = DocumentCluster(builder.seed(7).start().await.unwrap());
 
     assert_answered(group.load(NEAR, 2, 4000, 1), SECOND).await;
 }
@@ -239,7 +233,7 @@ fn short_log() -> Config {
 #[tokio::test(start_paused = true)]
 async fn a_restarted_backup_gets_its_snapshot_from_the_primary() {
     let builder = Cluster::builder(3, Documents::default).config(short_log());
-    let group = Group(builder.seed(7).start().await.unwrap());
+    let group = DocumentCluster(builder.seed(7).start().await.unwrap());
     group.0.set_links(link(1000, 2));
     group.0.set_link(NEAR, FAR, link(5, 2)).unwrap();
 

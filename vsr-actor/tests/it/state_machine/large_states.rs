@@ -13,11 +13,12 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use vsr_actor::{
-    Appended, Client, Config, FileLog, Frozen, Handle, InProcessNetwork, LogStorage, MemoryStorage,
-    Persisted, Record, ReplicaBuilder, ReplicaId, Stage, StorageError,
+    Appended, Client, Config, FileLog, Frozen, Handle, LogStorage, MemoryStorage, Persisted,
+    Record, ReplicaBuilder, ReplicaId, Stage, StorageError,
     prelude::*,
     vsr_core::{Blob, BlobError, Restored, State, StateDigest, Write},
 };
+use vsr_test_support::ReplicaNetwork;
 
 /// Most that may be asked for, or written, at once.
 const PIECE_BYTES: usize = 64 << 10;
@@ -191,20 +192,18 @@ fn config() -> Config {
     config
 }
 
-/// Replicas, what carries their messages, and what they tell.
-struct Group {
-    network: InProcessNetwork,
-    postmen: JoinSet<()>,
+/// Replicas on disks that count their reads, and the names of the events that the replicas report.
+struct ObservedReplicas {
+    network: ReplicaNetwork,
     storages: [Storage; 3],
     tell: mpsc::UnboundedSender<&'static str>,
     told: mpsc::UnboundedReceiver<&'static str>,
 }
 
-impl Group {
+impl ObservedReplicas {
     fn new() -> Self {
         let (tell, told) = mpsc::unbounded_channel();
-        let (network, postmen) = (InProcessNetwork::default(), JoinSet::new());
-        Self { network, postmen, storages: Default::default(), tell, told }
+        Self { network: ReplicaNetwork::default(), storages: Default::default(), tell, told }
     }
 
     async fn start(
@@ -213,26 +212,15 @@ impl Group {
         members: &[ReplicaId],
         config: Config,
     ) -> Handle<Large> {
-        let (transport, mut arrivals) = self.network.connect(id, 1024);
         let tell = self.tell.clone();
         let observer = move |record: &Record<'_>| {
             let _ = tell.send(record.name());
         };
-        let replica = ReplicaBuilder::new(id, members.iter().copied(), Large::default())
+        let builder = ReplicaBuilder::new(id, members.iter().copied(), Large::default())
             .config(config)
-            .transport(transport)
             .storage(self.storages[id.0 as usize].clone())
-            .observer(observer)
-            .start()
-            .await
-            .expect("the configuration is valid");
-        let handle = replica.clone();
-        self.postmen.spawn(async move {
-            while let Some(message) = arrivals.recv().await {
-                handle.deliver(message);
-            }
-        });
-        replica
+            .observer(observer);
+        self.network.start(id, builder).await
     }
 
     /// Three replicas, of which the last has missed more than the log holds.
@@ -282,7 +270,7 @@ async fn catches_up(replica: &Handle<Large>) {
 
 #[tokio::test(start_paused = true)]
 async fn no_more_than_a_window_of_a_state_is_in_memory() {
-    let mut group = Group::new();
+    let mut group = ObservedReplicas::new();
     let (replicas, client) = group.with_one_behind().await;
     let late = group.start(IDS[2], &IDS, config()).await;
     catches_up(&late).await;
@@ -309,7 +297,7 @@ async fn no_more_than_a_window_of_a_state_is_in_memory() {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_without_room_is_taken_when_there_is_room_though_the_log_is_full() {
-    let mut group = Group::new();
+    let mut group = ObservedReplicas::new();
     let mut config = config();
     config.limits.log_ops_max = 8;
     group.disks(0).no_room.store(true, Ordering::Relaxed);
@@ -334,7 +322,7 @@ async fn a_snapshot_without_room_is_taken_when_there_is_room_though_the_log_is_f
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_that_arrives_at_a_full_disk_is_fetched_again() {
-    let mut group = Group::new();
+    let mut group = ObservedReplicas::new();
     let (_replicas, _client) = group.with_one_behind().await;
     group.disks(2).no_room.store(true, Ordering::Relaxed);
     let late = group.start(IDS[2], &IDS, config()).await;
@@ -347,9 +335,9 @@ async fn a_snapshot_that_arrives_at_a_full_disk_is_fetched_again() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreadable_chunk_is_not_sent_and_is_requested_again() {
-    let mut group = Group::new();
+    let mut group = ObservedReplicas::new();
     let (_replicas, _client) = group.with_one_behind().await;
-    let unreadable = |group: &Group, yes| {
+    let unreadable = |group: &ObservedReplicas, yes| {
         (0..2).for_each(|id| group.disks(id).unreadable.store(yes, Ordering::Relaxed));
     };
     unreadable(&group, true);

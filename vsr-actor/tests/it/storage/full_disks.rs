@@ -2,48 +2,40 @@
 
 use crate::common::{Ask, Journal, add, read};
 use std::time::Duration;
-use tokio::{task::JoinSet, time::sleep};
-use vsr_actor::{Handle, InProcessNetwork, ReplicaBuilder, ReplicaId};
-use vsr_test_support::Disk;
+use tokio::time::sleep;
+use vsr_actor::{Handle, ReplicaBuilder, ReplicaId};
+use vsr_test_support::{Disk, ReplicaNetwork};
 
 /// Three replicas in one process, and their disks.
-struct Group {
+struct ReplicasWithDisks {
     replicas: Vec<Handle<Journal>>,
     disks: Vec<Disk>,
-    _pumps: JoinSet<()>,
+    _network: ReplicaNetwork,
 }
 
-impl Group {
+impl ReplicasWithDisks {
     async fn start() -> Self {
-        let (network, ids, mut pumps) =
-            (InProcessNetwork::default(), [0, 1, 2].map(ReplicaId), JoinSet::new());
-        let (mut replicas, disks) =
-            (Vec::new(), vec![Disk::default(), Disk::default(), Disk::default()]);
+        let mut network = ReplicaNetwork::default();
+        let ids = [0, 1, 2].map(ReplicaId);
+        let disks = vec![Disk::default(), Disk::default(), Disk::default()];
+
+        let mut replicas = Vec::new();
         for (id, disk) in ids.into_iter().zip(&disks) {
-            let (transport, mut arrived) = network.connect(id, 1024);
-            let builder = ReplicaBuilder::new(id, ids, Journal::default())
-                .transport(transport)
-                .storage(disk.clone());
-            let replica = builder.start().await.expect("it is new");
-            replicas.push(replica.clone());
-            pumps.spawn(async move {
-                while let Some(message) = arrived.recv().await {
-                    replica.deliver(message);
-                }
-            });
+            let builder = ReplicaBuilder::new(id, ids, Journal::default()).storage(disk.clone());
+            replicas.push(network.start(id, builder).await);
         }
-        Self { replicas, disks, _pumps: pumps }
+        Self { replicas, disks, _network: network }
     }
 
     fn primary(&self) -> usize {
-        let leads = |it: &Handle<Journal>| it.status().protocol.is_primary;
+        let leads = |replica: &Handle<Journal>| replica.status().protocol.is_primary;
         self.replicas.iter().position(leads).expect("a primary")
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn reads_continue_while_all_disks_are_full() {
-    let group = Group::start().await;
+    let group = ReplicasWithDisks::start().await;
     let writer = group.replicas[0].client().with_deadline(Duration::from_secs(1000));
     assert_eq!(add(&writer, 1).await, Ok(1));
     let primary = group.primary();
@@ -64,7 +56,7 @@ async fn reads_continue_while_all_disks_are_full() {
 
 #[tokio::test(start_paused = true)]
 async fn a_primary_whose_disk_alone_is_full_is_replaced() {
-    let group = Group::start().await;
+    let group = ReplicasWithDisks::start().await;
     let writer = group.replicas[0].client().with_deadline(Duration::from_secs(30));
     assert_eq!(add(&writer, 1).await, Ok(1));
     let full = group.primary();

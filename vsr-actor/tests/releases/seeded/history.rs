@@ -8,7 +8,7 @@ use super::{
 use crate::{
     SECOND, V1, V2, V3, V4,
     account::Route,
-    group::{Binary, Exit, Group},
+    group::{Binary, Exit, MixedGroup},
 };
 use std::collections::BTreeMap;
 use tokio::time::sleep;
@@ -29,7 +29,7 @@ fn binary(release: u32) -> Binary {
 
 pub(super) struct History<'a> {
     random: Random,
-    group: Group,
+    group: MixedGroup,
     active: u32,
     model: BTreeMap<String, Expected>,
     /// The accounts that receive calls. The others are dormant.
@@ -45,7 +45,7 @@ pub(super) struct History<'a> {
 impl<'a> History<'a> {
     pub(super) fn new(seed: u64, log: &'a mut Vec<String>) -> Self {
         let mut random = Random(seed);
-        let mut group = Group::new();
+        let mut group = MixedGroup::new();
 
         // A joiner receives a snapshot if the log is short, and otherwise the whole log.
         if random.below(2) == 0 {

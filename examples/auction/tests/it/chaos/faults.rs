@@ -10,7 +10,7 @@ use crate::{
 };
 use serde_json::json;
 use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Instant};
-use vsr_test_support::{Process, until};
+use vsr_test_support::{Ports, Process, until};
 
 /// Processes 0 to 2 are the servers.
 pub(super) const FRONTS: [usize; 2] = [3, 4];
@@ -53,7 +53,7 @@ impl<'a> Faults<'a> {
     /// Returns the primary's id and view.
     fn primary(&self) -> (usize, u64) {
         let view = |id: usize| {
-            let status = try_get(self.site.admins[id], "/status").ok()?;
+            let status = try_get(self.site.ports[id].admin, "/status").ok()?;
             let is_primary = status["ready"] == true && status["protocol"]["is_primary"] == true;
             is_primary.then(|| (id, status["protocol"]["view"].as_u64().expect("a view")))
         };
@@ -124,7 +124,7 @@ impl<'a> Faults<'a> {
         std::fs::remove_dir_all(self.site.directory.join(format!("data-{id}"))).expect("it exists");
         self.restart(&[id]);
         // The group admits a replacement in a new epoch.
-        for admin in &self.site.admins {
+        for Ports { admin, .. } in &self.site.ports {
             await_value(*admin, "/status", "/epoch", epoch + 1);
         }
     }
@@ -167,7 +167,7 @@ impl<'a> Faults<'a> {
     }
 
     pub(super) fn allow_gifts(&self) {
-        for admin in &self.site.admins {
+        for Ports { admin, .. } in &self.site.ports {
             await_value(*admin, "/status", "/version", "next");
         }
         self.load.may_give.store(true, SeqCst);

@@ -4,11 +4,11 @@ use super::{Authority, PATIENCE};
 use crate::common::{Ask, Journal, cluster};
 use rcgen::{ExtendedKeyUsagePurpose, SerialNumber};
 use std::{fs, time::Duration};
-use tokio::time::{sleep, timeout};
 use vsr_actor::{
     CertificateFiles, ClientListener, ClientPort, ClientSecurity, Cluster, ConnectError,
     PeerSecurity, RemoteClient, ReplicaId,
 };
+use vsr_test_support::Wait;
 
 async fn listen(cluster: &Cluster<Journal>, security: ClientSecurity) -> ClientListener {
     ClientPort::new(&cluster.handle(ReplicaId(0)).unwrap())
@@ -113,12 +113,10 @@ async fn a_revoked_client_is_disconnected_and_returns_with_a_renewed_certificate
     let both =
         [fs::read(&server.authorities).unwrap(), fs::read(authority.revoke(2)).unwrap()].concat();
     fs::write(&server.authorities, both).unwrap();
-    let disconnected = async {
-        while client.primary_hint().is_some() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(PATIENCE, disconnected).await.expect("the port closes its connections");
+    Wait::every(Duration::from_millis(10))
+        .at_most(PATIENCE)
+        .until("the port closes its connections", async || client.primary_hint().is_none())
+        .await;
     assert!(client.with_deadline(Duration::from_millis(300)).request(Ask::Add(2)).await.is_err());
 
     sign("web", "web", 3, ExtendedKeyUsagePurpose::ClientAuth);

@@ -2,11 +2,13 @@
 
 use super::{Addresses, End, PATIENCE, agree, config, end, hidden};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
 use vsr_actor::{
     ConnectionError, DnsAddresses, ReplicaId, TcpConnection, observe::TransportEvent,
     vsr_core::Incarnation,
 };
+use vsr_test_support::Wait;
+
+const WAIT: Wait = Wait::every(Duration::from_millis(1)).at_most(PATIENCE);
 
 #[tokio::test]
 async fn the_first_sender_dials_and_both_peers_share_the_connection() {
@@ -37,12 +39,7 @@ async fn both_dial_at_once_and_one_connection_stays() {
             (end(config(0), &addresses).await, end(config(1), &addresses).await);
         low.send(1, round);
         high.send(0, round);
-        let settled = async {
-            while !agree(&low, &high) {
-                sleep(Duration::from_millis(1)).await;
-            }
-        };
-        timeout(PATIENCE, settled).await.expect("they agree in the end");
+        WAIT.until("they agree", async || agree(&low, &high)).await;
         low.reach(&mut high, 1000 + round).await;
         high.reach(&mut low, 1000 + round).await;
         assert!(agree(&low, &high));
@@ -121,12 +118,7 @@ async fn a_host_name_is_resolved_when_dialling_and_an_unknown_peer_is_reported()
     let low: End = hidden(config(0), DnsAddresses::new([(ReplicaId(1), name)])).await;
     low.reach(&mut high, 1).await;
     low.send(2, 1);
-    let unknown = async {
-        while low.peer(2).last_error.is_none() {
-            sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(PATIENCE, unknown).await.expect("it is told");
+    WAIT.until("the error is reported", async || low.peer(2).last_error.is_some()).await;
     let told = low.peer(2).last_error.expect("it was told").to_string();
     assert_eq!(told, "R2 is not in the address book");
     assert!(low.peer(2).dropped > 0);
