@@ -1,6 +1,11 @@
 //! The state that the code sees when it runs again: after a deploy, in a retried undo action, or in a dropped branch.
+//!
+//! Each case is a list of [`Row`]s: what happens to one workflow, and what the bank must then have booked.
 
 use super::*;
+use Row::*;
+use WorkflowStatus::{Cancelled, Completed, Failed, Stuck, UndoFailed};
+use futures_util::{FutureExt, future::BoxFuture};
 use std::mem;
 use vsr_actor::actors::reads::Reads;
 
@@ -90,6 +95,49 @@ impl Bank {
     }
 }
 
+type Code = Box<dyn Fn(TabCx, Bank) -> BoxFuture<'static, Ended> + Send + Sync>;
+
+/// All bookings so far, in order.
+type Bookings = &'static [&'static str];
+
+enum Row {
+    /// Runs this code from now on. Every deploy but the first comes with a failover.
+    Deploy(Code),
+    /// Sends an update, which must be accepted.
+    Apply(Change),
+    BankRefuses(&'static str),
+    CancelWorkflow,
+    RetryWorkflow,
+    /// Retries the workflow once the bank accepts all bookings again.
+    RepairAndRetry,
+    Settles(WorkflowStatus, Bookings),
+    /// The workflow is stuck, for a reason that contains this text.
+    IsStuck(&'static str, Bookings),
+    /// The undo has failed, and an operator must decide.
+    NeedsDecision(Bookings),
+    /// No booking is wrong or repeated, and a missing one needs an operator. The order does not matter.
+    BooksOnceOrAsks(Bookings),
+}
+
+fn deploy<F>(code: impl Fn(TabCx, Bank) -> F + Send + Sync + 'static) -> Row
+where
+    F: Future<Output = Ended> + Send + 'static,
+{
+    Deploy(Box::new(move |cx, bank| code(cx, bank).boxed()))
+}
+
+fn play(rows: impl Into<Vec<Row>>) {
+    play_in_new_shop(rows.into());
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn play_in_new_shop(rows: Vec<Row>) {
+    let mut shop = Shop::open().await;
+    for row in rows {
+        shop.play(row).await;
+    }
+}
+
 struct Shop {
     group: Group<Run<Tab>>,
     tab: WorkflowRef<Tab>,
@@ -106,10 +154,30 @@ impl Shop {
         Self { group, tab, bank: Bank::default(), is_deployed: false }
     }
 
-    async fn deploy<F>(&mut self, code: impl Fn(TabCx, Bank) -> F + Send + Sync + 'static)
-    where
-        F: Future<Output = Ended> + Send + 'static,
-    {
+    async fn play(&mut self, row: Row) {
+        match row {
+            Deploy(code) => self.deploy(code).await,
+            Apply(change) => self.change(change).await,
+            BankRefuses(booking) => *self.bank.refused.lock().unwrap() = Some(booking),
+            CancelWorkflow => _ = self.tab.cancel().await.unwrap(),
+            RetryWorkflow => self.retry().await,
+            RepairAndRetry => {
+                *self.bank.refused.lock().unwrap() = None;
+                self.retry().await;
+            }
+            Settles(status, bookings) => _ = self.assert_settles(status, bookings).await,
+            IsStuck(reason, bookings) => {
+                let info = self.assert_settles(Stuck, bookings).await;
+                assert_contains(&info.stuck.unwrap(), reason);
+            }
+            NeedsDecision(bookings) => {
+                assert!(self.assert_settles(UndoFailed, bookings).await.needs_decision);
+            }
+            BooksOnceOrAsks(bookings) => self.assert_books_once_or_asks(bookings).await,
+        }
+    }
+
+    async fn deploy(&mut self, code: Code) {
         if self.is_deployed {
             self.group.crash_primary().await;
             self.group.system.with_deadline(HOUR).stats().await.unwrap();
@@ -127,12 +195,7 @@ impl Shop {
         sleep(SECOND).await;
     }
 
-    fn refuse(&self, booking: &'static str) {
-        *self.bank.refused.lock().unwrap() = Some(booking);
-    }
-
-    async fn repair_and_retry(&self) {
-        *self.bank.refused.lock().unwrap() = None;
+    async fn retry(&self) {
         self.group.system.retry_workflow("tab", "key").await.unwrap();
     }
 
@@ -146,7 +209,6 @@ impl Shop {
         info
     }
 
-    /// Asserts that no booking is wrong or repeated, and that a missing one needs an operator.
     async fn assert_books_once_or_asks(&self, expected: &[&str]) {
         sleep(15 * SECOND).await;
         let info = self.tab.status().await.unwrap().unwrap();
@@ -212,479 +274,442 @@ async fn pay_if_approved(cx: &TabCx, bank: &Bank) -> Ended {
     done()
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_refund_reads_a_write_that_a_deploy_has_added_before_an_update() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        bank.book(&cx, "charge", 5).await?;
-        cx.undo(move |cx| bank.book(&cx, "refund", 5));
-        cx.sleep(DAY).await.and(done())
-    })
-    .await;
-    shop.change(Change::Annotate).await;
-
-    shop.deploy(async |cx, bank| {
-        charge_and_remember(&cx, bank).await?;
-        cx.sleep(DAY).await.and(done())
-    })
-    .await;
-    shop.tab.cancel().await.unwrap();
-    shop.assert_settles(WorkflowStatus::Cancelled, &["charge 5", "refund 5"]).await;
+#[test]
+fn a_refund_reads_a_write_that_a_deploy_has_added_before_an_update() {
+    play([
+        deploy(async |cx, bank| {
+            bank.book(&cx, "charge", 5).await?;
+            cx.undo(move |cx| bank.book(&cx, "refund", 5));
+            cx.sleep(DAY).await.and(done())
+        }),
+        Apply(Change::Annotate),
+        deploy(async |cx, bank| {
+            charge_and_remember(&cx, bank).await?;
+            cx.sleep(DAY).await.and(done())
+        }),
+        CancelWorkflow,
+        Settles(Cancelled, &["charge 5", "refund 5"]),
+    ]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_write_that_a_deploy_has_moved_behind_an_update_counts_once() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        cx.state(|bill| bill.items.push(1));
-        cx.wait_until(DAY, |bill| bill.is_approved).await?;
-        charge_items(&cx, bank).await
-    })
-    .await;
-    shop.change(Change::Annotate).await;
-
-    shop.deploy(async |cx, bank| {
-        cx.wait_until(DAY, |bill| bill.is_approved).await?;
-        cx.state(|bill| bill.items.push(1));
-        charge_items(&cx, bank).await
-    })
-    .await;
-    shop.change(Change::Approve).await;
-    shop.assert_settles(WorkflowStatus::Completed, &["charge 1"]).await;
+#[test]
+fn a_write_that_a_deploy_has_moved_behind_an_update_counts_once() {
+    play([
+        deploy(async |cx, bank| {
+            cx.state(|bill| bill.items.push(1));
+            cx.wait_until(DAY, |bill| bill.is_approved).await?;
+            charge_items(&cx, bank).await
+        }),
+        Apply(Change::Annotate),
+        deploy(async |cx, bank| {
+            cx.wait_until(DAY, |bill| bill.is_approved).await?;
+            cx.state(|bill| bill.items.push(1));
+            charge_items(&cx, bank).await
+        }),
+        Apply(Change::Approve),
+        Settles(Completed, &["charge 1"]),
+    ]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_looser_condition_that_ends_a_wait_before_an_accepted_update_makes_the_workflow_stuck() {
+#[test]
+fn a_looser_condition_that_ends_a_wait_before_an_accepted_update_makes_the_workflow_stuck() {
     async fn charge_batch(cx: TabCx, bank: Bank, size: usize) -> Ended {
         cx.wait_until(DAY, move |bill| bill.items.len() >= size).await?;
         charge_items(&cx, bank).await
     }
 
-    let mut shop = Shop::open().await;
-    shop.deploy(|cx, bank| charge_batch(cx, bank, 5)).await;
-    for item in 1..=3 {
-        shop.change(Change::Add(item)).await;
-    }
-
-    shop.deploy(|cx, bank| charge_batch(cx, bank, 2)).await;
-    shop.group.system.retry_workflow("tab", "key").await.unwrap();
-    let info = shop.assert_settles(WorkflowStatus::Stuck, &[]).await;
-    assert_contains(&info.stuck.unwrap(), "before an update that was accepted");
+    play([
+        deploy(|cx, bank| charge_batch(cx, bank, 5)),
+        Apply(Change::Add(1)),
+        Apply(Change::Add(2)),
+        Apply(Change::Add(3)),
+        deploy(|cx, bank| charge_batch(cx, bank, 2)),
+        RetryWorkflow,
+        IsStuck("before an update that was accepted", &[]),
+    ]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_retried_undo_action_finds_the_item_that_its_first_run_has_taken() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 5");
-    shop.deploy(async |cx, bank| {
-        cx.state(|bill| bill.items.push(5));
-        cx.undo(async move |cx: TabCx| {
-            while let Some(item) = cx.state(|bill| bill.items.pop()) {
-                bank.book(&cx, "refund", item).await?;
-            }
-            Ok(())
-        });
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_retried_undo_action_does_not_add_to_the_state_twice() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 5");
-    shop.deploy(async |cx, bank| {
-        cx.undo(move |cx| {
-            cx.state(|bill| bill.paid += 5);
-            bank.book(&cx, "refund", cx.state(|bill| bill.paid))
-        });
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_retried_undo_action_that_removes_refunded_items_keeps_the_key_of_each() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 2");
-    shop.deploy(async |cx, bank| {
-        cx.state(|bill| bill.items = vec![1, 2, 3]);
-        cx.undo(async move |cx: TabCx| {
-            while let Some(item) = cx.state(|bill| bill.items.last().copied()) {
-                bank.book(&cx, "refund", item).await?;
-                cx.state(|bill| bill.items.pop());
-            }
-            Ok(())
-        });
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &["refund 3"]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["refund 3", "refund 2", "refund 1"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_undo_action_of_a_dropped_branch_reads_the_write_before_it() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let fail = async { cx.sleep(SECOND / 2).await.and(Ended::Err("sold out".into())) };
-        tokio::try_join!(charge_and_remember(&cx, bank), fail).and(done())
-    })
-    .await;
-
-    shop.assert_settles(WorkflowStatus::Failed, &["charge 5", "refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_approval_that_one_branch_uses_up_does_not_end_the_wait_of_another() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
-    })
-    .await;
-
-    shop.change(Change::Approve).await;
-    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_workflow_whose_state_is_too_large_can_be_cancelled() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        charge_and_remember(&cx, bank).await?;
-        cx.state(|bill| bill.note = "x".repeat(70_000));
-        cx.sleep(DAY).await.and(done())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::Stuck, &["charge 5"]).await;
-
-    shop.tab.cancel().await.unwrap();
-    shop.assert_settles(WorkflowStatus::Cancelled, &["charge 5", "refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn two_undo_actions_that_read_one_balance_repay_it_once() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 5");
-    shop.deploy(async |cx, bank| {
-        cx.state(|bill| bill.paid = 5);
-        for name in ["credit", "refund"] {
-            let bank = bank.clone();
-            cx.undo(async move |cx: TabCx| {
-                if cx.state(|bill| bill.paid > 0) {
-                    bank.book(&cx, name, 5).await?;
-                    cx.state(|bill| bill.paid = 0);
-                }
-                Ok(())
-            });
-        }
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn undo_actions_that_share_a_list_refund_each_item_once() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 2");
-    shop.deploy(async |cx, bank| {
-        for item in 1..=2 {
-            charge_and_list(&cx, &bank, item).await?;
-            let bank = bank.clone();
-            cx.undo(async move |cx: TabCx| {
-                let last = cx.state(|bill| *bill.items.last().unwrap());
-                bank.book(&cx, "refund", last).await?;
-                cx.state(|bill| bill.items.pop());
-                Ok(())
-            });
-        }
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 1", "charge 2"]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["charge 1", "charge 2", "refund 2", "refund 1"])
-        .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_undo_action_that_misses_the_write_of_a_dropped_branch_asks_an_operator() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        register_refunds(&cx, &bank);
-        tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
-    })
-    .await;
-
-    let info = shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 5"]).await;
-    assert!(info.needs_decision);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_undo_action_of_a_dropped_branch_reads_a_later_update() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let charge = async {
-            bank.book(&cx, "charge", 5).await?;
-            cx.state(|bill| bill.paid = 5);
-            cx.undo(move |cx| bank.book(&cx, "refund-to", cx.state(|bill| bill.card.number)));
-            done()
-        };
-        tokio::select! {
-            biased;
-            result = cx.sleep(SECOND / 2) => result?,
-            _ = charge => {}
-        }
-        cx.sleep(10 * SECOND).await?;
-        Err("sold out".into())
-    })
-    .await;
-    shop.change(Change::UseCard(7)).await;
-    shop.assert_settles(WorkflowStatus::Failed, &["charge 5", "refund-to 7"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_added_write_inside_a_field_that_an_update_has_changed_makes_the_workflow_stuck() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        bank.book(&cx, "charge", 5).await?;
-        cx.undo(move |cx| bank.book(&cx, "refund", 5));
-        cx.sleep(DAY).await.and(done())
-    })
-    .await;
-    shop.change(Change::UseCard(7)).await;
-
-    shop.deploy(async |cx, bank| {
-        bank.book(&cx, "charge", 5).await?;
-        cx.state(|bill| bill.card.charged = 5);
-        cx.undo(move |cx| bank.book(&cx, "refund", cx.state(|bill| bill.card.charged)));
-        cx.sleep(DAY).await.and(done())
-    })
-    .await;
-    shop.tab.cancel().await.unwrap();
-    let info = shop.assert_settles(WorkflowStatus::Stuck, &["charge 5"]).await;
-    assert_contains(&info.stuck.unwrap(), "an accepted update has changed `card`");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_removal_that_a_deploy_has_moved_behind_an_update_makes_the_workflow_stuck() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        loop {
-            cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
-            bank.book(&cx, "pay", cx.state(|bill| bill.items.remove(0))).await?;
-            cx.sleep(10 * SECOND).await?;
-        }
-    })
-    .await;
-    shop.change(Change::Add(1)).await;
-    shop.change(Change::Add(2)).await;
-
-    shop.deploy(async |cx, bank| {
-        loop {
-            cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
-            bank.book(&cx, "pay", cx.state(|bill| bill.items[0])).await?;
-            cx.sleep(10 * SECOND).await?;
-            cx.state(|bill| bill.items.remove(0));
-        }
-    })
-    .await;
-    let info = shop.assert_settles(WorkflowStatus::Stuck, &["pay 1"]).await;
-    assert_contains(&info.stuck.unwrap(), "an accepted update has changed `items`");
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_approval_that_precedes_two_waits_is_used_once() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        cx.sleep(7 * SECOND).await?;
-        tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
-    })
-    .await;
-
-    shop.change(Change::Approve).await;
-    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_lock_in_the_state_admits_one_branch_at_a_time() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let pay_once = async || {
-            cx.wait_until(DAY, |bill| !bill.is_locked).await?;
-            cx.state(|bill| bill.is_locked = true);
-            if cx.state(|bill| bill.paid == 0) {
-                bank.book(&cx, "pay", 1).await?;
-                cx.state(|bill| bill.paid = 1);
-            }
-            cx.state(|bill| bill.is_locked = false);
-            done()
-        };
-        tokio::try_join!(pay_once(), pay_once()).and(done())
-    })
-    .await;
-
-    shop.assert_settles(WorkflowStatus::Completed, &["pay 1"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn two_dropped_branches_that_share_a_list_refund_each_item_once() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        tokio::try_join!(buy(&cx, &bank, 1), buy(&cx, &bank, 2), sell_out(&cx)).and(done())
-    })
-    .await;
-
-    shop.assert_books_once_or_asks(&["charge 1", "charge 2", "refund 1", "refund 2"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_write_of_a_dropped_branch_with_two_undo_actions_counts_once() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let purchase = async {
-            buy(&cx, &bank, 5).await?;
-            register_refunds(&cx, &bank);
-            done()
-        };
-        tokio::try_join!(purchase, sell_out(&cx)).and(done())
-    })
-    .await;
-
-    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_write_of_a_dropped_branch_does_not_restore_a_refunded_item() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        buy(&cx, &bank, 1).await?;
-        tokio::select! {
-            biased;
-            result = cx.sleep(SECOND / 2) => result?,
-            _ = buy(&cx, &bank, 2) => {}
-        }
-        bank.book(&cx, "check", 1).await?;
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(
-        WorkflowStatus::UndoFailed,
-        &["charge 1", "charge 2", "check 1", "refund 1"],
-    )
-    .await;
-
-    shop.repair_and_retry().await;
-    shop.assert_books_once_or_asks(&["charge 1", "charge 2", "check 1", "refund 1", "refund 2"])
-        .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_write_of_a_dropped_branch_does_not_erase_an_accepted_update() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        register_refunds(&cx, &bank);
-        tokio::select! {
-            biased;
-            result = cx.sleep(SECOND / 2) => result?,
-            _ = buy(&cx, &bank, 1) => {}
-        }
-        cx.wait_until(DAY, |bill| bill.is_approved).await?;
-        Err("sold out".into())
-    })
-    .await;
-
-    shop.change(Change::Add(2)).await;
-    shop.change(Change::Approve).await;
-    shop.assert_books_once_or_asks(&["charge 1", "refund 1", "refund 2"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_tied_action_does_not_overlook_the_write_of_a_dropped_branch() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let refunder = bank.clone();
-        bank.book(&cx, "open", 1).undo(&cx, move |cx, _| refund_items(cx, refunder)).await?;
-        tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
-    })
-    .await;
-
-    shop.assert_books_once_or_asks(&["open 1", "charge 5", "refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_tied_action_does_not_overlook_the_write_behind_its_dropped_step() {
-    let mut shop = Shop::open().await;
-    shop.deploy(async |cx, bank| {
-        let charge = async {
-            bank.book(&cx, "charge", 5).undo(&cx, move |cx, _| refund_items(cx, bank)).await?;
+#[test]
+fn a_retried_undo_action_finds_the_item_that_its_first_run_has_taken() {
+    play([
+        BankRefuses("refund 5"),
+        deploy(async |cx, bank| {
             cx.state(|bill| bill.items.push(5));
-            done()
-        };
-        tokio::try_join!(charge, sell_out(&cx)).and(done())
-    })
-    .await;
-
-    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn two_undo_actions_that_wait_for_one_balance_repay_it_once() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 5");
-    shop.deploy(async |cx, bank| {
-        cx.state(|bill| bill.paid = 5);
-        for name in ["credit", "refund"] {
-            let bank = bank.clone();
             cx.undo(async move |cx: TabCx| {
-                if cx.wait_until(SECOND, |bill| bill.paid > 0).await? {
-                    bank.book(&cx, name, 5).await?;
-                    cx.state(|bill| bill.paid = 0);
+                while let Some(item) = cx.state(|bill| bill.items.pop()) {
+                    bank.book(&cx, "refund", item).await?;
                 }
                 Ok(())
             });
-        }
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &[]).await;
-
-    shop.repair_and_retry().await;
-    shop.assert_settles(WorkflowStatus::Failed, &["refund 5"]).await;
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &[]),
+        RepairAndRetry,
+        Settles(Failed, &["refund 5"]),
+    ]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_item_that_a_failed_undo_action_has_yet_to_remove_is_refunded_once() {
-    let mut shop = Shop::open().await;
-    shop.refuse("refund 5");
-    shop.deploy(async |cx, bank| {
-        register_refunds(&cx, &bank);
-        charge_and_list(&cx, &bank, 5).await?;
-        cx.undo(async move |cx: TabCx| {
-            bank.book(&cx, "refund", 5).await?;
-            cx.state(|bill| bill.items.retain(|item| *item != 5));
-            Ok(())
-        });
-        Err("sold out".into())
-    })
-    .await;
-    shop.assert_settles(WorkflowStatus::UndoFailed, &["charge 5"]).await;
+#[test]
+fn a_retried_undo_action_does_not_add_to_the_state_twice() {
+    play([
+        BankRefuses("refund 5"),
+        deploy(async |cx, bank| {
+            cx.undo(move |cx| {
+                cx.state(|bill| bill.paid += 5);
+                bank.book(&cx, "refund", cx.state(|bill| bill.paid))
+            });
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &[]),
+        RepairAndRetry,
+        Settles(Failed, &["refund 5"]),
+    ]);
+}
 
-    shop.repair_and_retry().await;
-    shop.assert_books_once_or_asks(&["charge 5", "refund 5"]).await;
+#[test]
+fn a_retried_undo_action_that_removes_refunded_items_keeps_the_key_of_each() {
+    play([
+        BankRefuses("refund 2"),
+        deploy(async |cx, bank| {
+            cx.state(|bill| bill.items = vec![1, 2, 3]);
+            cx.undo(async move |cx: TabCx| {
+                while let Some(item) = cx.state(|bill| bill.items.last().copied()) {
+                    bank.book(&cx, "refund", item).await?;
+                    cx.state(|bill| bill.items.pop());
+                }
+                Ok(())
+            });
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &["refund 3"]),
+        RepairAndRetry,
+        Settles(Failed, &["refund 3", "refund 2", "refund 1"]),
+    ]);
+}
+
+#[test]
+fn the_undo_action_of_a_dropped_branch_reads_the_write_before_it() {
+    play([
+        deploy(async |cx, bank| {
+            let fail = async { cx.sleep(SECOND / 2).await.and(Ended::Err("sold out".into())) };
+            tokio::try_join!(charge_and_remember(&cx, bank), fail).and(done())
+        }),
+        Settles(Failed, &["charge 5", "refund 5"]),
+    ]);
+}
+
+#[test]
+fn an_approval_that_one_branch_uses_up_does_not_end_the_wait_of_another() {
+    play([
+        deploy(async |cx, bank| {
+            tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
+        }),
+        Apply(Change::Approve),
+        Settles(Completed, &["pay 1"]),
+    ]);
+}
+
+#[test]
+fn a_workflow_whose_state_is_too_large_can_be_cancelled() {
+    play([
+        deploy(async |cx, bank| {
+            charge_and_remember(&cx, bank).await?;
+            cx.state(|bill| bill.note = "x".repeat(70_000));
+            cx.sleep(DAY).await.and(done())
+        }),
+        Settles(Stuck, &["charge 5"]),
+        CancelWorkflow,
+        Settles(Cancelled, &["charge 5", "refund 5"]),
+    ]);
+}
+
+#[test]
+fn two_undo_actions_that_read_one_balance_repay_it_once() {
+    play([
+        BankRefuses("refund 5"),
+        deploy(async |cx, bank| {
+            cx.state(|bill| bill.paid = 5);
+            for name in ["credit", "refund"] {
+                let bank = bank.clone();
+                cx.undo(async move |cx: TabCx| {
+                    if cx.state(|bill| bill.paid > 0) {
+                        bank.book(&cx, name, 5).await?;
+                        cx.state(|bill| bill.paid = 0);
+                    }
+                    Ok(())
+                });
+            }
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &[]),
+        RepairAndRetry,
+        Settles(Failed, &["refund 5"]),
+    ]);
+}
+
+#[test]
+fn undo_actions_that_share_a_list_refund_each_item_once() {
+    play([
+        BankRefuses("refund 2"),
+        deploy(async |cx, bank| {
+            for item in 1..=2 {
+                charge_and_list(&cx, &bank, item).await?;
+                let bank = bank.clone();
+                cx.undo(async move |cx: TabCx| {
+                    let last = cx.state(|bill| *bill.items.last().unwrap());
+                    bank.book(&cx, "refund", last).await?;
+                    cx.state(|bill| bill.items.pop());
+                    Ok(())
+                });
+            }
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &["charge 1", "charge 2"]),
+        RepairAndRetry,
+        Settles(Failed, &["charge 1", "charge 2", "refund 2", "refund 1"]),
+    ]);
+}
+
+#[test]
+fn an_undo_action_that_misses_the_write_of_a_dropped_branch_asks_an_operator() {
+    play([
+        deploy(async |cx, bank| {
+            register_refunds(&cx, &bank);
+            tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
+        }),
+        NeedsDecision(&["charge 5"]),
+    ]);
+}
+
+#[test]
+fn the_undo_action_of_a_dropped_branch_reads_a_later_update() {
+    play([
+        deploy(async |cx, bank| {
+            let charge = async {
+                bank.book(&cx, "charge", 5).await?;
+                cx.state(|bill| bill.paid = 5);
+                cx.undo(move |cx| bank.book(&cx, "refund-to", cx.state(|bill| bill.card.number)));
+                done()
+            };
+            tokio::select! {
+                biased;
+                result = cx.sleep(SECOND / 2) => result?,
+                _ = charge => {}
+            }
+            cx.sleep(10 * SECOND).await?;
+            Err("sold out".into())
+        }),
+        Apply(Change::UseCard(7)),
+        Settles(Failed, &["charge 5", "refund-to 7"]),
+    ]);
+}
+
+#[test]
+fn an_added_write_inside_a_field_that_an_update_has_changed_makes_the_workflow_stuck() {
+    play([
+        deploy(async |cx, bank| {
+            bank.book(&cx, "charge", 5).await?;
+            cx.undo(move |cx| bank.book(&cx, "refund", 5));
+            cx.sleep(DAY).await.and(done())
+        }),
+        Apply(Change::UseCard(7)),
+        deploy(async |cx, bank| {
+            bank.book(&cx, "charge", 5).await?;
+            cx.state(|bill| bill.card.charged = 5);
+            cx.undo(move |cx| bank.book(&cx, "refund", cx.state(|bill| bill.card.charged)));
+            cx.sleep(DAY).await.and(done())
+        }),
+        CancelWorkflow,
+        IsStuck("an accepted update has changed `card`", &["charge 5"]),
+    ]);
+}
+
+#[test]
+fn a_removal_that_a_deploy_has_moved_behind_an_update_makes_the_workflow_stuck() {
+    play([
+        deploy(async |cx, bank| {
+            loop {
+                cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
+                bank.book(&cx, "pay", cx.state(|bill| bill.items.remove(0))).await?;
+                cx.sleep(10 * SECOND).await?;
+            }
+        }),
+        Apply(Change::Add(1)),
+        Apply(Change::Add(2)),
+        deploy(async |cx, bank| {
+            loop {
+                cx.wait_until(DAY, |bill| !bill.items.is_empty()).await?;
+                bank.book(&cx, "pay", cx.state(|bill| bill.items[0])).await?;
+                cx.sleep(10 * SECOND).await?;
+                cx.state(|bill| bill.items.remove(0));
+            }
+        }),
+        IsStuck("an accepted update has changed `items`", &["pay 1"]),
+    ]);
+}
+
+#[test]
+fn an_approval_that_precedes_two_waits_is_used_once() {
+    play([
+        deploy(async |cx, bank| {
+            cx.sleep(7 * SECOND).await?;
+            tokio::try_join!(pay_if_approved(&cx, &bank), pay_if_approved(&cx, &bank)).and(done())
+        }),
+        Apply(Change::Approve),
+        Settles(Completed, &["pay 1"]),
+    ]);
+}
+
+#[test]
+fn a_lock_in_the_state_admits_one_branch_at_a_time() {
+    play([
+        deploy(async |cx, bank| {
+            let pay_once = async || {
+                cx.wait_until(DAY, |bill| !bill.is_locked).await?;
+                cx.state(|bill| bill.is_locked = true);
+                if cx.state(|bill| bill.paid == 0) {
+                    bank.book(&cx, "pay", 1).await?;
+                    cx.state(|bill| bill.paid = 1);
+                }
+                cx.state(|bill| bill.is_locked = false);
+                done()
+            };
+            tokio::try_join!(pay_once(), pay_once()).and(done())
+        }),
+        Settles(Completed, &["pay 1"]),
+    ]);
+}
+
+#[test]
+fn two_dropped_branches_that_share_a_list_refund_each_item_once() {
+    play([
+        deploy(async |cx, bank| {
+            tokio::try_join!(buy(&cx, &bank, 1), buy(&cx, &bank, 2), sell_out(&cx)).and(done())
+        }),
+        BooksOnceOrAsks(&["charge 1", "charge 2", "refund 1", "refund 2"]),
+    ]);
+}
+
+#[test]
+fn the_write_of_a_dropped_branch_with_two_undo_actions_counts_once() {
+    play([
+        deploy(async |cx, bank| {
+            let purchase = async {
+                buy(&cx, &bank, 5).await?;
+                register_refunds(&cx, &bank);
+                done()
+            };
+            tokio::try_join!(purchase, sell_out(&cx)).and(done())
+        }),
+        BooksOnceOrAsks(&["charge 5", "refund 5"]),
+    ]);
+}
+
+#[test]
+fn the_write_of_a_dropped_branch_does_not_restore_a_refunded_item() {
+    play([
+        deploy(async |cx, bank| {
+            buy(&cx, &bank, 1).await?;
+            tokio::select! {
+                biased;
+                result = cx.sleep(SECOND / 2) => result?,
+                _ = buy(&cx, &bank, 2) => {}
+            }
+            bank.book(&cx, "check", 1).await?;
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &["charge 1", "charge 2", "check 1", "refund 1"]),
+        RepairAndRetry,
+        BooksOnceOrAsks(&["charge 1", "charge 2", "check 1", "refund 1", "refund 2"]),
+    ]);
+}
+
+#[test]
+fn the_write_of_a_dropped_branch_does_not_erase_an_accepted_update() {
+    play([
+        deploy(async |cx, bank| {
+            register_refunds(&cx, &bank);
+            tokio::select! {
+                biased;
+                result = cx.sleep(SECOND / 2) => result?,
+                _ = buy(&cx, &bank, 1) => {}
+            }
+            cx.wait_until(DAY, |bill| bill.is_approved).await?;
+            Err("sold out".into())
+        }),
+        Apply(Change::Add(2)),
+        Apply(Change::Approve),
+        BooksOnceOrAsks(&["charge 1", "refund 1", "refund 2"]),
+    ]);
+}
+
+#[test]
+fn a_tied_action_does_not_overlook_the_write_of_a_dropped_branch() {
+    play([
+        deploy(async |cx, bank| {
+            let refunder = bank.clone();
+            bank.book(&cx, "open", 1).undo(&cx, move |cx, _| refund_items(cx, refunder)).await?;
+            tokio::try_join!(charge_and_list(&cx, &bank, 5), sell_out(&cx)).and(done())
+        }),
+        BooksOnceOrAsks(&["open 1", "charge 5", "refund 5"]),
+    ]);
+}
+
+#[test]
+fn a_tied_action_does_not_overlook_the_write_behind_its_dropped_step() {
+    play([
+        deploy(async |cx, bank| {
+            let charge = async {
+                bank.book(&cx, "charge", 5).undo(&cx, move |cx, _| refund_items(cx, bank)).await?;
+                cx.state(|bill| bill.items.push(5));
+                done()
+            };
+            tokio::try_join!(charge, sell_out(&cx)).and(done())
+        }),
+        BooksOnceOrAsks(&["charge 5", "refund 5"]),
+    ]);
+}
+
+#[test]
+fn two_undo_actions_that_wait_for_one_balance_repay_it_once() {
+    play([
+        BankRefuses("refund 5"),
+        deploy(async |cx, bank| {
+            cx.state(|bill| bill.paid = 5);
+            for name in ["credit", "refund"] {
+                let bank = bank.clone();
+                cx.undo(async move |cx: TabCx| {
+                    if cx.wait_until(SECOND, |bill| bill.paid > 0).await? {
+                        bank.book(&cx, name, 5).await?;
+                        cx.state(|bill| bill.paid = 0);
+                    }
+                    Ok(())
+                });
+            }
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &[]),
+        RepairAndRetry,
+        Settles(Failed, &["refund 5"]),
+    ]);
+}
+
+#[test]
+fn an_item_that_a_failed_undo_action_has_yet_to_remove_is_refunded_once() {
+    play([
+        BankRefuses("refund 5"),
+        deploy(async |cx, bank| {
+            register_refunds(&cx, &bank);
+            charge_and_list(&cx, &bank, 5).await?;
+            cx.undo(async move |cx: TabCx| {
+                bank.book(&cx, "refund", 5).await?;
+                cx.state(|bill| bill.items.retain(|item| *item != 5));
+                Ok(())
+            });
+            Err("sold out".into())
+        }),
+        Settles(UndoFailed, &["charge 5"]),
+        RepairAndRetry,
+        BooksOnceOrAsks(&["charge 5", "refund 5"]),
+    ]);
 }
