@@ -1,0 +1,121 @@
+//! The example of docs/money.md.
+
+use std::{error::Error, fmt, time::Duration};
+use vsr_server::prelude::*;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[derive(Default, Serialize, Deserialize)]
+struct Account {
+    cents: u64,
+}
+
+#[actor(name = "account")]
+impl Account {
+    #[message]
+    fn deposit(&mut self, cents: u64) {
+        self.cents += cents;
+    }
+
+    #[message]
+    fn debit(&mut self, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
+        Ok(())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Declined;
+
+impl FailureReason for Declined {
+    const REASON: &str = "declined";
+}
+
+impl fmt::Display for Declined {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the bank has declined")
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Payout {
+    account: String,
+    cents: u64,
+}
+
+#[workflow(name = "payout")]
+impl Payout {
+    const UNIQUE_KEYS: bool = true;
+    const KEY_RETENTION: Duration = Duration::MAX;
+
+    async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
+        let Self { account, cents } = self;
+        let debit = invoke(&account, Debit { cents });
+        cx.undoable(debit, move |()| invoke(account, Deposit { cents })).await?;
+
+        cx.irreversible(step("wire", cents, wire).deadline(HOUR)).await
+    }
+}
+
+async fn wire(cents: u64, attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+    let reference = attempt.actor.key(); // the key of the workflow
+    match post_transfer(cents, reference, &attempt.key).await? {
+        (200, transfer_id) => Ok(Ok(transfer_id)),
+        (402, _) => Ok(Err(Declined)),
+        (status, _) => Err(format!("status {status}").into()),
+    }
+}
+
+/// Stands for the bank's client, and returns the status and the body.
+async fn post_transfer(
+    _cents: u64,
+    reference: &str,
+    idempotency_key: &str,
+) -> Result<(u16, String), EffectError> {
+    Ok((200, format!("{reference} {idempotency_key}")))
+}
+
+type Bank = Actors<(Account, Run<Payout>)>;
+
+/// Runs one payout in a new group, and returns its reference and its idempotency key.
+async fn pay_in_new_group(key: &str) -> Result<String, Box<dyn Error>> {
+    let cluster = Cluster::in_process(3, Bank::default).await?;
+    tokio::spawn(Bank::workflows(()).run_in(&cluster));
+    let bank = ActorSystem::new(cluster.client());
+    let ada = bank.actor::<Account>("ada");
+    for _ in 0..2 {
+        ada.with_idempotency_key("salary-1").invoke(Deposit { cents: 5000 }).await?;
+    }
+
+    let payout = bank.workflow::<Payout>(key);
+    payout.start(Payout { account: "ada".into(), cents: 2000 }).await?;
+    let transfer = payout.result().await??;
+    assert_eq!(ada.state().await?.0.cents, 3000);
+
+    cluster.shutdown().await?;
+    Ok(transfer)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_has_lost_a_payout_repeats_its_key() -> Result<(), Box<dyn Error>> {
+    let first = pay_in_new_group("17").await?;
+    assert!(first.starts_with("17 "));
+    assert_eq!(pay_in_new_group("17").await?, first);
+    Ok(())
+}
+
+#[test]
+fn the_account_pays_for_exactly_what_is_wired() {
+    let payout = Payout { account: "ada".into(), cents: 500 };
+    TestWorkflow::check_saga("17", payout, Payout::run, |test| {
+        let (bank, wires) = std::sync::mpsc::channel();
+        test.with_actor("ada", Account { cents: 5000 });
+        test.on_step_with("wire", move |cents: u64, attempt| {
+            bank.send(cents)?;
+            Ok(Ok::<_, Declined>(attempt.key))
+        });
+
+        let wired: u64 = wires.try_iter().sum();
+        assert_eq!(test.actor::<Account>("ada").state().cents, 5000 - wired);
+    });
+}
