@@ -29,6 +29,7 @@ pub(super) const LAYERS: &[&str] = &[
     "execution",
     "results",
     "wire",
+    "workflow_data",
     "handler",
     "state",
     "model",
@@ -86,23 +87,6 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         imports: &[("actors/handler/declared", "actors/workflows/state")],
     },
     Exception {
-        reason: "a replica answers reads of a workflow's status, so that the journal need not travel",
-        imports: &[
-            ("actors/wire/read", "actors/workflows/status"),
-            ("actors/machine/read", "actors/workflows/status"),
-            ("actors/machine/read", "actors/workflows/listing"),
-        ],
-    },
-    Exception {
-        reason: "a deletion, a discard or a new retention must not leave a workflow waiting for nothing",
-        imports: &[
-            ("actors/client", "actors/workflows/maintenance"),
-            ("actors/execution/deletion", "actors/workflows/maintenance"),
-            ("actors/execution/deliveries", "actors/workflows/maintenance"),
-            ("actors/execution/pass", "actors/workflows/maintenance"),
-        ],
-    },
-    Exception {
         reason: "`Effects` holds the code of workflows, and its runner holds their replays",
         imports: &[
             ("actors/effects", "actors/workflows"),
@@ -114,22 +98,8 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         ],
     },
     Exception {
-        reason: "`Retry::reject` carries the typed failure of a workflow's step",
-        imports: &[
-            ("actors/effects/config", "actors/workflows"),
-            ("actors/effects/config", "actors/workflows/reason"),
-        ],
-    },
-    Exception {
         reason: "hooks for the simulator, which exist only with the feature `inject`",
         imports: &[
-            ("actors/execution/deliveries", "actors/inject/journal"),
-            ("actors/execution/engine", "actors/inject/journal"),
-            ("actors/execution/following", "actors/inject/journal"),
-            ("actors/execution/pass", "actors/inject/journal"),
-            ("actors/format_1/engine", "actors/inject/journal"),
-            ("actors/handler/format_1", "actors/inject/journal"),
-            ("actors/handler/run", "actors/inject/journal"),
             ("actors/workflows/runner", "actors/workflows/simulated"),
             ("actors/workflows/simulated", "actors/inject/input"),
         ],

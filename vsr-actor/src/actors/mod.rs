@@ -96,6 +96,7 @@ mod results;
 mod state;
 mod test_actor;
 mod wire;
+mod workflow_data;
 pub mod workflows;
 
 pub use crate::encoding::on_disk::DiskStatus;

@@ -17,7 +17,7 @@ use super::{
         read::{Read, ReadAnswer},
         stats::Stats,
     },
-    workflows::parking_message,
+    workflow_data::maintenance::parking_message,
 };
 use crate::{Client, RemoteClient, TraceContext};
 use actor_ref::ActorRef;

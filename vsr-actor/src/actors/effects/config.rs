@@ -1,7 +1,7 @@
 //! How the effects of one type are run, and how an error changes that.
 
 use super::EffectError;
-use crate::actors::workflows::{FailureReason, WorkflowError};
+use crate::actors::workflow_data::{error::WorkflowError, reason::FailureReason};
 use std::{error::Error, fmt, iter, time::Duration};
 
 /// The longest delay that an error can ask for. It often comes from a header of another server.

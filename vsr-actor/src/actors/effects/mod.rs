@@ -19,7 +19,8 @@ use super::{
     machine::Actors,
     model::{Actor, ActorId, Effect, workflow::TURN},
     state::effects::Kind,
-    workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
+    workflow_data::error::WorkflowError,
+    workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowFunction},
 };
 use crate::{Cluster, Handle, ReplicaBuilder, Status, TraceContext, util::timers::after};
 use function::{Function, Typed};

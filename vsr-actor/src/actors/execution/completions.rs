@@ -2,7 +2,8 @@
 
 use super::{
     RESULT_BYTES,
-    engine::{DELIVERY_TIME, Engine, Unanswered},
+    engine::{DELIVERY_TIME, Engine},
+    request::Unanswered,
 };
 use crate::{
     actors::{

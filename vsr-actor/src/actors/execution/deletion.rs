@@ -7,7 +7,7 @@ use crate::{
         model::{ActorId, Encoded, command::Command},
         results::Step,
         state::{record::ActorRecord, waiting::Cause},
-        workflows,
+        workflow_data::maintenance,
     },
     guard::{self, Code},
 };
@@ -38,7 +38,7 @@ impl Engine<'_> {
         for (actor, committed) in actors {
             let Some(old) = self.fork.overlay.over(&actor, committed) else { continue };
             // A workflow may have started since the client has checked for that.
-            if self.fork.head.workflows.contains_key(type_name) && workflows::awaits(&old) {
+            if self.fork.head.workflows.contains_key(type_name) && maintenance::awaits(&old) {
                 continue;
             }
 
@@ -95,7 +95,7 @@ impl Engine<'_> {
         self.write(actor, Some(old), None);
         self.announce_deletion(actor);
         if self.fork.head.workflows.contains_key(&actor.type_name) {
-            self.emit(&Step::Workflow(workflows::status_in(old), None));
+            self.emit(&Step::Workflow(maintenance::status_in(old), None));
         }
 
         let site = sites::of_actor(Code::Load, actor);
@@ -110,6 +110,6 @@ impl Engine<'_> {
         self.fork.head.workflows.contains_key(&actor.type_name)
             && (self.fork.binary.find)(&actor.type_name).is_err()
             && ActorRecord::of(record).writer() < versions.binary
-            && !workflows::awaits(record)
+            && !maintenance::awaits(record)
     }
 }

@@ -1,12 +1,8 @@
 //! Delivers the messages for which no caller waits: those of timers, of the queue, and of waiting actors.
 
-use super::{
-    RESULT_BYTES, SpeculativeState,
-    capacity::Stopped,
-    engine::{Engine, Message},
-};
+use super::{RESULT_BYTES, SpeculativeState, capacity::Stopped, engine::Engine, handling::Message};
 #[cfg(feature = "inject")]
-use crate::actors::inject;
+use crate::actors::handler::journal;
 use crate::{
     actors::{
         handler::{failed::Failed, sites, types::Source},
@@ -23,7 +19,7 @@ use crate::{
             DeadLetter, Envelope, ResidentState, record::ActorRecord, resident::shortened,
             store::Due, waiting::Cause,
         },
-        workflows,
+        workflow_data::maintenance,
     },
     guard::{self, Code},
     observe::commit_span,
@@ -210,8 +206,8 @@ impl Engine<'_> {
         for letter in chosen_letters(&head, id) {
             if let Ok(receiver) = (self.fork.binary.find)(&letter.to.type_name)
                 && receiver.is_workflow
-                && let Some(workflow) = workflows::waiting_workflow(letter)
-                && self.record(workflow)?.is_some_and(|record| workflows::awaits(&record))
+                && let Some(workflow) = maintenance::waiting_workflow(letter)
+                && self.record(workflow)?.is_some_and(|record| maintenance::awaits(&record))
             {
                 self.emit(&Step::Command(Command::RetryDeadLetters(Some(letter.id)), &[]));
             }
@@ -257,7 +253,7 @@ impl Engine<'_> {
         let _span =
             trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         #[cfg(feature = "inject")]
-        inject::delivers(message, timer.is_some());
+        journal::delivers(message, timer.is_some());
 
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
@@ -299,7 +295,7 @@ impl Engine<'_> {
                 AskHeader::answer(Err(failed.failure), *writer, binary.version, head.has_format_6);
             let answer = header.with(then);
             #[cfg(feature = "inject")]
-            inject::answers(&answer);
+            journal::answers(&answer);
             self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);
             return Delivered::Handled;
         }

@@ -31,7 +31,7 @@ impl Engine<'_> {
         if self.fork.head.followed.contains_key(&actor.type_name) {
             self.emit(&Step::Event(&[]));
             #[cfg(feature = "inject")]
-            crate::actors::inject::announces_deletion(self.fork.head.history.head());
+            crate::actors::handler::journal::announces_deletion(self.fork.head.history.head());
         }
     }
 }

@@ -1,9 +1,6 @@
 //! Looks up idempotency keys, and stores late replies among them.
 
-use super::{
-    Committed,
-    engine::{Engine, Unanswered},
-};
+use super::{Committed, engine::Engine, request::Unanswered};
 use crate::{
     actors::{
         handler::{failed::guarded, sites},

@@ -4,16 +4,20 @@
 //! handler may run again after a failover, and only one of its runs counts.
 
 mod capacity;
+mod changes;
 mod completions;
 mod deletion;
 mod deliveries;
 mod engine;
 mod following;
+mod handling;
 mod keys;
 mod loader;
 mod overlay;
 mod pass;
+mod request;
 mod strikes;
+mod tick;
 
 pub(super) use overlay::Committed;
 

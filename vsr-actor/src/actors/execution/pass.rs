@@ -9,7 +9,7 @@ use crate::{
         model::{ActorId, bugs::Bug},
         results::Step,
         state::{PASS_INTERVAL, indexes::Migration, record::ActorRecord},
-        workflows::wake_for_retention,
+        workflow_data::maintenance::wake_for_retention,
     },
     guard,
 };
@@ -165,7 +165,7 @@ impl Engine<'_> {
         let site = sites::of_load(actor, record);
         let outcome = guarded(site, || (actor_type.migrate)(&mut migrated, versions, state));
         #[cfg(feature = "inject")]
-        crate::actors::inject::migrated(actor, [record.state, state], &outcome);
+        crate::actors::handler::journal::migrated(actor, [record.state, state], &outcome);
 
         match outcome {
             Ok(dropped_field) => {

@@ -2,7 +2,7 @@
 //! different binaries.
 
 #[cfg(feature = "inject")]
-use crate::actors::inject;
+use crate::actors::handler::journal;
 use crate::{
     Commit,
     actors::{
@@ -84,7 +84,7 @@ impl<'a> Engine<'a> {
                 continue;
             }
             #[cfg(feature = "inject")]
-            inject::delivers(&message, true);
+            journal::delivers(&message, true);
             self.deliver(Envelope { to, from: None, message, writer: 0, trace: None });
         }
 
@@ -193,11 +193,11 @@ impl<'a> Engine<'a> {
 
             if self.state.head.queue.len() == 0 && Bug::DoubleDelivery.is_planted() {
                 #[cfg(feature = "inject")]
-                inject::delivers(&envelope.message, false);
+                journal::delivers(&envelope.message, false);
                 self.deliver(envelope.clone());
             }
             #[cfg(feature = "inject")]
-            inject::delivers(&envelope.message, false);
+            journal::delivers(&envelope.message, false);
             self.deliver(envelope);
         }
     }
@@ -233,7 +233,7 @@ impl<'a> Engine<'a> {
 
         let handled = self.run_handler(to, from, message, reply);
         #[cfg(feature = "inject")]
-        inject::handled(
+        journal::handled(
             to,
             from,
             &self.buffers.outputs,

@@ -5,6 +5,9 @@ pub(super) mod context;
 pub(super) mod declared;
 pub(super) mod failed;
 pub(super) mod format_1;
+#[cfg(feature = "inject")]
+#[doc(hidden)]
+pub(super) mod journal;
 mod loading;
 pub(super) mod repeats;
 pub(super) mod run;

@@ -68,7 +68,7 @@ fn run<A: Actor>(
 
     let replied = actor.handle_commit(&mut cx, message);
     #[cfg(feature = "inject")]
-    crate::actors::inject::may_panic();
+    super::journal::may_panic();
 
     let ActorContext { mut call, unread_reply, .. } = cx;
     if let Some(failure) = unread_reply.into_inner().or_else(|| call.outputs.failure.take()) {

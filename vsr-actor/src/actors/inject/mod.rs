@@ -7,12 +7,12 @@
 mod faulty_disk;
 mod indexes;
 mod input;
-mod journal;
 mod tasks;
 mod twin;
 
 pub use super::{
     effects::scheduler::Work,
+    handler::journal::{Emitted, Handling, Source, observed},
     model::{
         bugs::{Bug, with_bug},
         clauses::{Clause, remove_clause},
@@ -21,8 +21,6 @@ pub use super::{
 };
 pub use indexes::check_indexes;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};
-pub use journal::{Emitted, Handling, Source, observed};
-pub(super) use journal::{announces_deletion, answers, delivers, handled, may_panic, migrated};
 pub use tasks::{Answer, Feed, Job, Query, Runner, Watcher};
 pub use twin::Twin;
 

@@ -24,7 +24,7 @@ use crate::{
             search::{Select, Source},
             stats::Stats,
         },
-        workflows::{listing::read_page, read_status},
+        workflow_data::{listing::read_page, status::read_status},
     },
     encoding::on_disk::Reading,
 };

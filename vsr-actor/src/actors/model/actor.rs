@@ -20,8 +20,8 @@ use std::{fmt, ops::RangeInclusive};
 /// Raise the version of [`Actors`](crate::actors::Actors), and give a new field `#[serde(default)]`. A rollback is
 /// possible until that version is active. A binary that finds a stored field which it does not know fails the
 /// message instead of dropping the value, so set a new field only once [`ActorContext::version`] allows it.
-/// A binary that cannot decode a stored actor, timer or queued message stops at its start, and changes
-/// nothing.
+/// A binary with a higher version that cannot decode a stored actor, timer or queued message stops at its
+/// start, and changes nothing.
 ///
 /// ```
 /// use std::ops::RangeInclusive;

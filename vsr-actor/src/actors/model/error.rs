@@ -110,8 +110,8 @@ pub enum Failure {
     },
     /// The group still has format 1, in which every replica runs the handlers.
     #[error(
-        "{feature} needs format 2, but the group has format 1: switch it as docs/upgrades.md describes under \
-         \"Upgrading from 0.1.2\""
+        "{feature} needs format 2, but the group has format 1: switch it as docs/older-releases.md \
+         describes under \"Upgrading from 0.1.2\""
     )]
     NeedsFormat2 {
         /// What was asked for.

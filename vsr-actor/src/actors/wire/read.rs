@@ -12,7 +12,7 @@ use crate::actors::{
         effects::PendingEffect,
         events::{Batch, Filter},
     },
-    workflows::WorkflowInfo,
+    workflow_data::status::WorkflowInfo,
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;

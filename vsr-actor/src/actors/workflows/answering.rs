@@ -1,9 +1,10 @@
 //! An operator's commands for sagas.
 
-use super::{WorkflowMessage, question::OperatorAnswer};
+use super::WorkflowMessage;
 use crate::actors::{
     client::ActorSystem,
     model::{ActorError, ActorId, Failure, command::Command},
+    workflow_data::question::OperatorAnswer,
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, sleep};

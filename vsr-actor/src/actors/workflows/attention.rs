@@ -1,27 +1,14 @@
 //! Finds the workflows that need an operator, and describes the steps among the effects.
 
-use super::{WorkflowInfo, messages::Step, stored::Stored};
+use super::WorkflowInfo;
 use crate::actors::{
     client::ActorSystem,
-    model::{ActorError, workflow::WorkflowStatus},
+    model::ActorError,
     reads::Page,
     state::{effects::PendingEffect, indexes::NEEDS_OPERATOR},
     wire::range::{Cursor, TextRange},
+    workflow_data::{control::Step, stored::Stored},
 };
-
-impl Stored {
-    /// In milliseconds since the Unix epoch.
-    pub(super) fn needs_operator_since(&self) -> Option<u64> {
-        match self.progress.status()? {
-            WorkflowStatus::Stuck => self.progress.stuck.as_ref().map(|stuck| stuck.since),
-            WorkflowStatus::UndoFailed => self.progress.end.as_ref().map(|(time, _)| *time),
-            _ => {
-                let (ended_at, _) = self.progress.end.as_ref()?;
-                self.safeguards.declared.possible_loss.as_ref().map(|_| *ended_at)
-            }
-        }
-    }
-}
 
 impl ActorSystem {
     /// Returns a page of the workflows of one type that are stuck or whose undo has failed, and then of those with a

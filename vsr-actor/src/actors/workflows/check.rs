@@ -1,6 +1,6 @@
 //! Replays stored journals with new code, before a deploy.
 
-use super::{replay::Replay, runner::NO_CODE, stored::Stored};
+use super::{replay::Replay, runner::NO_CODE};
 use crate::{
     ReplicaError,
     actors::{
@@ -8,6 +8,7 @@ use crate::{
         handler::type_list::ActorTypes,
         machine::Actors,
         model::{ActorId, Encoded},
+        workflow_data::stored::Stored,
     },
 };
 use std::path::Path;

@@ -1,8 +1,7 @@
 //! Starts, signals, awaits and operates workflows, from any process.
 
 use super::{
-    Run, Timeline, Workflow, WorkflowError, WorkflowInfo, WorkflowMessage,
-    messages::{Untyped, encoded},
+    Run, Timeline, Workflow, WorkflowError, WorkflowInfo, WorkflowMessage, messages::Untyped,
 };
 use crate::actors::{
     client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer, watch::Watched},
@@ -10,6 +9,7 @@ use crate::actors::{
         ActorError, ActorId, Failure, Position, command::Command, limits::check_key, value::decode,
     },
     wire::read::{Read, ReadAnswer},
+    workflow_data::control::encoded,
 };
 use bytes::Bytes;
 use std::fmt;

@@ -5,8 +5,6 @@ use super::{
     describing::{
         child_seed, erased, message_signature, milliseconds, rehash, sending, step_signature,
     },
-    journal::Kind,
-    messages::{Command, Parent, Waiter},
     pending::{Convert, decoded},
     replay::{
         LoadedWorkflow, Signature, StepCode, Ticket,
@@ -14,7 +12,6 @@ use super::{
         operations::Operations,
     },
     state::StateType,
-    state_change::StoredState,
 };
 use crate::{
     actors::{
@@ -22,6 +19,11 @@ use crate::{
         model::{
             Actor, ActorId, ActorMethod, Encoded, Failure, returned::NoReply,
             summary::content_hash, value::encoded_checked,
+        },
+        workflow_data::{
+            control::{Command, Parent, Waiter},
+            journal::Kind,
+            state_change::StoredState,
         },
     },
     util::random::mix,

@@ -1,17 +1,17 @@
 //! Turns the arguments of an operation into what the journal needs, for plain workflows and for sagas.
 
-use super::{
-    journal::{Kind, MILLISECOND},
-    messages::Command,
-    replay::{Signature, StepCode},
-    stored::seed_of,
-};
+use super::replay::{Signature, StepCode};
 use crate::{
     actors::{
         effects::{Attempt, EffectError},
         model::{
             ActorId, Encoded, Failure, limits::check_key, summary::content_hash,
             value::encoded_checked, workflow::TURN,
+        },
+        workflow_data::{
+            control::Command,
+            journal::{Kind, MILLISECOND},
+            stored::seed_of,
         },
     },
     util::random::mix,

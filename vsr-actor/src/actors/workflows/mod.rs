@@ -51,69 +51,47 @@ mod attention;
 mod check;
 mod client;
 mod context;
-mod declarations;
 mod describing;
-mod format;
-mod inbox;
-mod journal;
 mod journal_writer;
-pub(super) mod listing;
-mod maintenance;
 mod messages;
 mod pending;
-mod question;
-mod reason;
 mod registration;
 mod replay;
 mod reports;
 mod run;
 mod runner;
 pub mod saga;
-mod standing;
 mod state;
-mod state_change;
-mod status;
-pub(super) mod stored;
-mod terms;
+mod stated_value;
 mod test_workflow;
-mod timeline;
-mod timeline_entry;
 mod updating;
 
 #[doc(no_inline)]
 pub use super::effects::Retry;
 pub use super::model::workflow::{WorkflowCounts, WorkflowStatus};
+pub use super::workflow_data::{
+    error::WorkflowError, reason::FailureReason, status::WorkflowInfo, timeline::Timeline,
+    timeline_entry::TimelineEntry,
+};
 pub use attention::WorkflowStepInfo;
 pub use check::WorkflowCheck;
 pub use client::WorkflowRef;
 pub use context::WorkflowContext;
 pub use messages::WorkflowMessage;
 pub use pending::Pending;
-pub use reason::FailureReason;
 pub use registration::{WorkflowCode, WorkflowList};
 pub use run::Run;
 pub use state::{WorkflowState, WorkflowUpdate};
-pub use status::WorkflowInfo;
 pub use test_workflow::TestWorkflow;
-pub use timeline::Timeline;
-pub use timeline_entry::TimelineEntry;
 
 #[cfg(feature = "inject")]
 pub(super) mod simulated;
-pub(super) use maintenance::{
-    awaits, parking_message, status_in, waiting_workflow, wake_for_retention,
-};
 pub(super) use replay::Code;
 pub(super) use runner::{MissingCode, Replays, WorkflowFunction};
 pub(super) use state::DeclaredUpdate;
-pub(super) use status::read_status;
 
-use super::{
-    handler::declared::Reads,
-    model::{Encoded, Failure},
-    state::resident::shortened,
-};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use super::handler::declared::Reads;
+use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
 /// The input of a workflow. [`#[workflow]`](macro@crate::workflow) implements this trait.
@@ -179,99 +157,5 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// result. It also declares the [updates](WorkflowUpdate).
     fn reads() -> Reads<Run<Self>> {
         Reads::new()
-    }
-}
-
-/// The error of an operation or of a whole workflow. A workflow that returns one first runs its
-/// [undo actions](WorkflowContext::undo).
-// Journals store the index of a variant, so a new one comes last.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
-pub enum WorkflowError {
-    /// The application's own reason, which is made from a string. Its first 1000 characters are kept.
-    #[error("{0}")]
-    Failed(String),
-    /// A caller or the parent has cancelled this workflow.
-    #[error("the workflow was cancelled")]
-    Cancelled,
-    /// A step will not be tried again. An attempt may still have reached its receiver.
-    #[error("the step {step:?} was given up: {reason}")]
-    GaveUp {
-        /// The name of the step.
-        step: String,
-        /// The error of the last attempt, or a note that the step was discarded.
-        reason: String,
-    },
-    /// An actor has failed to handle a message, or a child has refused its start.
-    #[error(transparent)]
-    Refused(#[from] Failure),
-    /// The journal has used up its share of [`state_bytes_max`](super::ActorLimits::state_bytes_max). Only code
-    /// that handles this error receives it. A workflow that would pass it on becomes stuck instead.
-    #[error(
-        "the workflow's journal is full: move parts into child workflows, or raise state_bytes_max"
-    )]
-    JournalFull,
-    /// An undo action has failed, so something is left half done. The workflow is kept until an operator retries or
-    /// deletes it.
-    #[error("an undo action has failed: {0}")]
-    UndoFailed(String),
-    /// A child was cancelled, but this workflow was not.
-    #[error("the child {key:?} was cancelled")]
-    #[non_exhaustive]
-    ChildCancelled {
-        /// The key of the child.
-        key: String,
-    },
-    /// A child has ended with `UndoFailed` or `JournalFull`. Its other errors reach the parent unchanged.
-    #[error("the child {key:?} has failed: {reason}")]
-    #[non_exhaustive]
-    ChildFailed {
-        /// The key of the child.
-        key: String,
-        /// The text of its error.
-        reason: String,
-    },
-    /// The application's own [reason](Self::reason), with a type. From a step, it says that the receiver has refused.
-    #[error("{text}")]
-    #[non_exhaustive]
-    Rejected {
-        /// The [name](FailureReason::REASON) of its type.
-        name: String,
-        /// How it displays.
-        text: String,
-        /// The reason itself.
-        value: Encoded,
-    },
-}
-
-impl From<String> for WorkflowError {
-    fn from(reason: String) -> Self {
-        Self::Failed(reason)
-    }
-}
-
-impl From<&str> for WorkflowError {
-    fn from(reason: &str) -> Self {
-        Self::Failed(reason.into())
-    }
-}
-
-impl WorkflowError {
-    fn shortened(mut self) -> Self {
-        if let Some(text) = self.text_mut() {
-            text.truncate(shortened(text).len());
-        }
-        self
-    }
-
-    fn text_mut(&mut self) -> Option<&mut String> {
-        match self {
-            Self::Failed(text)
-            | Self::Rejected { text, .. }
-            | Self::UndoFailed(text)
-            | Self::GaveUp { reason: text, .. }
-            | Self::ChildFailed { reason: text, .. } => Some(text),
-            _ => None,
-        }
     }
 }

@@ -2,10 +2,12 @@
 
 use super::{
     WorkflowError,
-    messages::Command,
     replay::{LoadedWorkflow, Ticket},
 };
-use crate::actors::model::{Encoded, value::decode_whole};
+use crate::actors::{
+    model::Encoded,
+    workflow_data::{control::Command, journal::from_journal},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,
@@ -24,20 +26,6 @@ pub(super) fn decoded<T: Serialize + DeserializeOwned>(
     workflow: &LoadedWorkflow,
 ) -> T {
     from_journal(&value, workflow.origin.deployed > workflow.version)
-}
-
-pub(super) fn from_journal<T: Serialize + DeserializeOwned>(
-    value: &Encoded,
-    may_drop_fields: bool,
-) -> T {
-    match decode_whole(value) {
-        Ok((_, Some(field))) if !may_drop_fields => panic!(
-            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
-             if it was renamed, or raise the version of `Actors` to drop it"
-        ),
-        Ok((value, _)) => value,
-        Err(error) => panic!("a value in the journal has another type: {error}"),
-    }
 }
 
 /// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.

@@ -1,16 +1,16 @@
 //! Makes the messages that report the end of a turn or a step to the workflow's actor.
 
-use super::{
-    WorkflowError,
-    journal::{Attempts, Outcome},
-    messages::{Control, Decision, Obstacle, Step, Turn},
-    terms::NOT_IN_TIME,
-};
+use super::WorkflowError;
 use crate::actors::{
     model::{ActorError, GaveUp, limits::at_most, workflow::TURN},
     state::{
         effects::{EffectStatus, PendingEffect},
         resident::shortened,
+    },
+    workflow_data::{
+        control::{Control, Decision, Obstacle, Step, Turn},
+        journal::{Attempts, Outcome},
+        terms::NOT_IN_TIME,
     },
 };
 

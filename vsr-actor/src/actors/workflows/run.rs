@@ -2,12 +2,10 @@
 
 use super::{
     Workflow, WorkflowError, WorkflowMessage, WorkflowState, WorkflowUpdate,
-    journal::{Entry, Outcome, entries},
     journal_writer::{Input, JournalWriter, Rules, Starter},
-    messages::{Internal, Parent},
-    question::check_value,
+    messages::Internal,
     state::{DeclaredUpdate, shown},
-    stored::Stored,
+    stated_value::check_value,
 };
 use crate::actors::{
     handler::{
@@ -22,6 +20,11 @@ use crate::actors::{
         workflow::{Retention, WorkflowStatus},
     },
     state::indexes::NEEDS_OPERATOR,
+    workflow_data::{
+        control::Parent,
+        journal::{Entry, Outcome, entries},
+        stored::Stored,
+    },
 };
 use serde::{
     Deserialize, Serialize,

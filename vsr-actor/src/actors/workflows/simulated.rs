@@ -3,17 +3,20 @@
 
 use super::{
     Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
-    journal::{Attempts, Entry, MILLISECOND, entries, no_value, step_key},
-    messages::{Command, Control, Step, Turn, Untyped, encoded},
-    question::{Choice, OperatorAnswer},
+    messages::Untyped,
     replay::{Code, Replay},
     reports::given_up,
-    stored::Stored,
 };
 use crate::actors::{
     inject::{Input, View},
     model::{ActorId, Encoded, GaveUp, workflow::WorkflowStatus},
     state::effects::PendingEffect,
+    workflow_data::{
+        control::{Command, Control, Step, Turn, encoded},
+        journal::{Attempts, Entry, MILLISECOND, entries, no_value, step_key},
+        question::{Choice, OperatorAnswer},
+        stored::Stored,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};

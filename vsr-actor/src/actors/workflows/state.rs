@@ -1,6 +1,6 @@
 //! The state that a workflow shares with its callers, and the updates by which they change it.
 
-use super::{Workflow, journal::no_value, state_change::StoredState};
+use super::Workflow;
 use crate::actors::{
     handler::repeats::compare,
     model::{
@@ -9,6 +9,7 @@ use crate::actors::{
         summary::content_hash,
         value::{decode_whole, decode_written, encoded_checked},
     },
+    workflow_data::{journal::no_value, state_change::StoredState},
 };
 use serde::{Serialize, de::DeserializeOwned};
 

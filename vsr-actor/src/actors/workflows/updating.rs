@@ -3,24 +3,26 @@
 use super::{
     WorkflowInfo, WorkflowMessage, WorkflowRef, WorkflowState, WorkflowUpdate,
     describing::milliseconds,
-    inbox::UpdateReply,
-    messages::{Untyped, encoded},
+    messages::Untyped,
     state::{Verdict, shown, typed_verdict},
 };
-use crate::actors::{
-    client::{
-        ActorSystem,
-        connection::{READ_INTERVAL, is_temporary},
+use crate::{
+    PayloadError, RequestError,
+    actors::{
+        client::{
+            ActorSystem,
+            connection::{READ_INTERVAL, is_temporary},
+        },
+        model::{
+            ActorError, ActorId, Encoded, Failure,
+            command::{Command, Idempotency},
+            limits::{check_idempotency_key, check_key},
+            value::{decode, encode, encoded_checked},
+        },
+        wire::read::{Read, ReadAnswer},
+        workflow_data::{control::encoded, inbox::UpdateReply},
     },
-    model::{
-        ActorError, ActorId, Encoded, Failure,
-        command::{Command, Idempotency},
-        limits::{check_idempotency_key, check_key},
-        value::{decode, encode, encoded_checked},
-    },
-    wire::read::{Read, ReadAnswer},
 };
-use crate::{PayloadError, RequestError};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;

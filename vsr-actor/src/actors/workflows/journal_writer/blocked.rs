@@ -4,11 +4,11 @@ use super::JournalWriter;
 use crate::actors::{
     model::{Failure, outputs::Output},
     state::resident::shortened,
-    workflows::{
-        WorkflowError,
-        messages::{Obstacle, TURN_ID, Waiter},
+    workflow_data::{
+        control::{Obstacle, TURN_ID, Waiter},
         stored::{PendingOperation, Stuck},
     },
+    workflows::WorkflowError,
 };
 use std::mem;
 
@@ -17,11 +17,6 @@ const RETRY_MIN: u64 = 5000;
 const RETRY_MAX: u64 = 600_000;
 
 impl Obstacle {
-    /// Whether a retry accepts a risk that only a person can judge.
-    pub(in crate::actors::workflows) fn needs_decision(&self) -> bool {
-        matches!(self, Self::UndoneChild(_))
-    }
-
     /// Whether a child has turned the workflow away, so that there is no outcome to wait for.
     pub(super) fn is_of_child(&self) -> bool {
         matches!(self, Self::UndoneChild(_) | Self::CrowdedChild(_))

@@ -3,14 +3,14 @@
 use super::JournalWriter;
 use crate::actors::{
     model::{ActorId, Encoded, Failure, limits::at_most},
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Control, Obstacle, Parent, Waiter},
         format::Format,
         journal::{Attempts, Entry, Outcome},
-        messages::{Control, Obstacle, Parent, Waiter},
         stored::{PendingOperation, Safeguards},
         terms::Role,
     },
+    workflows::WorkflowError,
 };
 use std::fmt::Display;
 

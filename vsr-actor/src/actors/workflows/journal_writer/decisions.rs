@@ -6,15 +6,15 @@ use super::{
 };
 use crate::actors::{
     model::{ActorId, Encoded, Failure, ask::AskHeader, outputs::Output},
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Command, Control, Decision, NextTurn, Step, encoded},
         journal::{
             Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key,
         },
-        messages::{Command, Control, Decision, NextTurn, Step, encoded},
         stored::{Drain, PendingOperation},
         terms::{NOT_IN_TIME, Role, Terms},
     },
+    workflows::WorkflowError,
 };
 use std::mem;
 

@@ -6,13 +6,12 @@ use crate::{
         model::{
             Failure, limits::at_most, outputs::Output, value::append, workflow::WorkflowStatus,
         },
-        workflows::{
-            WorkflowError,
+        workflow_data::{
+            control::{Control, Leftovers},
             journal::{Entry, Outcome, entries, no_value},
-            messages::{Control, Leftovers},
-            replay::inferred::FOLLOWED,
             stored::{PendingOperation, Progress, Safeguards},
         },
+        workflows::{WorkflowError, replay::inferred::FOLLOWED},
     },
     observe::count_unread_signals,
 };

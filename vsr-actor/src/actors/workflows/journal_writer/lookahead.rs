@@ -10,9 +10,9 @@ use super::{
 };
 use crate::actors::{
     model::Encoded,
-    workflows::{
+    workflow_data::{
+        control::{Decision, Lookahead, NextTurn, TurnLimits},
         journal::Attempts,
-        messages::{Decision, Lookahead, NextTurn, TurnLimits},
     },
 };
 use std::mem;

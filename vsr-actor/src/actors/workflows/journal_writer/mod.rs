@@ -17,20 +17,20 @@ mod updates;
 
 pub(super) use children::Starter;
 
-use super::{
-    format::Format,
-    journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
-    messages::{Control, Parent, Waiter},
-    question::{CheckValue, OperatorAnswer},
-    state::DeclaredUpdate,
-    stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
-};
+use super::{state::DeclaredUpdate, stated_value::CheckValue};
 use crate::{
     actors::{
         handler::types::Call,
         model::{
             ActorId, Encoded, Failure, actor::Compare, outputs::Output, value::append,
             workflow::Retention,
+        },
+        workflow_data::{
+            control::{Control, Parent, Waiter},
+            format::Format,
+            journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
+            question::OperatorAnswer,
+            stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
         },
     },
     util::random::mix,

@@ -6,13 +6,13 @@ use super::{
 };
 use crate::actors::{
     model::Failure,
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Control, Obstacle},
         journal::{Attempts, Entry, Outcome},
-        messages::{Control, Obstacle},
         stored::PendingOperation,
         terms::Role,
     },
+    workflows::WorkflowError,
 };
 
 /// The characters of an error that a crowded journal keeps.

@@ -3,10 +3,10 @@
 use super::{JournalWriter, ending::NOTE_BYTES_MAX};
 use crate::actors::{
     model::{Encoded, Failure, limits::at_most},
-    workflows::{
+    workflow_data::{
+        control::{Decision, encoded},
         declarations::{OpenQuestion, Proposal},
         journal::{Entry, Outcome, is_err},
-        messages::{Decision, encoded},
         question::{Choice, Doubt, OperatorAnswer, Ruling},
         stored::Stuck,
     },

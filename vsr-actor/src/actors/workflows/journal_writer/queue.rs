@@ -8,13 +8,12 @@ use crate::{
     actors::{
         handler::{failed::guarded, sites},
         model::{Encoded, Failure, value::append},
-        workflows::{
-            WorkflowMessage,
-            describing::milliseconds,
+        workflow_data::{
+            control::encoded,
             inbox::{BUSY, Queued, QueuedEntry, QueuedUpdate, UpdateReply},
             journal::Entry,
-            messages::{Untyped, encoded},
         },
+        workflows::{WorkflowMessage, describing::milliseconds, messages::Untyped},
     },
     guard::Code,
 };

@@ -6,10 +6,10 @@
 use super::JournalWriter;
 use crate::actors::{
     model::clauses::Clause,
-    workflows::{
+    workflow_data::{
+        control::{Command, Control, Decision},
         declarations::PlannedOperation,
         journal::{Details, Entry, Label, entries},
-        messages::{Command, Control, Decision},
         question::{Doubt, QuestionKind},
         stored::PendingOperation,
         terms::{Role, Terms},

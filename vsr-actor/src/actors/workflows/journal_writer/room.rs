@@ -1,7 +1,7 @@
 //! How a workflow shares the limits of its actor.
 
 use super::JournalWriter;
-use crate::actors::workflows::stored::PendingOperation;
+use crate::actors::workflow_data::stored::PendingOperation;
 
 /// The most steps and calls of one workflow that are in flight. Later operations wait for a place.
 pub(super) const IN_FLIGHT_MAX: u64 = 1024;

@@ -3,10 +3,10 @@
 use super::JournalWriter;
 use crate::actors::{
     model::outputs::Output,
-    workflows::{
+    workflow_data::{
+        control::{Command, Decision, SagaDecision},
         declarations::InFlight,
         journal::Entry,
-        messages::{Command, Decision, SagaDecision},
         stored::PendingOperation,
         terms::{Role, Terms},
     },

@@ -3,9 +3,9 @@
 use super::{JournalWriter, room::IN_FLIGHT_MAX};
 use crate::actors::{
     model::{Encoded, outputs::Output, workflow::TURN},
-    workflows::{
+    workflow_data::{
+        control::{Control, Turn, encoded},
         journal::{MILLISECOND, no_value},
-        messages::{Control, Turn, encoded},
         stored::{PendingOperation, Safeguards},
     },
 };

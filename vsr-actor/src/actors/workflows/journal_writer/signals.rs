@@ -3,7 +3,7 @@
 use super::{JournalWriter, room::Share};
 use crate::actors::{
     model::{Encoded, Failure},
-    workflows::{journal::Entry, stored::PendingOperation},
+    workflow_data::{journal::Entry, stored::PendingOperation},
 };
 
 /// What a signal and its wait add to the journal.

@@ -3,9 +3,9 @@
 use super::JournalWriter;
 use crate::actors::{
     model::{Encoded, Failure, limits::at_most, value::append},
-    workflows::{
+    workflow_data::{
+        control::{Decision, encoded},
         journal::Entry,
-        messages::{Decision, encoded},
         state_change::{StateChange, StateDifference, StoredState},
     },
 };

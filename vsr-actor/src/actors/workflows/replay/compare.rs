@@ -4,7 +4,7 @@ use super::{
     history::Signature,
     operations::{Operations, Start},
 };
-use crate::actors::workflows::{
+use crate::actors::workflow_data::{
     journal::{Details, Kind, Label},
     terms::{Role, Terms},
 };

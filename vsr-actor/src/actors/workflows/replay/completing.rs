@@ -1,9 +1,9 @@
 //! Completes operations, and hands their outcomes to the code.
 
 use super::operations::Operations;
-use crate::actors::workflows::{
-    WorkflowError,
-    journal::{Kind, Outcome},
+use crate::actors::{
+    workflow_data::journal::{Kind, Outcome},
+    workflows::WorkflowError,
 };
 use std::task::Waker;
 

@@ -1,10 +1,12 @@
 //! The state as the code sees it, and the waits that depend on it.
 
 use super::operations::{Condition, LoadedWorkflow};
-use crate::actors::workflows::{
-    messages::encoded,
-    state::StateType,
-    state_change::{StateChange, StoredState},
+use crate::actors::{
+    workflow_data::{
+        control::encoded,
+        state_change::{StateChange, StoredState},
+    },
+    workflows::state::StateType,
 };
 use std::{mem, thread::ThreadId};
 

@@ -6,11 +6,11 @@ use super::{
 };
 use crate::actors::{
     model::limits::at_most,
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Command, Decision, Leftovers, Turn},
         journal::Kind,
-        messages::{Command, Decision, Leftovers, Turn},
     },
+    workflows::WorkflowError,
 };
 
 /// The bytes that a command adds to a decision beside its value and its name.

@@ -1,7 +1,10 @@
 //! What a workflow awaits once its function has returned.
 
 use super::{LoadedWorkflow, Signature};
-use crate::actors::workflows::{Pending, journal::Kind, messages::Command};
+use crate::actors::{
+    workflow_data::{control::Command, journal::Kind},
+    workflows::Pending,
+};
 use std::{future::poll_fn, sync::Arc, task::Poll};
 
 /// The end completes only if an operator retries the workflow, or if format 1 refuses its value.

@@ -5,7 +5,7 @@ use super::{
     end::{end, idle},
     inferred,
 };
-use crate::actors::workflows::{WorkflowError, messages::Command};
+use crate::actors::{workflow_data::control::Command, workflows::WorkflowError};
 use std::sync::Arc;
 
 /// Ends the workflow, after its undo actions if the function has failed.

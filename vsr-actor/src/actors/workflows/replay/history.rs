@@ -3,10 +3,8 @@
 use super::{Moment, inferred::Clues};
 use crate::actors::{
     model::ActorId,
-    workflows::{
-        WorkflowError,
-        journal::{ERR_PREFIX, Kind, Outcome},
-    },
+    workflow_data::journal::{ERR_PREFIX, Kind, Outcome},
+    workflows::WorkflowError,
 };
 use smol_str::SmolStr;
 use std::{collections::BTreeMap, fmt};

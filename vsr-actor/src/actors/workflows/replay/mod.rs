@@ -26,18 +26,18 @@ pub(super) use operations::{LoadedWorkflow, StepCode};
 pub(super) use saga::Recorded;
 pub(super) use starting::Ticket;
 
-use super::{
-    Workflow, WorkflowContext, WorkflowError,
-    journal::{Attempts, Details, Entry, Outcome},
-    pending::decoded,
-    state::StateType,
-    stored::Stored,
-    terms::Terms,
-};
+use super::{Workflow, WorkflowContext, WorkflowError, pending::decoded, state::StateType};
 use crate::{
-    actors::model::{
-        ActorId, Encoded, Failure,
-        value::{append, encoded_checked},
+    actors::{
+        model::{
+            ActorId, Encoded, Failure,
+            value::{append, encoded_checked},
+        },
+        workflow_data::{
+            journal::{Attempts, Details, Entry, Outcome},
+            stored::Stored,
+            terms::Terms,
+        },
     },
     util::panics::caught,
 };

@@ -12,15 +12,14 @@ use super::{
 use crate::actors::{
     effects::{Attempt, EffectError},
     model::Encoded,
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::Command,
         format::Format,
         journal::{Details, Kind, Label, Outcome},
-        messages::Command,
-        state::StateType,
         state_change::StoredState,
         terms::Terms,
     },
+    workflows::{WorkflowError, state::StateType},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

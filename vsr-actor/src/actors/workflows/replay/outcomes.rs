@@ -3,7 +3,7 @@
 //! If two of them were visible at once, `select!` would choose at random. So polling an operation only asks for its
 //! outcome. Once the future rests, the replay shows it the earliest outcome that it has asked for.
 
-use crate::actors::workflows::journal::Outcome;
+use crate::actors::workflow_data::journal::Outcome;
 use std::{
     collections::{BTreeMap, BTreeSet},
     task::Waker,

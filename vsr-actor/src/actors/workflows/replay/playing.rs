@@ -11,11 +11,11 @@ use super::{
 use crate::{
     actors::{
         model::Encoded,
-        workflows::{
-            WorkflowError,
+        workflow_data::{
             format::Format,
             journal::{Entry, Kind, Outcome, entries, no_value},
         },
+        workflows::WorkflowError,
     },
     guard,
     util::panics::caught,

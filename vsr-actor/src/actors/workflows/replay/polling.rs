@@ -1,7 +1,7 @@
 //! Polls a workflow's future until it rests, and detects code that is not durable.
 
 use super::{Replay, Started};
-use crate::actors::workflows::reason::Replaying;
+use crate::actors::workflow_data::reason::Replaying;
 use std::{
     sync::atomic::Ordering::SeqCst,
     task::{Context, Waker},

@@ -3,12 +3,11 @@
 use super::{Returned, Signature, operations::Operations, saga_state::SagaState};
 use crate::actors::{
     model::{ActorId, clauses::Clause},
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Command, Control, Decision, SagaDecision, Turn},
         journal::Kind,
-        messages::{Command, Control, Decision, SagaDecision, Turn},
-        question::CheckValue,
     },
+    workflows::{WorkflowError, stated_value::CheckValue},
 };
 
 /// What the journal says about an operation that has ended.

@@ -1,7 +1,7 @@
 //! What a replay knows about a saga.
 
 use super::Returned;
-use crate::actors::workflows::{WorkflowError, question::CheckValue};
+use crate::actors::workflows::{WorkflowError, stated_value::CheckValue};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]

@@ -8,12 +8,12 @@ use super::{
 use crate::{
     actors::{
         model::{ActorId, Encoded},
-        workflows::{
-            WorkflowError,
+        workflow_data::{
+            control::Command,
             journal::{Details, Kind, Label},
-            messages::Command,
             terms::Terms,
         },
+        workflows::WorkflowError,
     },
     util::random::mix,
 };

@@ -1,7 +1,7 @@
 //! Stops the operations that the code has dropped, and the children of a workflow that ends.
 
 use super::operations::{Operation, Operations};
-use crate::actors::workflows::journal::Kind;
+use crate::actors::workflow_data::journal::Kind;
 
 impl Operations {
     /// The code has dropped an operation before it has seen its outcome.

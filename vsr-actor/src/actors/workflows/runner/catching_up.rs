@@ -8,7 +8,8 @@ use crate::{
         effects::{function::Unfinished, shared::Shared},
         model::{ActorError, ActorId},
         wire::read::{Read, ReadAnswer},
-        workflows::{replay::Replay, stored::Stored},
+        workflow_data::stored::Stored,
+        workflows::replay::Replay,
     },
 };
 

@@ -4,11 +4,11 @@ use super::run_code;
 use crate::actors::{
     effects::{scheduler::Job, shared::Shared},
     model::Encoded,
-    workflows::{
+    workflow_data::{
+        control::{Control, Decision, Lookahead, NextTurn, Step, Turn, Waiter},
         journal::MILLISECOND,
-        messages::{Control, Decision, Lookahead, NextTurn, Step, Turn, Waiter},
-        replay::Replay,
     },
+    workflows::replay::Replay,
 };
 use std::sync::{Weak, atomic::Ordering::Relaxed};
 

@@ -7,9 +7,6 @@ mod saga;
 
 use super::{
     WorkflowError,
-    journal::Attempts,
-    maintenance::parking_message,
-    messages::{Control, Decision, NextTurn, Obstacle, Step, Turn},
     replay::{Code, Replay},
     reports::{given_up, marked},
 };
@@ -24,6 +21,11 @@ use crate::{
         handler::sites,
         model::{ActorId, GaveUp, workflow::TURN},
         state::{effects::PendingEffect, resident::shortened},
+        workflow_data::{
+            control::{Control, Decision, NextTurn, Obstacle, Step, Turn},
+            journal::Attempts,
+            maintenance::parking_message,
+        },
     },
     guard,
 };

@@ -3,12 +3,11 @@
 use crate::actors::{
     effects::{function::Unfinished, scheduler::Job, shared::Shared},
     model::clauses::Clause,
-    workflows::{
-        WorkflowError,
+    workflow_data::{
+        control::{Control, Step},
         journal::{Attempts, MILLISECOND},
-        messages::{Control, Step},
-        reports::with_last_error,
     },
+    workflows::{WorkflowError, reports::with_last_error},
 };
 use std::sync::atomic::Ordering::Relaxed;
 

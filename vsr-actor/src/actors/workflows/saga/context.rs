@@ -8,8 +8,9 @@ use super::{
     undoable::{UndoableOperation, Undoables},
     work::Action,
 };
-use crate::actors::workflows::{
-    Pending, Workflow, WorkflowContext, WorkflowError, WorkflowState, terms::Role,
+use crate::actors::{
+    workflow_data::terms::Role,
+    workflows::{Pending, Workflow, WorkflowContext, WorkflowError, WorkflowState},
 };
 use futures_util::TryFutureExt;
 use std::{

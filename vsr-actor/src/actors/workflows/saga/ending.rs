@@ -7,11 +7,14 @@ use super::{
 use crate::{
     actors::{
         model::clauses::Clause,
+        workflow_data::{
+            question::{Doubt, QuestionKind},
+            terms::{Role, Terms},
+        },
         workflows::{
             WorkflowError,
-            question::{Doubt, QuestionKind, check_value},
             replay::{LoadedWorkflow, idle},
-            terms::{Role, Terms},
+            stated_value::check_value,
         },
     },
     util::random::mix,

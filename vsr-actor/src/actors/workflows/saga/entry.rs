@@ -4,7 +4,8 @@ use super::{context::Saga, ending::Scope, planned::Aborted};
 use crate::actors::{
     effects::Effects,
     model::{clauses::Clause, returned::RunResult, value::encoded_checked},
-    workflows::{Workflow, WorkflowContext, WorkflowError, journal::is_err},
+    workflow_data::journal::is_err,
+    workflows::{Workflow, WorkflowContext, WorkflowError},
 };
 use std::sync::Arc;
 

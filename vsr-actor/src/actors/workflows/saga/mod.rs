@@ -41,7 +41,7 @@ mod running;
 mod undoable;
 mod work;
 
-pub use super::{
+pub use crate::actors::workflow_data::{
     question::{Choice, OperatorAnswer, Question, QuestionKind},
     terms::Role,
 };

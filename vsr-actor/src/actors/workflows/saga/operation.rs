@@ -7,10 +7,10 @@ use super::{
 use crate::actors::{
     effects::{Attempt, EffectError},
     model::{Actor, ActorId, ActorMethod, summary::content_hash, value::encoded_checked},
+    workflow_data::journal::Kind,
     workflows::{
         Run, Workflow,
         describing::{erased, message_signature, milliseconds, rehash, step_signature},
-        journal::Kind,
         pending::decoded,
         run::start_for,
     },

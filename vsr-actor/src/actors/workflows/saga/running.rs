@@ -5,14 +5,17 @@ use crate::{
     actors::{
         model::{Encoded, clauses::Clause},
         state::resident::shortened,
+        workflow_data::{
+            control::Command,
+            journal::{Kind, is_err, step_key},
+            question::{Doubt, QuestionKind, Ruling},
+            terms::{Role, Terms},
+        },
         workflows::{
             Pending, WorkflowError,
-            journal::{Kind, is_err, step_key},
-            messages::Command,
             pending::decoded,
-            question::{CheckValue, Doubt, QuestionKind, Ruling, check_value},
             replay::{LoadedWorkflow, Recorded, Signature},
-            terms::{Role, Terms},
+            stated_value::{CheckValue, check_value},
         },
     },
     util::random::mix,

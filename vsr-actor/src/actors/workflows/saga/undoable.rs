@@ -10,7 +10,7 @@ use super::{
 };
 use crate::actors::{
     model::clauses::Clause,
-    workflows::terms::{Role, Terms},
+    workflow_data::terms::{Role, Terms},
 };
 use futures_util::future::{BoxFuture, join, join_all, join3, join4, join5};
 use serde::{Serialize, de::DeserializeOwned};

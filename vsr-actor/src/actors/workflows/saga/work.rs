@@ -2,12 +2,14 @@
 
 use crate::actors::{
     model::{ActorId, Encoded, Failure},
+    workflow_data::{
+        control::{Command, Parent, Waiter},
+        terms::{Role, Terms},
+    },
     workflows::{
         Pending, WorkflowError,
         describing::{child_seed, sending},
-        messages::{Command, Parent, Waiter},
         replay::{LoadedWorkflow, Signature, StepCode, operations::Rehash},
-        terms::{Role, Terms},
     },
 };
 use std::{fmt, sync::Arc};

@@ -4,12 +4,11 @@ use super::{INTERRUPTED, TestWorkflow, decoded, expect, interruptions::Fault};
 use crate::actors::{
     effects::Attempt,
     model::{ActorId, Encoded, ask::AskHeader, workflow::TURN},
-    workflows::{
-        Run, Workflow, WorkflowError,
+    workflow_data::{
+        control::{Control, LibraryMessage, Step, Turn, Waiter},
         journal::{Attempts, no_value},
-        messages::{Control, LibraryMessage, Step, Turn, Waiter},
-        replay::Replay,
     },
+    workflows::{Run, Workflow, WorkflowError, replay::Replay},
 };
 
 /// A message for the workflow's actor.

@@ -5,12 +5,11 @@ use crate::{
     actors::{
         model::{Encoded, Failure, ask::AskHeader, value::encoded_checked},
         test_actor::TestActor,
-        workflows::{
-            Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
+        workflow_data::{
+            control::{Control, LibraryMessage},
             journal::{Attempts, Kind},
-            messages::{Control, LibraryMessage},
-            replay::Code,
         },
+        workflows::{Workflow, WorkflowContext, WorkflowError, WorkflowMessage, replay::Code},
     },
     util::panics::caught,
 };

@@ -8,20 +8,22 @@ mod sagas;
 
 use super::{
     FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
-    WorkflowState, WorkflowUpdate,
-    journal::{Attempts, Label, MILLISECOND, Outcome},
-    messages::{Control, Parent, encoded},
-    replay::Code,
-    state::typed_verdict,
+    WorkflowState, WorkflowUpdate, replay::Code, state::typed_verdict,
 };
-use crate::ErrorChain;
-use crate::actors::{
-    effects::{Attempt, EffectError, Retry},
-    model::{
-        Actor, ActorId, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
-        workflow::WorkflowStatus,
+use crate::{
+    ErrorChain,
+    actors::{
+        effects::{Attempt, EffectError, Retry},
+        model::{
+            Actor, ActorId, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
+            workflow::WorkflowStatus,
+        },
+        test_actor::TestActor,
+        workflow_data::{
+            control::{Control, Parent, encoded},
+            journal::{Attempts, Label, MILLISECOND, Outcome},
+        },
     },
-    test_actor::TestActor,
 };
 use actors::AnyActor;
 use interruptions::Interruption;

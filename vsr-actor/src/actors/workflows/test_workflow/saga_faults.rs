@@ -1,10 +1,12 @@
 //! The faults that `check_saga` adds to one run, and the memory of the receivers behind the mocks.
 
-use crate::actors::workflows::{
-    WorkflowError,
-    journal::{Kind, Label, Outcome},
-    messages::Step,
-    question::{Choice, Doubt, QuestionKind},
+use crate::actors::{
+    workflow_data::{
+        control::Step,
+        journal::{Kind, Label, Outcome},
+        question::{Choice, Doubt, QuestionKind},
+    },
+    workflows::WorkflowError,
 };
 use std::collections::BTreeMap;
 

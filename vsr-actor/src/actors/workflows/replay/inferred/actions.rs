@@ -3,10 +3,10 @@
 use super::{failure::is_err, resume::EarlierRun};
 use crate::actors::{
     model::Encoded,
+    workflow_data::state_change::{StateChange, StoredState},
     workflows::{
         WorkflowError,
         replay::{Boxed, LoadedWorkflow, Moment, history::Signature},
-        state_change::{StateChange, StoredState},
     },
 };
 use std::{

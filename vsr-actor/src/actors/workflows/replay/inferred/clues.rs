@@ -3,7 +3,8 @@
 use crate::{
     actors::{
         model::{Encoded, value::encoded_checked},
-        workflows::{messages::encoded, replay::Moment},
+        workflow_data::control::encoded,
+        workflows::replay::Moment,
     },
     codec,
 };

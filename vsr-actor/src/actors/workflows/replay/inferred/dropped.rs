@@ -11,13 +11,11 @@ use super::{
 use crate::{
     actors::{
         model::Encoded,
-        workflows::{
-            journal::Outcome,
-            replay::{
-                Moment, Replay,
-                history::{Record, Signature},
-                operations::{LoadedWorkflow, Operations},
-            },
+        workflow_data::journal::Outcome,
+        workflows::replay::{
+            Moment, Replay,
+            history::{Record, Signature},
+            operations::{LoadedWorkflow, Operations},
         },
     },
     util::panics::caught,

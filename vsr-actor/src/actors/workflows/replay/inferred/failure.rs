@@ -1,6 +1,9 @@
 //! Infers whether an undo action has failed.
 
-use crate::actors::workflows::{WorkflowError, journal::Kind, replay::history::Record};
+use crate::actors::{
+    workflow_data::journal::Kind,
+    workflows::{WorkflowError, replay::history::Record},
+};
 use std::{any::type_name, mem::discriminant};
 
 /// Returns whether a value is an `Err`, or `None` if it is no `Result`. The type has no bound that would tell.

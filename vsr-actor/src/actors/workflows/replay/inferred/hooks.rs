@@ -6,10 +6,8 @@ use super::{
 };
 use crate::actors::{
     model::Encoded,
-    workflows::{
-        journal::Outcome,
-        replay::{operations::Operations, outcomes::Arrival},
-    },
+    workflow_data::journal::Outcome,
+    workflows::replay::{operations::Operations, outcomes::Arrival},
 };
 
 impl Operations {

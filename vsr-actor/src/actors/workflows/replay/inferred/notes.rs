@@ -5,13 +5,12 @@ use super::{
     clues::{Clues, StandIn},
     resume::EarlierRun,
 };
-use crate::actors::workflows::{
-    journal::Outcome,
-    replay::{
+use crate::actors::{
+    workflow_data::{journal::Outcome, state_change::StoredState},
+    workflows::replay::{
         Moment,
         history::{Record, Signature},
     },
-    state_change::StoredState,
 };
 use std::mem;
 

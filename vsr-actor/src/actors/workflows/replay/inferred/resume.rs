@@ -5,12 +5,10 @@
 
 use crate::actors::{
     model::Encoded,
-    workflows::{
-        journal::Kind,
-        replay::{
-            history::{Record, Signature},
-            outcomes::Arrival,
-        },
+    workflow_data::journal::Kind,
+    workflows::replay::{
+        history::{Record, Signature},
+        outcomes::Arrival,
     },
 };
 use std::collections::BTreeMap;

@@ -2,10 +2,9 @@
 //! with the function, and none of its operations is carried out.
 
 use crate::{
-    actors::workflows::{
-        journal::Outcome,
-        replay::{LoadedWorkflow, Moment, Origin, Replay},
-        state_change::StateChange,
+    actors::{
+        workflow_data::{journal::Outcome, state_change::StateChange},
+        workflows::replay::{LoadedWorkflow, Moment, Origin, Replay},
     },
     util::panics::caught,
 };

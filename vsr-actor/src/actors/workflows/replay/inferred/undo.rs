@@ -8,17 +8,19 @@ use super::{
 };
 use crate::actors::{
     model::{Encoded, Failure},
+    workflow_data::{
+        control::{Command, Control},
+        journal::Kind,
+        state_change::StateChange,
+    },
     workflows::{
         WorkflowError,
-        journal::Kind,
-        messages::{Command, Control},
         replay::{
             Moment,
             end::{end, idle},
             history::{Record, Signature},
             operations::{LoadedWorkflow, Operations},
         },
-        state_change::StateChange,
     },
 };
 use std::{collections::BTreeSet, mem, sync::Arc};

@@ -1,6 +1,6 @@
 //! Reads a page of workflows, each with the operation that it waits for.
 
-use super::{Timeline, status::WorkflowInfo, stored::Stored};
+use super::{status::WorkflowInfo, stored::Stored, timeline::Timeline};
 use crate::{
     actors::{
         model::{ActorId, Failure},
@@ -15,7 +15,7 @@ const PAGE: usize = 250;
 
 impl WorkflowInfo {
     /// Describes a workflow for a list. `effects` has the errors of its steps.
-    pub(super) fn listed(
+    pub(in crate::actors) fn listed(
         key: &str,
         stored: &Stored,
         effects: Option<&EffectTable>,

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct StateChange {
-    pub(super) after: StoredState,
+pub(in crate::actors) struct StateChange {
+    pub(in crate::actors) after: StoredState,
     /// The encoded names of the fields that were changed, added or removed, with their earlier values.
     /// An empty name stands for the whole of a state that has no named fields.
     replaced: Vec<(Encoded, Option<Encoded>)>,
@@ -21,7 +21,7 @@ pub(super) struct StateChange {
 /// What the journal records of a [`StateChange`]. It refers to the state that the previous difference has led to, and not
 /// to the code's own, so it means the same after any deploy.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StateDifference {
+pub(in crate::actors) struct StateDifference {
     /// What the code has written since.
     by_code: Difference,
     by_update: Difference,
@@ -29,7 +29,7 @@ pub(super) struct StateDifference {
 }
 
 impl StateDifference {
-    pub(super) fn new(last: &[u8], before: &StoredState, after: &StoredState) -> Self {
+    pub(in crate::actors) fn new(last: &[u8], before: &StoredState, after: &StoredState) -> Self {
         Self {
             by_code: Difference::between(last, &before.value),
             by_update: Difference::between(&before.value, &after.value),
@@ -38,7 +38,7 @@ impl StateDifference {
     }
 
     /// Returns the change, and moves `last` to its result.
-    pub(super) fn follow(&self, last: &mut Vec<u8>) -> Option<StateChange> {
+    pub(in crate::actors) fn follow(&self, last: &mut Vec<u8>) -> Option<StateChange> {
         let before = self.by_code.apply(last)?;
         *last = self.by_update.apply(&before)?;
 
@@ -49,7 +49,7 @@ impl StateDifference {
 }
 
 impl StateChange {
-    pub(super) fn between(before: &StoredState, after: StoredState) -> Self {
+    pub(in crate::actors) fn between(before: &StoredState, after: StoredState) -> Self {
         let old = BTreeMap::from_iter(map_entries(&before.value).unwrap_or_default());
         let new = BTreeMap::from_iter(map_entries(&after.value).unwrap_or_default());
         let changed: BTreeSet<_> =
@@ -67,7 +67,7 @@ impl StateChange {
 
     /// Returns a field that it has changed, and whose value in `current` is not the one that it has replaced. `content`
     /// hashes a state as today's type reads it.
-    pub(super) fn conflict_with(
+    pub(in crate::actors) fn conflict_with(
         &self,
         current: &StoredState,
         content: impl Fn(&StoredState) -> Option<u64>,
@@ -109,7 +109,7 @@ impl StateChange {
     }
 
     /// Returns the state after the change, with the other fields as `current` has them, as far as that `is_valid`.
-    pub(super) fn applied_to(
+    pub(in crate::actors) fn applied_to(
         self,
         current: &StoredState,
         is_valid: impl Fn(&StoredState) -> bool,
@@ -159,9 +159,9 @@ impl StateChange {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct StoredState {
+pub(in crate::actors) struct StoredState {
     /// Empty for the default.
-    pub(super) value: Encoded,
+    pub(in crate::actors) value: Encoded,
     /// The version of the binary that has encoded it.
-    pub(super) writer: u32,
+    pub(in crate::actors) writer: u32,
 }

@@ -1,7 +1,7 @@
 //! Keeps the commands and passes of the actor layer from leaving a workflow waiting for nothing.
 
 use super::{
-    messages::{Control, LibraryMessage, Obstacle, Step, TURN_ID, Turn, Waiter},
+    control::{Control, LibraryMessage, Obstacle, Step, TURN_ID, Turn, Waiter},
     stored::Stored,
 };
 use crate::actors::{

@@ -1,12 +1,13 @@
 //! A journal as an operator reads it.
 
 use super::{
-    WorkflowError, WorkflowInfo,
+    control::encoded,
     declarations::{OpenQuestion, PlannedOperation},
+    error::WorkflowError,
     journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
-    messages::encoded,
     question::{Choice, OperatorAnswer, Question},
     standing::Standing,
+    status::WorkflowInfo,
     stored::{PendingOperation, Stored},
     terms::Role,
     timeline_entry::TimelineEntry,
@@ -38,7 +39,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn of(key: &str, stored: &Stored) -> Option<Self> {
+    pub(in crate::actors) fn of(key: &str, stored: &Stored) -> Option<Self> {
         let info = WorkflowInfo::of(key, stored)?;
         let mut reader = Reader { seed: stored.safeguards.seed, ..Reader::default() };
         for (time, entry) in entries(&stored.journal).flatten() {
@@ -76,7 +77,7 @@ impl Timeline {
     }
 
     /// Adds what their effects say about the steps in flight.
-    pub(super) fn add_attempts<'a>(
+    pub(in crate::actors) fn add_attempts<'a>(
         &mut self,
         find: impl Fn(Position) -> Option<&'a PendingEffect>,
     ) {

@@ -2,28 +2,28 @@
 //! the start. The order of the variants is part of the format.
 
 use super::{
-    WorkflowError,
+    error::WorkflowError,
     question::{Doubt, OperatorAnswer},
     state_change::{StateChange, StateDifference},
     terms::Terms,
 };
-use crate::actors::model::Encoded;
+use crate::actors::model::{Encoded, value::decode_whole};
 use bincode::error::DecodeError;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, iter};
 
 /// The value is empty for an operation that has none.
-pub(super) type Outcome = Result<Encoded, WorkflowError>;
+pub(in crate::actors) type Outcome = Result<Encoded, WorkflowError>;
 
 /// How `Err(_)` begins in MessagePack.
-pub(super) const ERR_PREFIX: &[u8] = b"\x81\xa3Err";
+pub(in crate::actors) const ERR_PREFIX: &[u8] = b"\x81\xa3Err";
 
 /// The nanoseconds of a millisecond.
-pub(super) const MILLISECOND: u64 = 1_000_000;
+pub(in crate::actors) const MILLISECOND: u64 = 1_000_000;
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Entry {
+pub(in crate::actors) enum Entry {
     /// `time` is in milliseconds since the Unix epoch.
     Start {
         input: Encoded,
@@ -79,29 +79,29 @@ pub(super) enum Entry {
 
 /// What a replay of format 2 compares beside the label.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Details {
+pub(in crate::actors) struct Details {
     /// The number from which the key of a step or the seed of a child is made.
-    pub(super) number: u64,
+    pub(in crate::actors) number: u64,
     /// The hash of a message, or of the input.
-    pub(super) hash: Option<u64>,
+    pub(in crate::actors) hash: Option<u64>,
     /// How many the code has drawn so far.
-    pub(super) random_numbers: u64,
-    pub(super) input: Option<Encoded>,
+    pub(in crate::actors) random_numbers: u64,
+    pub(in crate::actors) input: Option<Encoded>,
 }
 
 /// What every replay compares.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Label {
+pub(in crate::actors) struct Label {
     /// Operations are numbered in the order in which the code creates them.
-    pub(super) id: u32,
-    pub(super) kind: Kind,
+    pub(in crate::actors) id: u32,
+    pub(in crate::actors) kind: Kind,
     /// The name of a step, or the type and the key of a receiver.
-    pub(super) name: SmolStr,
-    pub(super) is_undo: bool,
+    pub(in crate::actors) name: SmolStr,
+    pub(in crate::actors) is_undo: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(in crate::actors) enum Kind {
     Step,
     Call,
     Send,
@@ -118,19 +118,19 @@ pub(super) enum Kind {
 
 /// The attempts at a step.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Attempts {
-    pub(super) count: u32,
+pub(in crate::actors) struct Attempts {
+    pub(in crate::actors) count: u32,
     /// The error of the last one that has failed.
-    pub(super) error: Option<String>,
+    pub(in crate::actors) error: Option<String>,
 }
 
 impl Attempts {
     /// The first attempt has succeeded.
-    pub(super) const FIRST: Self = Self { count: 1, error: None };
+    pub(in crate::actors) const FIRST: Self = Self { count: 1, error: None };
 }
 
 impl Kind {
-    pub(super) fn name(self) -> &'static str {
+    pub(in crate::actors) fn name(self) -> &'static str {
         match self {
             Self::Step => "step",
             Self::Call => "call",
@@ -146,27 +146,27 @@ impl Kind {
         }
     }
 
-    pub(super) fn is_message(self) -> bool {
+    pub(in crate::actors) fn is_message(self) -> bool {
         matches!(self, Self::Call | Self::Send | Self::Child)
     }
 
-    pub(super) fn has_effect(self) -> bool {
+    pub(in crate::actors) fn has_effect(self) -> bool {
         self.is_message() || self == Self::Step
     }
 
     /// Whether it only records something, so that it is never refused.
-    pub(super) fn is_bookkeeping(self) -> bool {
+    pub(in crate::actors) fn is_bookkeeping(self) -> bool {
         matches!(self, Self::End | Self::Commit | Self::Notice | Self::Refusal | Self::Question)
     }
 
-    pub(super) fn is_timer(self) -> bool {
+    pub(in crate::actors) fn is_timer(self) -> bool {
         matches!(self, Self::Sleep | Self::Signal)
     }
 }
 
 impl Label {
     /// Whether a full journal still takes this operation.
-    pub(super) fn uses_reserve(&self) -> bool {
+    pub(in crate::actors) fn uses_reserve(&self) -> bool {
         self.is_undo || self.kind.is_bookkeeping()
     }
 }
@@ -179,24 +179,41 @@ impl fmt::Display for Label {
     }
 }
 
-pub(super) fn no_value() -> Encoded {
+pub(in crate::actors) fn no_value() -> Encoded {
     Encoded([].into())
 }
 
 /// Decodes the value at the start of `bytes`, and moves past it.
-pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeError> {
+pub(in crate::actors) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeError> {
     let (value, length) = bincode::serde::decode_from_slice(bytes, bincode::config::standard())?;
     *bytes = &bytes[length..];
     Ok(value)
 }
 
+/// Decodes a value for the code. A panic here makes the workflow stuck.
+pub(in crate::actors) fn from_journal<T: Serialize + DeserializeOwned>(
+    value: &Encoded,
+    may_drop_fields: bool,
+) -> T {
+    match decode_whole(value) {
+        Ok((_, Some(field))) if !may_drop_fields => panic!(
+            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
+             if it was renamed, or raise the version of `Actors` to drop it"
+        ),
+        Ok((value, _)) => value,
+        Err(error) => panic!("a value in the journal has another type: {error}"),
+    }
+}
+
 /// Returns whether a value is encoded as an `Err`.
-pub(super) fn is_err(value: &[u8]) -> bool {
+pub(in crate::actors) fn is_err(value: &[u8]) -> bool {
     value.starts_with(ERR_PREFIX)
 }
 
 /// Iterates over the entries with their times. It ends after an error.
-pub(super) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<(u64, Entry), String>> {
+pub(in crate::actors) fn entries(
+    mut bytes: &[u8],
+) -> impl Iterator<Item = Result<(u64, Entry), String>> {
     iter::from_fn(move || {
         if bytes.is_empty() {
             return None;
@@ -214,6 +231,6 @@ pub(super) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<(u64, Ent
 }
 
 /// A restored copy of the workflow may take another path, and give the number to another step. So the name is part of it.
-pub(super) fn step_key(seed: u64, name: &str, number: u64) -> String {
+pub(in crate::actors) fn step_key(seed: u64, name: &str, number: u64) -> String {
     format!("{:016x}-{number:x}", seed ^ vsr_core::checksum(name.as_bytes()))
 }

@@ -1,7 +1,7 @@
 //! The status of workflows, without their journals.
 
 use super::{
-    WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored,
+    control::Obstacle, error::WorkflowError, journal::MILLISECOND, stored::Stored,
     timeline_entry::TimelineEntry,
 };
 use crate::{
@@ -72,11 +72,11 @@ pub struct WorkflowInfo {
     pub possible_loss: Option<String>,
     /// Whether a step makes it stuck that an operator's cancellation would give up.
     #[serde(default)]
-    pub(super) is_blocked: bool,
+    pub(in crate::actors) is_blocked: bool,
 }
 
 impl WorkflowInfo {
-    pub(super) fn of(key: &str, stored: &Stored) -> Option<Self> {
+    pub(in crate::actors) fn of(key: &str, stored: &Stored) -> Option<Self> {
         let Stored { progress, safeguards, .. } = stored;
         let outcome = progress.end.as_ref().map(|(_, outcome)| outcome.clone());
         Some(Self {
@@ -114,7 +114,7 @@ impl WorkflowInfo {
 }
 
 impl Stored {
-    pub(super) fn in_record(record: &[u8]) -> Result<Self, Failure> {
+    pub(in crate::actors) fn in_record(record: &[u8]) -> Result<Self, Failure> {
         decode(ActorRecord::of(record).state)
             .map_err(|error| Failure::unencodable::<Self>(error.why))
     }

@@ -1,7 +1,7 @@
 //! Reads from a saga's journal which of its operations stand.
 
 use super::{
-    WorkflowError,
+    error::WorkflowError,
     journal::Entry,
     question::Choice,
     terms::{Role, Terms},
@@ -9,7 +9,7 @@ use super::{
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
-pub(super) struct Standing {
+pub(in crate::actors) struct Standing {
     /// Those of the next operation.
     next: Option<Terms>,
     terms: BTreeMap<u32, Terms>,
@@ -18,7 +18,7 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    pub(super) fn read(&mut self, entry: &Entry) {
+    pub(in crate::actors) fn read(&mut self, entry: &Entry) {
         match entry {
             Entry::Terms(terms) => self.next = Some(terms.clone()),
             Entry::Issued(label) => {
@@ -42,7 +42,7 @@ impl Standing {
     }
 
     /// Returns the number and the role of each operation, and whether it stands.
-    pub(super) fn operations(&self) -> impl Iterator<Item = (u32, Role, bool)> {
+    pub(in crate::actors) fn operations(&self) -> impl Iterator<Item = (u32, Role, bool)> {
         let undone: BTreeSet<_> =
             self.done.iter().filter_map(|id| self.terms.get(id)?.undoes).collect();
         self.terms.iter().map(move |(id, Terms { role, .. })| {

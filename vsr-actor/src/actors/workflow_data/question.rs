@@ -1,11 +1,8 @@
 //! What a saga asks an operator, and the answers. The enums are stored, so a new variant comes last.
 
-use super::{WorkflowError, timeline_entry::TimelineEntry};
-use crate::actors::model::{
-    Encoded, Failure,
-    value::{decode_whole, encode, encoded_checked},
-};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use super::{error::WorkflowError, timeline_entry::TimelineEntry};
+use crate::actors::model::{Encoded, Failure, value::encode};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The question for which a saga waits.
@@ -82,10 +79,10 @@ impl fmt::Display for Choice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct OperatorAnswer {
-    pub(super) question: u64,
-    pub(super) choice: Choice,
-    pub(super) value: Option<Encoded>,
-    pub(super) note: String,
+    pub(in crate::actors) question: u64,
+    pub(in crate::actors) choice: Choice,
+    pub(in crate::actors) value: Option<Encoded>,
+    pub(in crate::actors) note: String,
 }
 
 impl OperatorAnswer {
@@ -115,19 +112,19 @@ impl OperatorAnswer {
 
 /// A question as the journal has it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Doubt {
-    pub(super) kind: QuestionKind,
+pub(in crate::actors) struct Doubt {
+    pub(in crate::actors) kind: QuestionKind,
     /// The operation that it is about.
-    pub(super) subject: Option<u32>,
-    pub(super) text: String,
+    pub(in crate::actors) subject: Option<u32>,
+    pub(in crate::actors) text: String,
     /// The error with which the saga fails if it is settled, unless it has aborted with another.
-    pub(super) error: Option<WorkflowError>,
+    pub(in crate::actors) error: Option<WorkflowError>,
     /// In milliseconds since the Unix epoch. It is 0 if there can be no retry.
-    pub(super) retry_until: u64,
+    pub(in crate::actors) retry_until: u64,
 }
 
 impl Doubt {
-    pub(super) fn choices(&self, now: u64) -> Vec<Choice> {
+    pub(in crate::actors) fn choices(&self, now: u64) -> Vec<Choice> {
         let offers = [
             (Choice::Retry, now < self.retry_until),
             (Choice::Resume, self.kind == QuestionKind::Restored),
@@ -142,34 +139,8 @@ impl Doubt {
 
 /// What the code learns of an answer.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Ruling {
+pub(in crate::actors) enum Ruling {
     Retry,
     Done(Encoded),
     NotDone,
-}
-
-/// Checks the type of a value that an operator has stated, and encodes it as that type does.
-pub(super) type CheckValue = fn(&Encoded) -> Result<Encoded, String>;
-
-pub(super) fn check_value<T: Serialize + DeserializeOwned>(
-    value: &Encoded,
-) -> Result<Encoded, String> {
-    // A command sends its JSON as it is, but a type such as a UUID is stored in another form.
-    #[cfg(feature = "json")]
-    if value.decode::<T>().is_err()
-        && let Ok(json) = value.decode::<serde_json::Value>()
-        && let Ok(value) = crate::actors::json::encoded::<T>(&json.to_string())
-    {
-        return Ok(value);
-    }
-
-    let name = std::any::type_name::<T>();
-    value
-        .decode::<T>()
-        .map_err(|error| format!("the answer needs a value of the type {name} ({})", error.why))?;
-
-    match decode_whole::<T>(value).map_err(|failure| failure.to_string())? {
-        (_, Some(field)) => Err(format!("the type {name} has no field `{field}`")),
-        (value, None) => encoded_checked(&value).map_err(|failure| failure.to_string()),
-    }
 }

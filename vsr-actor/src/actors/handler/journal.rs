@@ -1,12 +1,11 @@
-//! Records which handlers ran and what they emitted, and makes some of them panic.
+//! Records for the simulator which handlers ran and what they emitted, and makes some of them panic.
+#![allow(missing_debug_implementations, reason = "the simulator never prints these records")]
 
+use super::failed::Failed;
 use crate::{
-    actors::{
-        handler::failed::Failed,
-        model::{
-            ActorId, Encoded, Position,
-            outputs::{Output, Outputs},
-        },
+    actors::model::{
+        ActorId, Encoded, Position,
+        outputs::{Output, Outputs},
     },
     guard::Fault,
     util::random::mix,

@@ -1,6 +1,6 @@
 //! Failures that have a type of the application.
 
-use super::{WorkflowError, pending::from_journal};
+use super::{error::WorkflowError, journal::from_journal};
 use crate::actors::model::value::encoded_checked;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{cell::Cell, fmt::Display};
@@ -16,7 +16,7 @@ thread_local! {
 /// Why a workflow or a step has failed, as a value that its code, its parent, callers and feeds can
 /// [match](WorkflowError::reason).
 ///
-/// `?` turns it into [`WorkflowError::Rejected`], and a step returns it with [`Retry::reject`](super::Retry::reject). A
+/// `?` turns it into [`WorkflowError::Rejected`], and a step returns it with [`Retry::reject`](crate::actors::Retry::reject). A
 /// value above 4 KiB becomes [`Failed`](WorkflowError::Failed) with its text.
 pub trait FailureReason: Serialize + DeserializeOwned + Display + Send + 'static {
     /// The name under which values of this type are stored. No other type may have it, and it must never change.
@@ -52,18 +52,18 @@ impl WorkflowError {
     }
 
     /// Returns the error as a workflow of format 1 can store it.
-    pub(super) fn untyped(self) -> Self {
+    pub(in crate::actors) fn untyped(self) -> Self {
         if let Self::Rejected { text, .. } = self { Self::Failed(text) } else { self }
     }
 }
 
 /// Marks this thread as running the code of a workflow, until it is dropped.
-pub(super) struct Replaying {
+pub(in crate::actors) struct Replaying {
     outer: Option<bool>,
 }
 
 impl Replaying {
-    pub(super) fn begin(may_drop_fields: bool) -> Self {
+    pub(in crate::actors) fn begin(may_drop_fields: bool) -> Self {
         Self { outer: MAY_DROP_FIELDS.replace(Some(may_drop_fields)) }
     }
 }

@@ -5,12 +5,12 @@ use crate::actors::model::{ActorId, Encoded, Position};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One line of a [`Timeline`](super::Timeline). It displays as `undo: step refund`. Times are in nanoseconds since the Unix epoch.
+/// One line of a [`Timeline`](crate::actors::workflows::Timeline). It displays as `undo: step refund`. Times are in nanoseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct TimelineEntry {
-    pub(super) text: String,
+    pub(in crate::actors) text: String,
     /// When it began.
     pub started_at: u64,
     /// When it ended, or `None` while it is in flight.

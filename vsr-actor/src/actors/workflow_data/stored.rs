@@ -1,12 +1,12 @@
 //! The stored form of a workflow.
 
 use super::{
-    WorkflowError,
+    control::{Leftovers, Obstacle, Waiter},
     declarations::Declarations,
+    error::WorkflowError,
     format::Format,
     inbox::Inbox,
     journal::{MILLISECOND, Outcome, take},
-    messages::{Leftovers, Obstacle, Waiter},
     state_change::StoredState,
 };
 use crate::{
@@ -25,112 +25,112 @@ use std::collections::{BTreeMap, BTreeSet};
 use vsr_core::checksum;
 
 #[derive(Default)]
-pub(super) struct Stored {
-    pub(super) progress: Progress,
-    pub(super) safeguards: Safeguards,
+pub(in crate::actors) struct Stored {
+    pub(in crate::actors) progress: Progress,
+    pub(in crate::actors) safeguards: Safeguards,
     /// After the end, it has only the start, the unread signals, and the latest entries without large values.
-    pub(super) journal: Vec<u8>,
+    pub(in crate::actors) journal: Vec<u8>,
 }
 
 /// Times are in milliseconds since the Unix epoch.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(in crate::actors) struct Progress {
     /// See [`Waiter::run`]. It is 0 before the start.
-    pub(super) run: u64,
-    pub(super) version: u32,
-    pub(super) started_at: u64,
-    pub(super) input_fingerprint: u64,
+    pub(in crate::actors) run: u64,
+    pub(in crate::actors) version: u32,
+    pub(in crate::actors) started_at: u64,
+    pub(in crate::actors) input_fingerprint: u64,
     /// The number of the last turn, and the length of the journal at its start.
-    pub(super) turn: u64,
-    pub(super) turn_length: u64,
-    pub(super) is_in_turn: bool,
-    pub(super) needs_turn: bool,
-    pub(super) is_cancelled: bool,
-    pub(super) is_full: bool,
-    pub(super) signal_bytes: u64,
+    pub(in crate::actors) turn: u64,
+    pub(in crate::actors) turn_length: u64,
+    pub(in crate::actors) is_in_turn: bool,
+    pub(in crate::actors) needs_turn: bool,
+    pub(in crate::actors) is_cancelled: bool,
+    pub(in crate::actors) is_full: bool,
+    pub(in crate::actors) signal_bytes: u64,
     /// The operations without an outcome.
-    pub(super) open: Vec<(u32, PendingOperation)>,
-    pub(super) parents: Vec<(ActorId, Waiter)>,
+    pub(in crate::actors) open: Vec<(u32, PendingOperation)>,
+    pub(in crate::actors) parents: Vec<(ActorId, Waiter)>,
     /// The time of the actor's only timer.
-    pub(super) wake_at: Option<u64>,
-    pub(super) stuck: Option<Stuck>,
-    pub(super) end: Option<(u64, Outcome)>,
+    pub(in crate::actors) wake_at: Option<u64>,
+    pub(in crate::actors) stuck: Option<Stuck>,
+    pub(in crate::actors) end: Option<(u64, Outcome)>,
 }
 
 /// What format 2 adds to the progress. A workflow of format 1 leaves all of it at the defaults.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Safeguards {
+pub(in crate::actors) struct Safeguards {
     /// The same as in the journal.
-    pub(super) seed: Option<u64>,
+    pub(in crate::actors) seed: Option<u64>,
     /// The trace of the start.
-    pub(super) trace: Option<TraceContext>,
-    pub(super) is_committed: bool,
+    pub(in crate::actors) trace: Option<TraceContext>,
+    pub(in crate::actors) is_committed: bool,
     /// Whether its parents must be told that a failure has left work that cannot be undone.
-    pub(super) has_final_work: bool,
-    pub(super) is_undoing: bool,
+    pub(in crate::actors) has_final_work: bool,
+    pub(in crate::actors) is_undoing: bool,
     /// Whether the code has asked an operator to decide about a retry.
-    pub(super) has_question: bool,
+    pub(in crate::actors) has_question: bool,
 
     /// A decision is outdated unless the code has seen this much of the journal.
-    pub(super) must_see: u64,
+    pub(in crate::actors) must_see: u64,
     /// The bytes of the journal that only serve comparisons, and do not count towards its limits.
-    pub(super) uncounted_bytes: u64,
-    pub(super) lacks_room: bool,
+    pub(in crate::actors) uncounted_bytes: u64,
+    pub(in crate::actors) lacks_room: bool,
 
     /// The workflow takes no turn while an operation is blocked.
-    pub(super) blocked: BTreeMap<u32, Obstacle>,
+    pub(in crate::actors) blocked: BTreeMap<u32, Obstacle>,
     /// The open steps that may have had an attempt under an earlier effect.
-    pub(super) repeats: BTreeSet<u32>,
+    pub(in crate::actors) repeats: BTreeSet<u32>,
     /// Those of them that are known to have succeeded. No timeout or cancellation overtakes their results.
-    pub(super) succeeded: BTreeSet<u32>,
+    pub(in crate::actors) succeeded: BTreeSet<u32>,
 
-    pub(super) drain: Option<Drain>,
-    pub(super) unread_signals: u64,
+    pub(in crate::actors) drain: Option<Drain>,
+    pub(in crate::actors) unread_signals: u64,
 
     /// The run of the parent that has started it, and of one that has undone its work since.
-    pub(super) owner: Option<u64>,
-    pub(super) undone_by: Option<u64>,
+    pub(in crate::actors) owner: Option<u64>,
+    pub(in crate::actors) undone_by: Option<u64>,
     /// The runs of the owner and of the waiting parents, if they have asked to cancel it.
-    pub(super) released_by: BTreeSet<u64>,
+    pub(in crate::actors) released_by: BTreeSet<u64>,
     /// The runs of the parents that will ask again. It does not expire before, or they would start it anew.
-    pub(super) turned_away: BTreeSet<u64>,
+    pub(in crate::actors) turned_away: BTreeSet<u64>,
     /// The completed children of a child, whose work is undone with its own.
-    pub(super) children: Vec<ActorId>,
+    pub(in crate::actors) children: Vec<ActorId>,
 
     /// The end of a workflow of which only the key and the input's fingerprint are left.
-    pub(super) key_kept_since: Option<u64>,
+    pub(in crate::actors) key_kept_since: Option<u64>,
     /// How often a key from which seeds are made was freed for new work, by a deletion or after an undo.
-    pub(super) deletions: u64,
+    pub(in crate::actors) deletions: u64,
 
     /// As of the last turn or update.
-    pub(super) state: Option<StoredState>,
+    pub(in crate::actors) state: Option<StoredState>,
     /// The era of the primary that has requested the last turn.
-    pub(super) turn_era: u64,
+    pub(in crate::actors) turn_era: u64,
     /// Whether the function has returned, and its error while that is being undone.
-    pub(super) has_returned: bool,
-    pub(super) cause: Option<WorkflowError>,
+    pub(in crate::actors) has_returned: bool,
+    pub(in crate::actors) cause: Option<WorkflowError>,
     /// The workflow that has started it.
-    pub(super) parent: Option<ActorId>,
+    pub(in crate::actors) parent: Option<ActorId>,
     /// Those of a workflow whose undo has failed, in case an operator resolves it.
-    pub(super) leftovers: Option<Box<Leftovers>>,
+    pub(in crate::actors) leftovers: Option<Box<Leftovers>>,
     /// Format 3 stores these behind the rest.
     #[serde(skip)]
-    pub(super) declared: Declarations,
+    pub(in crate::actors) declared: Declarations,
     /// Format 4 stores this last.
     #[serde(skip)]
-    pub(super) inbox: Inbox,
+    pub(in crate::actors) inbox: Inbox,
 }
 
 /// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(super) struct Drain {
-    pub(super) id: u32,
+pub(in crate::actors) struct Drain {
+    pub(in crate::actors) id: u32,
     /// The length of the journal with its timeout.
-    pub(super) ended_at: Option<u64>,
+    pub(in crate::actors) ended_at: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum PendingOperation {
+pub(in crate::actors) enum PendingOperation {
     Timer(u64),
     Call,
     /// It has no effect while the workflow is stuck.
@@ -146,14 +146,14 @@ pub(super) enum PendingOperation {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Stuck {
-    pub(super) since: u64,
-    pub(super) reason: String,
-    pub(super) retry_at: Option<u64>,
+pub(in crate::actors) struct Stuck {
+    pub(in crate::actors) since: u64,
+    pub(in crate::actors) reason: String,
+    pub(in crate::actors) retry_at: Option<u64>,
 }
 
 impl Progress {
-    pub(super) fn status(&self) -> Option<WorkflowStatus> {
+    pub(in crate::actors) fn status(&self) -> Option<WorkflowStatus> {
         Some(match &self.end {
             _ if self.run == 0 => return None,
             None if self.stuck.is_some() => WorkflowStatus::Stuck,
@@ -166,14 +166,18 @@ impl Progress {
     }
 
     /// Whether its code may run again.
-    pub(super) fn is_unfinished(&self) -> bool {
+    pub(in crate::actors) fn is_unfinished(&self) -> bool {
         self.run != 0 && (self.end.is_none() || !self.open.is_empty())
     }
 }
 
 impl Retention {
     /// Returns when the result or the remaining key is removed, unless that is never.
-    pub(super) fn expiry(self, progress: &Progress, safeguards: &Safeguards) -> Option<u64> {
+    pub(in crate::actors) fn expiry(
+        self,
+        progress: &Progress,
+        safeguards: &Safeguards,
+    ) -> Option<u64> {
         let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {
             (Some(_), _) if progress.is_unfinished() || !safeguards.turned_away.is_empty() => {
                 return None;
@@ -193,11 +197,23 @@ impl Retention {
 }
 
 /// Returns a seed that follows from the type and the key of a workflow.
-pub(super) fn seed_of(workflow: &ActorId) -> u64 {
+pub(in crate::actors) fn seed_of(workflow: &ActorId) -> u64 {
     mix(checksum(workflow.type_name().as_bytes())) ^ checksum(workflow.key().as_bytes())
 }
 
 impl Stored {
+    /// In milliseconds since the Unix epoch.
+    pub(in crate::actors) fn needs_operator_since(&self) -> Option<u64> {
+        match self.progress.status()? {
+            WorkflowStatus::Stuck => self.progress.stuck.as_ref().map(|stuck| stuck.since),
+            WorkflowStatus::UndoFailed => self.progress.end.as_ref().map(|(time, _)| *time),
+            _ => {
+                let (ended_at, _) = self.progress.end.as_ref()?;
+                self.safeguards.declared.possible_loss.as_ref().map(|_| *ended_at)
+            }
+        }
+    }
+
     /// Returns the oldest format that can hold this workflow.
     fn format_number(&self) -> u8 {
         if self.safeguards.inbox != Inbox::default() {

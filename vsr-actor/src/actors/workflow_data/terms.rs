@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Why a step is unknown that a deadline or an abort has stopped.
-pub(super) const NOT_IN_TIME: &str = "it had no answer in time";
+pub(in crate::actors) const NOT_IN_TIME: &str = "it had no answer in time";
 
 /// What an operation of a saga is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,30 +34,30 @@ impl fmt::Display for Role {
 
 /// Times are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Terms {
-    pub(super) role: Role,
-    pub(super) is_caught: bool,
-    pub(super) has_void: bool,
-    pub(super) deadline: Option<u64>,
-    pub(super) key_lifetime: u64,
+pub(in crate::actors) struct Terms {
+    pub(in crate::actors) role: Role,
+    pub(in crate::actors) is_caught: bool,
+    pub(in crate::actors) has_void: bool,
+    pub(in crate::actors) deadline: Option<u64>,
+    pub(in crate::actors) key_lifetime: u64,
     /// If it repeats a step with an unknown outcome, when that was first requested.
-    pub(super) first_requested_at: Option<u64>,
+    pub(in crate::actors) first_requested_at: Option<u64>,
     /// The operation that it takes back, and the key of that if it is a step.
-    pub(super) undoes: Option<u32>,
-    pub(super) undone_key: Option<String>,
+    pub(in crate::actors) undoes: Option<u32>,
+    pub(in crate::actors) undone_key: Option<String>,
 }
 
 impl Terms {
-    pub(super) fn is_repeat(&self) -> bool {
+    pub(in crate::actors) fn is_repeat(&self) -> bool {
         self.first_requested_at.is_some()
     }
 
-    pub(super) fn asks_if_unknown(&self) -> bool {
+    pub(in crate::actors) fn asks_if_unknown(&self) -> bool {
         self.role != Role::Independent && !self.has_void
     }
 
     /// Whether a step that has begun keeps its retries after an abort.
-    pub(super) fn keeps_trying(&self) -> bool {
+    pub(in crate::actors) fn keeps_trying(&self) -> bool {
         if self.asks_if_unknown() {
             Clause::KeepTrying.holds()
         } else {
@@ -66,7 +66,7 @@ impl Terms {
     }
 
     /// Returns when the receiver may have forgotten the key. No attempt precedes the request, so this is never too late.
-    pub(super) fn key_expiry(&self, requested_at: u64) -> u64 {
+    pub(in crate::actors) fn key_expiry(&self, requested_at: u64) -> u64 {
         if !Clause::RespectKeyLifetime.holds() {
             return u64::MAX;
         }

@@ -1,0 +1,101 @@
+//! The error of a workflow.
+
+use crate::actors::{
+    model::{Encoded, Failure},
+    state::resident::shortened,
+};
+use serde::{Deserialize, Serialize};
+
+/// The error of an operation or of a whole workflow. A workflow that returns one first runs its
+/// [undo actions](crate::actors::workflows::WorkflowContext::undo).
+// Journals store the index of a variant, so a new one comes last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum WorkflowError {
+    /// The application's own reason, which is made from a string. Its first 1000 characters are kept.
+    #[error("{0}")]
+    Failed(String),
+    /// A caller or the parent has cancelled this workflow.
+    #[error("the workflow was cancelled")]
+    Cancelled,
+    /// A step will not be tried again. An attempt may still have reached its receiver.
+    #[error("the step {step:?} was given up: {reason}")]
+    GaveUp {
+        /// The name of the step.
+        step: String,
+        /// The error of the last attempt, or a note that the step was discarded.
+        reason: String,
+    },
+    /// An actor has failed to handle a message, or a child has refused its start.
+    #[error(transparent)]
+    Refused(#[from] Failure),
+    /// The journal has used up its share of [`state_bytes_max`](crate::actors::ActorLimits::state_bytes_max). Only code
+    /// that handles this error receives it. A workflow that would pass it on becomes stuck instead.
+    #[error(
+        "the workflow's journal is full: move parts into child workflows, or raise state_bytes_max"
+    )]
+    JournalFull,
+    /// An undo action has failed, so something is left half done. The workflow is kept until an operator retries or
+    /// deletes it.
+    #[error("an undo action has failed: {0}")]
+    UndoFailed(String),
+    /// A child was cancelled, but this workflow was not.
+    #[error("the child {key:?} was cancelled")]
+    #[non_exhaustive]
+    ChildCancelled {
+        /// The key of the child.
+        key: String,
+    },
+    /// A child has ended with `UndoFailed` or `JournalFull`. Its other errors reach the parent unchanged.
+    #[error("the child {key:?} has failed: {reason}")]
+    #[non_exhaustive]
+    ChildFailed {
+        /// The key of the child.
+        key: String,
+        /// The text of its error.
+        reason: String,
+    },
+    /// The application's own [reason](Self::reason), with a type. From a step, it says that the receiver has refused.
+    #[error("{text}")]
+    #[non_exhaustive]
+    Rejected {
+        /// The [name](crate::actors::workflows::FailureReason::REASON) of its type.
+        name: String,
+        /// How it displays.
+        text: String,
+        /// The reason itself.
+        value: Encoded,
+    },
+}
+
+impl From<String> for WorkflowError {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
+}
+
+impl From<&str> for WorkflowError {
+    fn from(reason: &str) -> Self {
+        Self::Failed(reason.into())
+    }
+}
+
+impl WorkflowError {
+    pub(in crate::actors) fn shortened(mut self) -> Self {
+        if let Some(text) = self.text_mut() {
+            text.truncate(shortened(text).len());
+        }
+        self
+    }
+
+    pub(in crate::actors) fn text_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Failed(text)
+            | Self::Rejected { text, .. }
+            | Self::UndoFailed(text)
+            | Self::GaveUp { reason: text, .. }
+            | Self::ChildFailed { reason: text, .. } => Some(text),
+            _ => None,
+        }
+    }
+}
