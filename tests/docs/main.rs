@@ -56,7 +56,15 @@ fn anchors(page: &str) -> Vec<String> {
 
 fn all_pages() -> Vec<PathBuf> {
     let mut pages = files(&root().join("docs"), ".md");
-    pages.extend(["README.md", "CHANGELOG.md"].map(|name| root().join(name)));
+    let others = [
+        "README.md",
+        "CHANGELOG.md",
+        "examples/auction/README.md",
+        "examples/orders/README.md",
+        "tests/MAP.md",
+        "vsr-kv/README.md",
+    ];
+    pages.extend(others.map(|name| root().join(name)));
     pages
 }
 
@@ -139,24 +147,51 @@ fn the_diff_of_the_deploy_leads_to_the_account_that_is_deployed() {
     assert_eq!(account, read(root().join("examples/guide/actors/next/account.rs")));
 }
 
+/// Returns the lines of some code without their indentation, and without the markers of rustdoc's examples.
+fn bare_lines(code: &str) -> Vec<&str> {
+    code.lines().map(|line| line.trim().trim_start_matches("///").trim()).collect()
+}
+
 #[test]
-fn the_chapter_on_tcp_shows_what_is_compiled() {
-    let page = read(root().join("docs/transports.md"));
-    let (_, chapter) = page.split_once("\n## TCP\n").expect("there is such a chapter");
-    let (chapter, _) = chapter.split_once("\n## ").expect("another follows");
-    // The examples in the documentation of the library, which are tests.
-    let sources = files(&root().join("vsr-actor/src/transport/tcp"), ".rs");
-    let sources: String = sources.iter().map(read).collect();
-    let compiled: Vec<_> =
-        sources.lines().filter_map(|line| line.trim().strip_prefix("///")).map(str::trim).collect();
-    let blocks = rust_blocks(chapter);
-    assert!(!blocks.is_empty());
-    for block in blocks {
-        let block: Vec<_> = block.lines().map(str::trim).collect();
+fn every_example_of_the_manual_is_an_excerpt_of_compiled_code() {
+    // The examples of the TCP transport are in its rustdoc, where they are tests.
+    let sources: Vec<_> = ["examples", "vsr-actor/src/transport/tcp"]
+        .iter()
+        .flat_map(|directory| files(&root().join(directory), ".rs"))
+        .map(read)
+        .collect();
+    let sources: Vec<_> = sources.iter().map(|source| bare_lines(source)).collect();
+    let is_compiled = |block: &str| {
+        let block = bare_lines(block);
+        sources.iter().any(|source| source.windows(block.len()).any(|lines| lines == block))
+    };
+
+    let mut unchecked = Vec::new();
+    for path in files(&root().join("docs"), ".md").into_iter().chain([root().join("README.md")]) {
+        let page = read(&path);
         assert!(
-            compiled.windows(block.len()).any(|lines| lines == block),
-            "in no example: {block:#?}"
+            !page.contains("```rust,"),
+            "{} has an example that is not checked",
+            path.display()
         );
+
+        // The guide has a stricter test, which also knows the files that grow from chapter to chapter.
+        if !path.parent().is_some_and(|parent| parent.ends_with("guide")) {
+            let blocks = rust_blocks(&page).into_iter().filter(|block| !is_compiled(block));
+            unchecked.extend(blocks.map(|block| format!("{}:\n{block}", path.display())));
+        }
+    }
+    assert!(unchecked.is_empty(), "these are in no file of examples/:\n{}", unchecked.join("\n"));
+}
+
+#[test]
+fn every_file_of_the_manuals_examples_is_compiled() {
+    let directory = root().join("examples/manual");
+    let main = read(directory.join("main.rs"));
+
+    for path in files(&directory, ".rs") {
+        let name = path.file_stem().and_then(|name| name.to_str()).expect("the name is text");
+        assert!(name == "main" || main.contains(&format!("\nmod {name};")), "main.rs lacks {name}");
     }
 }
 
@@ -176,15 +211,13 @@ fn links_lead_to_files_and_headings_that_exist() {
 }
 
 #[test]
-fn the_index_lists_every_page() {
-    let index = read(root().join("docs/README.md"));
-    for path in files(&root().join("docs"), ".md") {
-        let name = path.file_name().and_then(|name| name.to_str()).expect("the name is text");
-        let is_chapter = path.parent().is_some_and(|parent| parent.ends_with("guide"));
-        assert!(
-            is_chapter || name == "README.md" || index.contains(&format!("({name})")),
-            "{name}"
-        );
+fn the_book_lists_every_page() {
+    let docs = root().join("docs");
+    let summary = read(docs.join("SUMMARY.md"));
+
+    for path in files(&docs, ".md") {
+        let name = path.strip_prefix(&docs).expect("it was found there").display().to_string();
+        assert!(name == "SUMMARY.md" || summary.contains(&format!("({name})")), "{name}");
     }
 }
 

@@ -1,0 +1,10 @@
+//! The examples of the manual, with one module for each page. Each ends with tests of what its page says.
+
+mod actors;
+mod deploys;
+mod gateway;
+mod indexes;
+mod money;
+mod sagas;
+mod testing;
+mod workflows;
