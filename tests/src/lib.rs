@@ -1,12 +1,26 @@
 //! Deterministic simulation and conformance tests for `vsr-actor`.
 //!
-//! Add this crate as a dev-dependency, without default features. It tests four kinds of user code:
+//! Add this crate as a dev-dependency, without default features.
 //!
-//! - [`Simulation`] runs your state machine on simulated replicas, disks, networks and clients. A seed
-//!   determines the whole run, so failures are reproducible.
-//! - [`ActorSimulation`] does the same for durable actors, with their messages, timers, effects and events.
-//! - [`transport_conformance`](mod@transport_conformance) tests a custom transport.
-//! - [`storage_conformance`](mod@storage_conformance) tests a custom storage.
+//! # Test what you implement
+//!
+//! | You implement | Test it with |
+//! |---|---|
+//! | [actors](vsr_actor::actors), [workflows](vsr_actor::actors::workflows) and sagas | [`ActorSimulation`] |
+//! | a [`StateMachine`](vsr_actor::StateMachine) | [`Simulation`] |
+//! | a [`Transport`](vsr_actor::Transport) | [`transport_conformance`](mod@transport_conformance) |
+//! | a [`LogStorage`](vsr_actor::LogStorage) | [`storage_conformance`](mod@storage_conformance) |
+//!
+//! Both simulations run your code on simulated replicas, disks, networks and clients. A seed determines the whole
+//! run, so a failure is reproducible.
+//!
+//! # Cargo features
+//!
+//! | Feature | Default | Enables |
+//! |---|---|---|
+//! | `program` | yes | The `vsr-test` binary with its dependencies, and `explore::Arguments`. Your tests do not need it. |
+//!
+//! # Tests of the protocol
 //!
 //! The other modules test the protocol itself. They share a simulated [`world`] of replicas, and [`checkers`]
 //! that verify its safety properties after every step.
@@ -20,6 +34,7 @@
 //! - [`mutants`] checks the tests themselves: it disables a rule and expects that rule's scenario to fail.
 
 #![deny(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod capacity;
 pub mod checkers;

@@ -1,27 +1,84 @@
 //! Replicated actors and workflows for tokio, built on Viewstamped Replication (VSR).
 //!
-//! You write [actors and workflows](actors), or one deterministic [`StateMachine`], and this crate
-//! runs them on a *group* of replicas. Each replica is a tokio task that owns its state. One of
-//! them, the *primary*, orders the operations. The others are *backup replicas*, and one of them
-//! takes over if the primary fails. The group stays available while a majority of its replicas is
-//! running and connected.
+//! # What you implement
 //!
-//! - [`actors`] hosts millions of small objects by key in one group, with timers, messages, effects
-//!   and events. Its workflows are async functions that continue after a crash.
-//! - [`Client`] sends operations and reads, and handles retries and failover. Operations are linearizable.
-//!   Each one is executed at most once, and a reply means that it was executed exactly once.
-//! - [`RemoteClient`] does the same from a process without a replica, through the replicas' [`ClientPort`]s.
-//! - [`Cluster`] runs a whole group in one process, for embedding and for tests.
-//! - [`ReplicaBuilder`] starts a single replica, with a [`Transport`] such as [`Tcp`] and a [`LogStorage`]
-//!   such as [`FileLog`]. [`Config`] holds its settings.
-//! - [`VsrServer`] adds callbacks to a state machine: calls, casts, infos and timers.
-//! - [`Node`] hosts replicas of many groups over one transport, and [`Supervisor`] restarts replicas that
-//!   fail.
-//! - [`observe`] covers tracing events and metrics, and [`linearizability`] checks the histories that a test
-//!   records.
+//! - **An actor** is a small durable object with a key, such as an account. Put [`#[actor]`](macro@actor) on an
+//!   `impl` block, which implements [`Actor`](actors::Actor).
+//! - **A workflow** is an `async fn` that continues after a crash. Put [`#[workflow]`](macro@workflow) on an `impl`
+//!   block, which implements [`Workflow`](actors::workflows::Workflow). If a failure must undo earlier work, let
+//!   the function take a [`Saga`](actors::workflows::saga::Saga).
+//! - **A [`StateMachine`]** replicates one deterministic value, without actors. Every replica applies each
+//!   committed operation with [`handle_commit`](StateMachine::handle_commit).
+//! - **A [`VsrServer`]** adds callbacks to a state machine. Override [`send_vsr`](VsrServer::send_vsr) to carry the
+//!   messages between replicas yourself, and [`send_reply`](VsrServer::send_reply) to answer your own clients.
 //!
-//! The protocol itself is in [`vsr_core`], which does no I/O.
+//! This program runs an actor on three replicas in one process:
+//!
+//! ```
+//! use vsr_actor::actors::prelude::*;
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Account { cents: u64 }
+//!
+//! #[vsr_actor::actor(name = "account")]
+//! impl Account {
+//!     #[message]
+//!     fn deposit(&mut self, cents: u64) -> u64 {
+//!         self.cents += cents;
+//!         self.cents
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread", start_paused = true)]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
+//! let ada = ActorSystem::new(cluster.client()).actor::<Account>("ada");
+//! assert_eq!(ada.invoke(Deposit { cents: 5 }).await?, 5);
+//! # Ok(cluster.shutdown().await?)
+//! # }
+//! ```
+//!
+//! # How it runs
+//!
+//! Your code runs on a *group* of replicas. Each replica is a tokio task that owns its state. One of them, the
+//! *primary*, orders the operations. The others are *backup replicas*, and one of them takes over if the primary
+//! fails. The group stays available while a majority of its replicas is running and connected.
+//!
+//! Operations are linearizable. Each one is committed at most once, however often the client retries it, and a
+//! reply means that it was committed. An actor's handler may run again after a failover, but only one of its runs
+//! counts. So a handler leaves its I/O to [effects](actors::Effects).
+//!
+//! # Where to go
+//!
+//! | To | See |
+//! |---|---|
+//! | call actors and start workflows | [`ActorSystem`](actors::ActorSystem) |
+//! | use timers, messages between actors, effects, events and indexes | [`actors`] |
+//! | write a workflow or a saga | [`actors::workflows`], [`actors::workflows::saga`] |
+//! | send operations and reads to a state machine | [`Client`], which handles retries and failover |
+//! | do so from a process without a replica | [`RemoteClient`], which connects to each replica's [`ClientPort`] |
+//! | run a whole group in one process | [`Cluster`] |
+//! | run a service with a command line and an admin port | the crate `vsr-server` |
+//! | start one replica inside your own program | [`ReplicaBuilder`] and [`Config`] |
+//! | connect replicas | [`Tcp`], or your own [`Transport`] |
+//! | store the log | [`FileLog`], or your own [`LogStorage`] |
+//! | host many groups, and restart replicas that fail | [`Node`] and [`Supervisor`] |
+//! | collect tracing events and metrics | [`observe`] |
+//! | test your code | [`TestActor`](actors::TestActor), [`TestWorkflow`](actors::workflows::TestWorkflow), [`linearizability`], and the simulator in the crate `vsr-test` |
+//! | use the protocol alone, without I/O | [`vsr_core`] |
+//!
+//! # Cargo features
+//!
+//! | Feature | Default | Enables |
+//! |---|---|---|
+//! | `disk` | yes | The storage engine that keeps actors on disk. A program without actors can leave it out. |
+//! | `tls` | no | Authentication and encryption: `PeerSecurity` between replicas, and secrets and certificates in [`ClientSecurity`]. |
+//! | `prometheus-text` | no | `observe::prometheus`, which renders the metrics as text for your own HTTP server. |
+//! | `prometheus` | no | The same, and an HTTP endpoint that serves them. |
+//!
+//! The features `inject` and `json` are internal to this library's crates, and add no documented item.
 #![deny(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod actors;
 mod callbacks;
@@ -165,6 +222,8 @@ pub use vsr_macros::actor;
 /// let app: &'static App = Box::leak(Box::new(App { sender: "the shop".into() }));
 /// let effects: Effects = Actors::<Run<Welcome>>::workflows(app);
 /// ```
+///
+/// For a [saga](actors::workflows::saga), `cx` is a `Saga<Self>`, and the error is `Aborted`.
 ///
 /// The third parameter is optional, and receives the [resources](actors::Actors::workflows). The options are `name`,
 /// `state = T`, `signal = T`, and `derive(…)` and `crate` as for an [actor](macro@actor).

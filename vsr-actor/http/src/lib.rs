@@ -1,4 +1,7 @@
-//! An HTTP and JSON API for [durable actors](vsr_actor::actors), with an OpenAPI document.
+//! An HTTP and JSON API for [durable actors](vsr_actor::actors) and workflows, with an OpenAPI document.
+//!
+//! You write two things: a [`Gateway`] that lists the routes, and a function that authorizes each request. That
+//! function receives an [`Access`], and returns the caller's name or a [`Problem`].
 //!
 //! Only the routes that you list exist, so a caller cannot send an internal message. Their bodies and answers derive
 //! [`JsonSchema`](schemars::JsonSchema).
@@ -20,6 +23,18 @@
 //!     axum::Router::new().nest("/api", gateway.router(system, authorize))
 //! }
 //! ```
+//!
+//! # Where to go
+//!
+//! | To | See |
+//! |---|---|
+//! | call an actor's method | [`Gateway::invoke`], or [`Gateway::try_invoke`] if it returns a `Result` |
+//! | read an actor, or a page of an index | [`Gateway::query`], [`Gateway::find`] |
+//! | stream events | [`Gateway::events`] |
+//! | start, signal, cancel and await a workflow | [`Gateway::workflow`] |
+//! | update a running workflow | [`Gateway::update`] |
+//! | require idempotency keys, so that retries are safe | [`Gateway::strict`] |
+//! | serve the routes in an axum application | [`Gateway::router`] |
 //!
 //! The router bounds the size and the time of a body. Connections are up to your server, or to `vsr-server`, whose
 //! feature `gateway` adds tokens, TLS and CORS.

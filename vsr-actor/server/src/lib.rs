@@ -1,7 +1,8 @@
-//! Runs a [`StateMachine`](vsr_actor::StateMachine) as a service.
+//! Runs actors, workflows or a state machine as a service.
 //!
-//! [`Server`] gives a state machine a command line, settings from flags, the environment and a TOML file, a
-//! port for remote clients, and an admin port with health checks, metrics and a live page.
+//! You implement actors with [`#[actor]`](macro@actor) and workflows with [`#[workflow]`](macro@workflow), or one
+//! [`StateMachine`](vsr_actor::StateMachine). [`Server`] adds a command line, settings from flags, the environment
+//! and a TOML file, a port for remote clients, and an admin port with health checks, metrics and a live page.
 //!
 //! ```no_run,standalone_crate
 //! # use vsr_actor::doc_example::Counter;
@@ -13,13 +14,25 @@
 //! The binary then has the commands `dev`, `serve`, `members`, `backup`, `verify`, `restore`, `inspect`,
 //! `force` and `top`.
 //!
-//! - For durable actors, use [`Server::with_actors`], which adds `actors`, `dead-letters` and `effects`.
-//! - To extend it, add [tasks](Server::task), [admin routes](Server::route), [commands](Server::command) and
-//!   [panels](Server::panel).
-//! - To keep your own `main`, flatten [`ReplicaFlags`] into your flags, and call [`Server::spawn`].
-//! - The [`prelude`] has the items of all crates, so this is the only one that an application depends on.
-//! - For a port with your own protocol, use [`Running::add_port`], with [`sockets`], [`tls`] and [`auth`].
+//! # Where to go
+//!
+//! | To | See |
+//! |---|---|
+//! | import what an application needs, with this as its only crate of the library | [`prelude`] |
+//! | serve actors and workflows, with the commands that operate them | [`Server::with_actors`] |
+//! | serve a state machine | [`Server::new`], or [`Server::with_callbacks`] for a [`VsrServer`](vsr_actor::VsrServer) |
+//! | add tasks, admin routes, commands or panels | [`Server::task`], [`Server::route`], [`Server::command`], [`Server::panel`] |
+//! | keep your own `main` | [`ReplicaFlags`], flattened into your flags, and [`Server::spawn`] |
+//! | open a port with your own protocol | [`Running::add_port`], with [`sockets`], [`tls`] and [`auth`] |
+//!
+//! # Cargo features
+//!
+//! | Feature | Default | Enables |
+//! |---|---|---|
+//! | `disk` | yes | The storage engine that keeps actors on disk. A program without actors can leave it out. |
+//! | `gateway` | no | `Server::gateway`, an HTTP and JSON API for actors, and the re-export of `vsr_gateway`. |
 #![deny(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod actors;
 mod admin;
@@ -58,6 +71,7 @@ pub use serve::{DirectoryError, NEEDS_A_PERSON, Running, ServeError};
 pub use server::Server;
 pub use settings::{Options, Settings};
 pub use vsr_actor;
+/// Requires the feature `gateway`.
 #[cfg(feature = "gateway")]
 pub use vsr_gateway;
 /// [`vsr_actor::actor`](macro@vsr_actor::actor), for a program that depends only on this crate.

@@ -1,4 +1,6 @@
 //! All that an application with actors and workflows needs. It also needs a dependency on serde, for its derive macros.
+//!
+//! `Gateway`, `Access`, `Caller`, `Problem`, `Shutdown`, `JsonSchema` and `schemars` require the feature `gateway`.
 
 pub use crate::{EmbeddedReplica, ReplicaFlags, Server, actor, workflow};
 pub use clap;

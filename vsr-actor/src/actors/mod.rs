@@ -1,18 +1,32 @@
 //! Durable actors: millions of small objects by key, with timers, messages, effects and events.
 //!
-//! Write each type with [`#[actor]`](macro@crate::actor), or implement [`Actor`] by hand as below. Run [`Actors`] like
-//! any other state machine, and call the actors through
-//! an [`ActorSystem`]. All actors of all types live in one group: on disk if its replicas have a data
-//! directory, and otherwise in memory. Only the primary runs handlers, and the log carries what they wrote, so any
-//! deploy may change them.
+//! # What you implement
 //!
-//! - An [`ActorContext`] sends messages to other actors exactly once, and sets durable timers.
-//! - [`Effects`] calls the outside world at least once, and delivers the result to the actor.
-//! - A [`Watch`] streams events, and resumes without a gap.
-//! - A [workflow](workflows) is an `async fn` that calls actors and the outside world, and survives crashes.
-//! - [Indexes and queries](reads) find actors by a value, and a [`feed`] keeps a database up to date.
-//! - [`ActorLimits`] lists the limits.
-//! - A [`TestActor`] runs one actor in a unit test.
+//! - **An actor**: put [`#[actor]`](macro@crate::actor) on an `impl` block, which implements [`Actor`]. Its methods
+//!   use an [`ActorContext`] to send messages to other actors exactly once, and to set durable timers.
+//! - **An [`Effect`]** is a call of the outside world. [`Effects`] runs it at least once, and delivers the result to
+//!   the actor.
+//! - **A [workflow](workflows)** is an `async fn` that calls actors and the outside world, and survives crashes.
+//!
+//! # Where to go
+//!
+//! | To | See |
+//! |---|---|
+//! | run actors | [`Actors`], the state machine that holds all your types |
+//! | call an actor | [`ActorSystem::actor`] and [`ActorRef::invoke`] |
+//! | stream events, and resume without a gap | [`Publish`] and [`Watch`] |
+//! | find actors by a value | [`reads`] |
+//! | keep a database up to date | [`feed`] |
+//! | look up or change a limit | [`ActorLimits`] |
+//! | run one actor in a unit test | [`TestActor`] |
+//!
+//! All actors of all types live in one group: on disk if its replicas have a data directory and the default feature
+//! `disk` is on, and otherwise in memory. Only the primary runs handlers, and the log carries what they wrote. So
+//! any deploy may change a handler.
+//!
+//! # An actor without the attribute
+//!
+//! You can also implement [`Actor`] by hand, with one enum for all messages:
 //!
 //! ```
 //! use std::time::Duration;

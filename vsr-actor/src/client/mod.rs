@@ -58,8 +58,8 @@ use vsr_core::TraceContext;
 
 /// Sends requests to a replicated state machine. It is cheap to clone, and can be shared between tasks.
 ///
-/// A client and its clones are one session of the group. Each request is executed at most once, however
-/// often it has to be sent, and requests are executed in the order in which they were queued. At most
+/// A client and its clones are one session of the group. Each request is committed at most once, however
+/// often it has to be sent, and requests are committed in the order in which they were queued. At most
 /// [`window`](crate::ReplicatedLimits::window) requests of a session are in flight; later ones wait.
 ///
 /// The client's futures can be polled on any thread, with any executor. Retries and deadlines run on the

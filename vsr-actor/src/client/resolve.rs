@@ -10,7 +10,7 @@ impl<M: StateMachine> Client<M> {
     /// Use this after a request returned [`Deadline`](RequestError::Deadline), or after you called
     /// [`Ticket::id`] and dropped the ticket. The client keeps resending such a request until it is answered.
     /// This method only waits for that answer, up to the client's deadline. It submits nothing, so the
-    /// operation is still executed at most once.
+    /// operation is still committed at most once.
     ///
     /// The client keeps the newest [`window`](crate::ReplicatedLimits::window) replies that no caller has
     /// received. Each reply is returned only once.
@@ -31,7 +31,7 @@ impl<M: StateMachine> Client<M> {
     /// let asked = counter.with_deadline(Duration::from_millis(50)).request(7).await;
     /// let Err(RequestError::Deadline { request, .. }) = asked else { panic!("{asked:?}") };
     /// drop(cut); // heal the network
-    /// assert_eq!(counter.resolve(request).await?, 12); // executed exactly once
+    /// assert_eq!(counter.resolve(request).await?, 12); // committed exactly once
     /// # Ok(cluster.shutdown().await?)
     /// # }
     /// ```

@@ -83,6 +83,8 @@ impl ClientSecurity {
     /// Uses one secret for the ports and all clients. White space at its ends is ignored. It must not be the
     /// replicas' [peer secret](PeerSecurity::shared_secret), which lets a process act as a replica.
     ///
+    /// Requires the feature `tls`.
+    ///
     /// # Errors
     /// Fails if the secret is shorter than 32 bytes.
     #[cfg(feature = "tls")]
@@ -95,6 +97,8 @@ impl ClientSecurity {
     /// A port's certificate needs the host name or IP address that clients dial, or the cluster's name as in a [peer
     /// certificate](PeerSecurity::certificates). A client's certificate may have any other names. Changed
     /// files take effect without a restart.
+    ///
+    /// Requires the feature `tls`.
     ///
     /// # Errors
     /// Fails if a file cannot be read or is invalid, or if the key does not belong to the certificate.

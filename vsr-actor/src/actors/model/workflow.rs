@@ -32,7 +32,9 @@ pub enum WorkflowStatus {
     /// Its code cannot continue its journal, it has reached a limit, or an operation needs an operator. The first two are
     /// checked again after 5 s, and then less often, down to every 10 minutes.
     Stuck,
-    /// It has ended, but an undo action has failed. It waits for an operator.
+    /// It has failed, and its undo is unfinished: an undo action has failed, or the workflow asks what to undo, perhaps
+    /// before any action has run. It waits until an operator [retries](crate::actors::ActorSystem::retry_workflow),
+    /// [resolves](crate::actors::ActorSystem::resolve_workflow) or deletes it.
     UndoFailed,
     /// It has returned its output.
     Completed,

@@ -35,8 +35,11 @@ pub enum WorkflowError {
         "the workflow's journal is full: move parts into child workflows, or raise state_bytes_max"
     )]
     JournalFull,
-    /// An undo action has failed, so something is left half done. The workflow is kept until an operator retries or
-    /// deletes it.
+    /// The undo is unfinished, so something may be left half done. Either an undo action has failed, or the workflow
+    /// cannot tell what to undo and asks an operator, perhaps before any action has run. The text says which.
+    ///
+    /// The workflow is kept until an operator [retries](crate::actors::ActorSystem::retry_workflow),
+    /// [resolves](crate::actors::ActorSystem::resolve_workflow) or deletes it.
     #[error("an undo action has failed: {0}")]
     UndoFailed(String),
     /// A child was cancelled, but this workflow was not.

@@ -227,7 +227,7 @@ impl<W: Workflow> WorkflowContext<W> {
         Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&start)), decoded)
     }
 
-    /// Waits for at least this long. A sleeping workflow takes no memory.
+    /// Waits for at least this long. A sleeping workflow can leave memory, and is replayed when it wakes.
     pub fn sleep(&self, delay: Duration) -> Pending<()> {
         self.timer(Kind::Sleep, Command::Sleep(milliseconds(delay)), |_, _| ())
     }
@@ -252,10 +252,14 @@ impl<W: Workflow> WorkflowContext<W> {
     /// prefer [`Pending::undo`].
     ///
     /// The actions run one at a time, the last one first, once no step, call or child is in flight. A cancellation does
-    /// not affect them. If one fails, the others still run, and the workflow ends as
-    /// [`UndoFailed`](WorkflowError::UndoFailed). An action also fails if its value is an actor's `Err` reply. An
-    /// operator's retry resumes the failed actions: messages that have succeeded are not sent again, and steps keep their
-    /// keys.
+    /// not affect them. If one fails, the workflow ends as [`UndoFailed`](WorkflowError::UndoFailed). An action also
+    /// fails if its value is an actor's `Err` reply. An operator's retry resumes the failed actions: messages that have
+    /// succeeded are not sent again, and steps keep their keys.
+    ///
+    /// The remaining actions still run after a failure, unless actions read the [state](Self::state), because two of
+    /// them could then repay the same balance. If the failed action has read it, all remaining actions wait for the
+    /// operator. Otherwise they wait from the first one that begins by reading it. A read is a `wait_until`, or a
+    /// closure of `state` that returns a value. To avoid this, capture the amount when you register the action.
     ///
     /// # Panics
     /// Inside an undo action.
@@ -267,7 +271,8 @@ impl<W: Workflow> WorkflowContext<W> {
         self.register(None, move |cx, _| action(cx));
     }
 
-    /// Marks the point of no return, as right after a parcel has left.
+    /// Marks the point of no return. If it follows a step that is given up, it is never reached, and the undo actions
+    /// run although that step may have taken effect.
     ///
     /// It drops all undo actions that were registered so far, in every branch. Later cancellations are refused, and one
     /// that has already arrived is lifted, although operations that have ended with `Cancelled` keep that outcome. A
@@ -333,7 +338,13 @@ impl<W: WorkflowState> WorkflowContext<W> {
     /// Reads or changes the [state](WorkflowState). Callers see a change together with the next operations, and no update
     /// comes between it and the next await.
     ///
-    /// This is no operation, so it also works after a cancellation, and adding a write needs no [guard](Self::version).
+    /// This is no operation, so it also works after a cancellation, and a deploy can usually add a write without a
+    /// [guard](Self::version). A guard is needed for:
+    ///
+    /// - a write after which the code takes another path;
+    /// - a write to a field that an accepted update may have changed, which would make the workflow stuck;
+    /// - a read or a write that moves across an await;
+    /// - a read that is added to an undo action.
     ///
     /// # Panics
     /// If `access` uses the context, or if the state cannot be decoded or encoded.

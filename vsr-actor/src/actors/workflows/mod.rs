@@ -1,8 +1,38 @@
 //! Workflows: an `async fn` that survives crashes.
 //!
-//! The function runs beside the primary. Each operation of its [`WorkflowContext`] is recorded in a replicated
-//! *journal*, from which the next primary brings the function back to where it was. If a failure must take
-//! earlier work back, write the workflow as a [saga].
+//! The function runs beside the primary. Each of its operations is recorded in a replicated *journal*, from which
+//! the next primary brings the function back to where it was.
+//!
+//! # What you implement
+//!
+//! - **A workflow**: put [`#[workflow]`](macro@crate::workflow) on an `impl` block with an `async fn run`, which
+//!   implements [`Workflow`]. The function runs steps, calls actors and waits through its [`WorkflowContext`].
+//! - **A [saga]** is a workflow that undoes its earlier work after a failure. Its function takes a
+//!   [`Saga`](saga::Saga) instead.
+//!
+//! # Where to go
+//!
+//! | To | See |
+//! |---|---|
+//! | add a workflow to a group | [`Run`] among the actor types, and [`Actors::workflows`](super::Actors::workflows) for its code |
+//! | start, signal, cancel or await one | [`WorkflowRef`] |
+//! | share a state with callers | [`WorkflowState`] and [`WorkflowUpdate`] |
+//! | fail with a type of your own | [`FailureReason`] |
+//! | see what a workflow has done | [`WorkflowInfo`] and [`Timeline`] |
+//! | run one in a unit test | [`TestWorkflow`] |
+//!
+//! # Rules for the code
+//! Given the same results, the function must start the same operations in the same order. So it takes time and
+//! randomness from its context, does all I/O in [steps](WorkflowContext::step), and awaits nothing else. `join_all`,
+//! `FuturesUnordered` and `select!` work. Give `select!` the keyword `biased` if a branch is an async block.
+//!
+//! A workflow that panics, reaches a limit or no longer matches its journal becomes
+//! [stuck](WorkflowStatus::Stuck). Nothing is undone, and it continues once the cause is gone. A replay cannot
+//! detect every broken rule: [`step_with`](WorkflowContext::step_with) lets it compare a step's input too.
+//!
+//! # A workflow without the attribute
+//!
+//! You can also implement [`Workflow`] by hand, and register its function:
 //!
 //! ```
 //! use std::time::Duration;
@@ -37,14 +67,6 @@
 //! # Ok(cluster.shutdown().await?)
 //! # }
 //! ```
-//!
-//! # Rules for the code
-//! Given the same results, the function must start the same operations in the same order. So it takes time and
-//! randomness from its context, does all I/O in [steps](WorkflowContext::step), and awaits nothing else. `join_all`,
-//! `FuturesUnordered` and `select!` work. Give `select!` the keyword `biased` if a branch is an async block.
-//!
-//! A workflow that breaks a rule, panics, reaches a limit or no longer matches its journal becomes
-//! [stuck](WorkflowStatus::Stuck). Nothing is undone, and it continues once the cause is gone.
 
 mod answering;
 mod attention;

@@ -7,6 +7,8 @@ use tokio::runtime::{Builder, Runtime};
 
 /// Serves the metrics of this process over HTTP.
 ///
+/// Requires the feature `prometheus`.
+///
 /// The exporter has a dedicated thread, so a scrape does not delay any replica. Dropping it closes the
 /// endpoint, but metrics are still recorded, so keep it for the lifetime of the process.
 #[must_use = "the endpoint closes when the exporter is dropped"]
@@ -30,6 +32,8 @@ impl Drop for Thread {
 
 /// Installs the global metrics recorder, and serves the metrics at `http://<address>/metrics` in the
 /// Prometheus text format. Durations are exported as histograms.
+///
+/// Requires the feature `prometheus`.
 ///
 /// Call this before the first replica or transport starts, because those that started earlier are not
 /// recorded.

@@ -1,5 +1,7 @@
-//! Exports metrics to Prometheus. The feature `prometheus-text` renders them as text, and the feature
-//! `prometheus` adds an HTTP endpoint.
+//! Exports metrics to Prometheus.
+//!
+//! Requires the feature `prometheus-text`, which renders the metrics as text. The feature `prometheus` includes it,
+//! and adds an HTTP endpoint.
 
 #[cfg(feature = "prometheus")]
 mod endpoint;
@@ -17,6 +19,8 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use std::fmt;
 
 /// Renders the metrics of this process, for programs that serve them from their own HTTP server.
+///
+/// Requires the feature `prometheus-text`.
 #[derive(Clone)]
 pub struct Metrics(PrometheusHandle);
 

@@ -23,7 +23,7 @@ use vsr_core::{ReplicaId, TraceContext};
 /// [`ClientPort`](crate::ClientPort)s. It is cheap to clone, and can be shared between tasks.
 ///
 /// It has the guarantees and errors of a [`Client`], across reconnects, failovers and membership changes:
-/// each request is executed at most once, in the order in which it was queued. It stays connected to every
+/// each request is committed at most once, in the order in which it was queued. It stays connected to every
 /// member, and sends all its requests to the primary over one connection.
 ///
 /// A client and its clones are one session, which is registered by the first request. A group keeps

@@ -4,6 +4,8 @@ use crate::transport::pki::Version;
 use std::path::PathBuf;
 
 /// The PEM files with a replica's certificate, and with the CAs that must have signed those of its peers.
+///
+/// Requires the feature `tls`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFiles {
     /// The replica's certificate, followed by any intermediate certificates.

@@ -34,6 +34,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream, rustls::pki_types::Serv
 
 /// The shared secret or certificates with which replicas authenticate each other. Clones share the same keys.
 ///
+/// Requires the feature `tls`.
+///
 /// [`Tcp`](crate::Tcp) secures all its connections when this is set as
 /// [`TcpConfig::security`](crate::TcpConfig::security):
 ///
@@ -70,6 +72,8 @@ pub struct PeerSecurity {
 }
 
 /// An error from creating or renewing a [`PeerSecurity`].
+///
+/// Requires the feature `tls`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecurityError {
@@ -293,6 +297,8 @@ impl fmt::Debug for PeerSecurity {
 
 /// A TLS stream whose peer has a valid secret or certificate. Check the id that it claims with
 /// [`proof`](Self::proof).
+///
+/// Requires the feature `tls`.
 pub struct Secured<S> {
     stream: TlsStream<S>,
     /// Notifies of changes since the handshake started.

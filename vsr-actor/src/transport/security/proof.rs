@@ -5,6 +5,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use vsr_core::{ClusterId, ReplicaId};
 
 /// The identity that a peer has proved.
+///
+/// Requires the feature `tls`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerProof {
     /// The DNS names of its certificate. `None` with a shared secret, which is valid for every replica.

@@ -83,10 +83,14 @@ pub struct TcpConfig {
     pub seed: Option<u64>,
     /// The shared secret or certificates that authenticate peers and encrypt their traffic. Default: `None`,
     /// which does neither.
+    ///
+    /// Requires the feature `tls`.
     #[cfg(feature = "tls")]
     #[serde(skip)]
     pub security: Option<crate::PeerSecurity>,
     /// How often the certificate files are checked for changes. Default: 10 s.
+    ///
+    /// Requires the feature `tls`.
     #[cfg(feature = "tls")]
     #[serde(with = "humantime_serde", default = "renewal_interval")]
     pub renewal_interval: Duration,
