@@ -2,15 +2,17 @@
 
 use std::time::SystemTime;
 use time::{Duration, UtcDateTime};
-use vsr_actor::actors::{prelude::*, workflows::*};
+use vsr_server::prelude::*;
 
 #[derive(Serialize, Deserialize)]
 struct Report;
 
-impl Workflow for Report {
-    const NAME: &str = "report";
-    type Signal = ();
-    type Output = ();
+#[workflow(name = "report")]
+impl Report {
+    async fn run(self, _cx: Saga<Self>) -> Result<(), Aborted> {
+        // The steps of your report go here.
+        Ok(())
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -18,32 +20,27 @@ struct Schedule {
     next_run: Option<SystemTime>,
 }
 
-#[derive(Serialize, Deserialize)]
-enum Message {
-    Enable,
-    Due(SystemTime),
-}
+#[actor(name = "schedule")]
+impl Schedule {
+    #[message]
+    fn enable(&mut self, cx: &mut ActorContext<Self>) {
+        // A repeat must not replace a run that is overdue.
+        let next_run = self.next_run.unwrap_or_else(|| run_after(cx.now()));
+        self.schedule(cx, next_run);
+    }
 
-impl Actor for Schedule {
-    const NAME: &str = "schedule";
-    type Message = Message;
-    type Reply = ();
+    #[message]
+    fn start_report(&mut self, cx: &mut ActorContext<Self>, due: SystemTime) {
+        let key = format!("{}/{}", cx.key(), UtcDateTime::from(due).date());
+        cx.start(key, Report);
 
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
-        let next_run = match message {
-            // A repeat must not replace a run that is overdue.
-            Message::Enable => self.next_run.unwrap_or_else(|| run_after(cx.now())),
-            Message::Due(due) => {
-                let key = format!("{}/{}", cx.key(), UtcDateTime::from(due).date());
-                cx.send::<Run<Report>>(key, WorkflowMessage::Start(Report));
+        // This catches up after an outage. To skip the missed months, pass `cx.now()`.
+        self.schedule(cx, run_after(due));
+    }
 
-                // This catches up after an outage. To skip the missed months, pass `cx.now()`.
-                run_after(due)
-            }
-        };
-
-        self.next_run = Some(next_run);
-        cx.set_timer_at("run", next_run, Message::Due(next_run));
+    fn schedule(&mut self, cx: &mut ActorContext<Self>, due: SystemTime) {
+        self.next_run = Some(due);
+        cx.set_timer_at("run", due, StartReport { due }.into());
     }
 }
 
@@ -63,7 +60,6 @@ fn run_after(time: SystemTime) -> SystemTime {
 mod tests {
     use super::*;
     use time::{Date, Month};
-    use vsr_actor::actors::TestActor;
 
     fn first_of(year: i32, month: Month, hour: u8) -> SystemTime {
         Date::from_calendar_date(year, month, 1)
@@ -78,10 +74,10 @@ mod tests {
     fn each_month_gets_one_report_through_an_outage_and_a_leap_day() {
         let mut schedule = TestActor::<Schedule>::new("sales");
         schedule.set_time(first_of(2031, Month::December, 5));
-        schedule.request(Message::Enable).unwrap();
+        schedule.invoke(Enable).unwrap();
 
         schedule.set_time(first_of(2032, Month::March, 5));
-        schedule.request(Message::Enable).unwrap();
+        schedule.invoke(Enable).unwrap();
         schedule.advance(std::time::Duration::from_secs(1)).unwrap();
 
         let keys =

@@ -4,13 +4,14 @@
 
 use rusqlite::Connection;
 use std::{path::PathBuf, sync::OnceLock};
-use vsr_actor::actors::{prelude::*, workflows::*};
-use vsr_server::{Program, Server, settings::Layer};
+use vsr_server::{Program, prelude::*, settings::Layer};
+
+type App = Actors<Run<Sale>>;
 
 /// Routes are added before the settings are known, so they find the pool here. It also saves each step a clone.
 static POOL: OnceLock<bb8::Pool<Sqlite>> = OnceLock::new();
 
-fn server() -> Server<Actors<Run<Sale>>> {
+fn server() -> Server<App> {
     Server::with_effects_from("sales", effects)
         .route("/total", async |_, _| total().await.map_err(|error| error.to_string()))
 }
@@ -20,7 +21,7 @@ fn effects(_: &Program, settings: Settings) -> Result<Effects, EffectError> {
 
     // The pool connects on demand, so a replica also starts while the database is down.
     POOL.get_or_init(|| bb8::Pool::builder().build_unchecked(Sqlite { path }));
-    Ok(Effects::new().workflow(sale))
+    Ok(App::workflows(()))
 }
 
 #[derive(Serialize, Deserialize)]
@@ -28,14 +29,11 @@ struct Sale {
     cents: u32,
 }
 
-impl Workflow for Sale {
-    const NAME: &str = "sale";
-    type Signal = ();
-    type Output = ();
-}
-
-async fn sale(sale: Sale, cx: WorkflowContext<Sale>) -> Result<(), WorkflowError> {
-    cx.step_with("book", sale.cents, book).await
+#[workflow(name = "sale")]
+impl Sale {
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+        cx.step_with("book", self.cents, book).await
+    }
 }
 
 async fn book(cents: u32, attempt: Attempt) -> Result<(), EffectError> {
@@ -97,7 +95,6 @@ impl Layer for Settings {
 mod tests {
     use super::*;
     use std::{env, process::ExitCode};
-    use vsr_actor::{ClientSecurity, RemoteClient};
     use vsr_test_support::{Directory, Process, command, free_ports, http, until};
 
     /// The pool spawns a task when it is built, which panics without a runtime.
@@ -131,7 +128,7 @@ mod tests {
     }
 
     async fn sell(address: String, cents: u32) {
-        let client = RemoteClient::<Actors<Run<Sale>>>::connect([address], ClientSecurity::none());
+        let client = RemoteClient::<App>::connect([address], ClientSecurity::none());
         let system = ActorSystem::remote(client.await.unwrap());
         system.workflow::<Sale>("17").start(Sale { cents }).await.unwrap();
     }

@@ -1,7 +1,7 @@
 //! A subscription without an end. An actor keeps the loop, and each renewal is a short workflow.
 
 use std::time::Duration;
-use vsr_actor::actors::{prelude::*, workflows::*};
+use vsr_server::prelude::*;
 
 const PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 
@@ -12,42 +12,35 @@ struct Subscription {
     renewals: u64,
 }
 
-#[derive(Serialize, Deserialize)]
-enum Message {
-    Subscribe,
-    Renew,
-    Cancel,
-}
-
-impl Actor for Subscription {
-    const NAME: &str = "subscription";
-    type Message = Message;
-    type Reply = ();
-
-    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
-        match message {
-            Message::Subscribe if !self.is_active => {
-                self.is_active = true;
-                self.renew(cx);
-                cx.set_interval("renew", PERIOD, Message::Renew);
-            }
-            Message::Renew if self.is_active => self.renew(cx),
-            Message::Cancel => {
-                self.is_active = false;
-                cx.cancel_timer("renew");
-            }
-            Message::Subscribe | Message::Renew => {}
-        }
-    }
-}
-
+#[actor(name = "subscription")]
 impl Subscription {
-    fn renew(&mut self, cx: &mut ActorContext<Self>) {
-        self.renewals += 1;
+    #[message]
+    fn subscribe(&mut self, cx: &mut ActorContext<Self>) {
+        if self.is_active {
+            return;
+        }
 
+        self.is_active = true;
+        self.renew(cx);
+        cx.set_interval("renew", PERIOD, Renew.into());
+    }
+
+    #[message]
+    fn renew(&mut self, cx: &mut ActorContext<Self>) {
+        if !self.is_active {
+            return;
+        }
+
+        self.renewals += 1;
         let key = format!("{}/{}", cx.key(), self.renewals);
         let renewal = Renewal { customer: cx.key().into() };
         cx.start(key, renewal);
+    }
+
+    #[message]
+    fn cancel(&mut self, cx: &mut ActorContext<Self>) {
+        self.is_active = false;
+        cx.cancel_timer("renew");
     }
 }
 
@@ -57,31 +50,33 @@ struct Renewal {
     customer: String,
 }
 
-impl Workflow for Renewal {
-    const NAME: &str = "renewal";
+#[workflow(name = "renewal")]
+impl Renewal {
     // A restored group starts a lost renewal again, and its charge must then have the same key.
     const UNIQUE_KEYS: bool = true;
-    type Signal = ();
-    type Output = ();
+
+    async fn run(self, _cx: Saga<Self>) -> Result<(), Aborted> {
+        // The steps that charge `self.customer` go here.
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use vsr_actor::actors::TestActor;
 
     #[test]
     fn a_subscription_renews_until_it_is_cancelled_and_reuses_no_key() {
         let mut ada = TestActor::<Subscription>::new("ada");
-        ada.request(Message::Subscribe).unwrap();
-        ada.request(Message::Subscribe).unwrap();
+        ada.invoke(Subscribe).unwrap();
+        ada.invoke(Subscribe).unwrap();
         ada.advance(1199 * PERIOD).unwrap();
         assert_eq!(ada.take_sent::<Run<Renewal>>().len(), 1200);
 
-        ada.request(Message::Cancel).unwrap();
+        ada.invoke(Cancel).unwrap();
         assert!(ada.timers().is_empty());
 
-        ada.request(Message::Subscribe).unwrap();
+        ada.invoke(Subscribe).unwrap();
         assert_eq!(ada.take_sent::<Run<Renewal>>()[0].0, "ada/1201");
     }
 }

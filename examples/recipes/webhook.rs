@@ -10,22 +10,29 @@ use axum::{
 use base64::prelude::*;
 use ring::hmac;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use vsr_actor::actors::{Failure, prelude::*, workflows::*};
+use vsr_server::prelude::*;
 
 /// The age at which a request is refused. Until then, its idempotency key makes a repeat harmless.
 const AGE_MAX: Duration = Duration::from_secs(300);
+
+/// How long a payment waits for each instalment.
+const INSTALMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The checkout and the webhook must start it with the same input, so only its key names the payment.
 #[derive(Serialize, Deserialize)]
 struct Payment;
 
-impl Workflow for Payment {
-    const NAME: &str = "payment";
+#[workflow(name = "payment", signal = u64)] // the cents that have arrived
+impl Payment {
     // Otherwise a late webhook would start an expired payment again.
     const KEY_RETENTION: Duration = Duration::MAX;
-    /// The cents that have arrived.
-    type Signal = u64;
-    type Output = u64;
+
+    /// Waits for two instalments, and returns their sum.
+    async fn run(self, cx: Saga<Self>) -> Result<u64, Aborted> {
+        let first = cx.require(cx.signal(INSTALMENT_TIMEOUT).await?, "unpaid")?;
+        let second = cx.require(cx.signal(INSTALMENT_TIMEOUT).await?, "partly paid")?;
+        Ok(first + second)
+    }
 }
 
 #[derive(Deserialize)]
@@ -78,15 +85,10 @@ mod tests {
     use axum::http::Request;
     use serde_json::json;
     use tower::ServiceExt;
-    use vsr_actor::actors::workflows::saga::{Aborted, Saga};
+
+    type App = Actors<Run<Payment>>;
 
     const SECRET: &[u8] = b"shared with the sender";
-
-    async fn two_instalments(_: Payment, cx: Saga<Payment>) -> Result<u64, Aborted> {
-        let first = cx.require(cx.signal(AGE_MAX).await?, "unpaid")?;
-        let second = cx.require(cx.signal(AGE_MAX).await?, "partly paid")?;
-        Ok(first + second)
-    }
 
     async fn send(system: &ActorSystem, secret: &[u8], sent_at: u64, cents: u64) -> StatusCode {
         let id = format!("event-{cents}");
@@ -101,8 +103,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_fresh_signed_event_counts_and_only_once_even_before_the_start() {
-        let cluster = Cluster::in_process(1, Actors::<Run<Payment>>::default).await.unwrap();
-        tokio::spawn(Effects::new().saga(two_instalments).run_in(&cluster));
+        let cluster = Cluster::in_process(1, App::default).await.unwrap();
+        tokio::spawn(App::workflows(()).run_in(&cluster));
         let system = ActorSystem::new(cluster.client());
         let payment = system.workflow::<Payment>("17");
         let now = unix_seconds();
