@@ -168,18 +168,16 @@ fn every_example_of_the_manual_is_an_excerpt_of_compiled_code() {
 
     let mut unchecked = Vec::new();
     for path in files(&root().join("docs"), ".md").into_iter().chain([root().join("README.md")]) {
-        let page = read(&path);
-        assert!(
-            !page.contains("```rust,"),
-            "{} has an example that is not checked",
-            path.display()
-        );
-
         // The guide has a stricter test, which also knows the files that grow from chapter to chapter.
-        if !path.parent().is_some_and(|parent| parent.ends_with("guide")) {
-            let blocks = rust_blocks(&page).into_iter().filter(|block| !is_compiled(block));
-            unchecked.extend(blocks.map(|block| format!("{}:\n{block}", path.display())));
+        if path.parent().is_some_and(|parent| parent.ends_with("guide")) {
+            continue;
         }
+
+        let page = read(&path);
+        assert!(!page.contains("```rust,"), "{} has an unchecked example", path.display());
+
+        let blocks = rust_blocks(&page).into_iter().filter(|block| !is_compiled(block));
+        unchecked.extend(blocks.map(|block| format!("{}:\n{block}", path.display())));
     }
     assert!(unchecked.is_empty(), "these are in no file of examples/:\n{}", unchecked.join("\n"));
 }
