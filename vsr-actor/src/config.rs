@@ -47,8 +47,8 @@ pub struct Config {
     ///
     /// The primary of an idle group doubles its interval step by step up to this value, and the backup
     /// replicas extend their timeout by the same factor. Any work restores the normal interval. While the
-    /// group is idle, detecting a failed primary takes up to `heartbeat_timeout * idle_heartbeat_interval /
-    /// heartbeat_interval`.
+    /// group is idle, detecting a failed primary takes up to `heartbeat_timeout` times the ratio of the two
+    /// intervals, which is rounded up to a power of two.
     ///
     /// The value may be at most 1024 times `heartbeat_interval`. Default: `None`, which a
     /// [`Node`](crate::Node) replaces with 5 s.

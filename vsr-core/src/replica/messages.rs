@@ -99,8 +99,8 @@ impl Replica {
 
     fn dispatch(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
         let view = message.view;
-        // Learners count towards no quorum, so they neither send nor receive the messages that form
-        // one (rule R5).
+        // Learners count towards no quorum, so they take no part in view changes, probes or
+        // recoveries (rule R5).
         if sender.max(self.roles.me) >= self.roles.voters && message.body.is_for_voters() {
             return Err(Ignored::NoVote);
         }
