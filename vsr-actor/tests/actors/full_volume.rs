@@ -161,6 +161,10 @@ async fn a_foreign_file_fills_the_volume_and_the_group_serves_once_it_is_gone() 
             store(&group.system, number).await.unwrap();
         }
 
+        // A checkpoint that ended after the volume had filled up would be followed by a measurement. The
+        // paused clock advances only once its thread is done.
+        sleep(SECOND / 100).await;
+
         // Without pauses, the calls arrive before the replicas measure the volume again.
         let foreign = volume.fill_with_foreign_file();
         let (count, _) = store_until_failure(&group.system, 50, Duration::ZERO).await;
