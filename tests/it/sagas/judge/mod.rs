@@ -81,6 +81,19 @@ fn small_sagas_are_right_after_any_two_faults() {
     assert_right(programs.into_iter().flat_map(|program| explore(program, 2, &[])), COMMON);
 }
 
+fn play_seed(seed: u64) -> (String, History) {
+    let mut random = Random(seed);
+    let program = program::draw(&mut random, 2);
+    let replicas = random.pick(&[1, 1, 3]);
+    (format!("seed {seed}, {program:?}"), play(&program, Choices::drawn(random), replicas))
+}
+
+/// After a restore, the operator takes a child's work back, and its committed parent starts it again.
+#[test]
+fn a_child_that_was_settled_after_a_restore_can_run_again() {
+    assert_right([play_seed(459)].into_iter(), &["Restored", "NotDone"]);
+}
+
 #[test]
 fn larger_sagas_from_seeds_are_right() {
     let variable =
@@ -88,12 +101,7 @@ fn larger_sagas_from_seeds_are_right() {
     let first = variable("VSR_SEED").unwrap_or(0);
     let count = variable("VSR_SEEDS").unwrap_or(100);
 
-    let histories = (first..first + count).map(|seed| {
-        let mut random = Random(seed);
-        let program = program::draw(&mut random, 2);
-        let replicas = random.pick(&[1, 1, 3]);
-        (format!("seed {seed}, {program:?}"), play(&program, Choices::drawn(random), replicas))
-    });
+    let histories = (first..first + count).map(play_seed);
     let all = [COMMON, &["NotDone", "AbortedAfterCommit"]].concat();
     assert_right(histories, if count < 100 { &[] } else { &all });
 }

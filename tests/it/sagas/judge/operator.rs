@@ -177,6 +177,8 @@ async fn take_back(system: &ActorSystem, key: &str) -> bool {
     let standing = standing(system).await;
     world(|world| {
         world.late.retain(|sent| !is_own(&sent.saga));
+        // A child that is started again has new keys, so it could never match the work of the lost run.
+        world.lost.retain(|sent| !is_own(&sent.saga));
         for (name, count) in standing.into_iter().filter(|(name, _)| is_own(name)) {
             *world.books.entry(name).or_default() -= count;
         }
