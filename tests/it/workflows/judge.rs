@@ -316,15 +316,7 @@ impl<'a> Case<'a> {
         let may_be_cut_off = !self.has_exact_times() || self.group.troubles.iter().any(cuts_off);
         let is_untied =
             payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
-        let is_reported = self.treatment.has_asked_for_help
-            || self.follows_cleanup(payment) && self.info.possible_loss.is_some();
-        is_untied && (self.treatment.has_lost_step || is_reported && may_be_cut_off)
-    }
-
-    /// A steered program begins with a `cx.undo`. The frozen inference takes that for the action of the first
-    /// step, and so does not ask about this step: see the known traps in docs/undo-actions.md.
-    fn follows_cleanup(&self, payment: Payment) -> bool {
-        let first = self.program.leaves(0).into_iter().next().and_then(Node::payment);
-        self.program.style.is_steered() && first == Some(payment)
+        is_untied
+            && (self.treatment.has_lost_step || self.treatment.has_asked_for_help && may_be_cut_off)
     }
 }
