@@ -98,8 +98,8 @@ pub trait Subject: fmt::Debug {
         self.machine()
     }
 
-    /// Returns the versions of the old and the new binary in a rolling upgrade, or `None` if there is only
-    /// one binary.
+    /// Returns the versions of the old and the new binary in a rolling upgrade. With `None`, the state machine
+    /// must work under any version, because some seeds draw an upgrade.
     fn versions(&self) -> Option<(u32, u32)> {
         None
     }

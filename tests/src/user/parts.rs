@@ -149,9 +149,10 @@ impl<M: StateMachine> Subject for Own<M> {
         former.map_or_else(|| self.machine(), |former| (former.machine)())
     }
 
+    /// Also for a single binary of version 0, because a seed would otherwise draw versions that the code lacks.
     fn versions(&self) -> Option<(u32, u32)> {
         let former = self.0.former.as_ref().map_or(M::VERSION, |former| former.version);
-        (M::VERSION > 0 || self.0.former.is_some()).then_some((former, M::VERSION))
+        Some((former, M::VERSION))
     }
 
     fn can_log_results(&self, version: u32) -> bool {

@@ -112,6 +112,14 @@ fn time_is_steady_when_an_epoch_ends_before_results_are_proposed() {
     }
 }
 
+/// These seeds would draw an upgrade to version 2, under which an order runs as a saga.
+#[test]
+fn code_never_runs_under_a_version_that_its_binary_lacks() {
+    for seed in [66, 536, 1010, 1546] {
+        simulation::<0>(seed).run().unwrap();
+    }
+}
+
 #[test]
 #[ignore = "takes minutes: see .ci/release"]
 fn two_thousand_seeds_pass() {
