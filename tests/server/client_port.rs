@@ -1,8 +1,7 @@
 //! The client port: its secret, its certificates, and the addresses that it gives to clients.
 
 use crate::process::{Ports, Process, Site, TALLY, await_output};
-use std::time::Duration;
-use vsr_actor::{CertificateFiles, ClientConfig, ClientSecurity, RemoteClient, prelude::*};
+use vsr_actor::{CertificateFiles, ClientSecurity, RemoteClient, prelude::*};
 use vsr_test_support::certificates::with_authority;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
@@ -141,15 +140,6 @@ async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses()
     }
 }
 
-/// Returns the settings that docs/remote-clients.md advises for thousands of clients. With the default delays, two
-/// slow cores never finish 15 000 handshakes: each one times out behind the retries of the others.
-fn patient_clients() -> ClientConfig {
-    let mut config = ClientConfig::default();
-    config.retry_min = Duration::from_secs(5);
-    config.retry_max = Duration::from_secs(30);
-    config
-}
-
 /// Needs 16 000 file descriptors: `ulimit -n 16384`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs an optimised build: see .ci/release"]
@@ -165,9 +155,10 @@ async fn five_thousand_clients_with_tls_are_served_by_three_servers() {
     let security = ClientSecurity::shared_secret(SECRET).expect("long enough");
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..CLIENTS {
-        let builder = RemoteClient::<Tally>::builder().config(patient_clients()).lazy();
-        let client = builder.connect(addresses.clone(), security.clone()).await;
-        let client = client.expect("it is lazy").with_deadline(Duration::from_secs(300));
+        let client =
+            RemoteClient::<Tally>::builder().lazy().connect(addresses.clone(), security.clone());
+        let client =
+            client.await.expect("it is lazy").with_deadline(std::time::Duration::from_secs(300));
         calls.spawn(async move { (client.request(1).await, client) });
     }
     let served = calls.join_all().await;
