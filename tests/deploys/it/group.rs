@@ -6,7 +6,7 @@ use std::{
     fs,
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::Stdio,
+    process::{Command, Stdio},
     sync::{Arc, Mutex},
     thread::{self, JoinHandle},
 };
@@ -61,12 +61,18 @@ impl BankServers {
         self.group.data(id)
     }
 
-    fn spawn(&mut self, build: Build, line: &str, stdout: Stdio) -> Process {
+    fn command(&self, build: Build, line: &str) -> Command {
+        let release = serde_json::to_string(&build.release).expect("it has no maps");
         let mut command = command(build.binary, line, &self.group.directory);
         // The bank panics often, and a backtrace takes long in a debug build.
-        command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(stdout);
+        command.env("RUST_BACKTRACE", "0").env(Release::VARIABLE, release);
         command
-            .env(Release::VARIABLE, serde_json::to_string(&build.release).expect("it has no maps"));
+    }
+
+    fn spawn(&mut self, build: Build, line: &str, stdout: Stdio) -> Process {
+        let mut command = self.command(build, line);
+        command.stdin(Stdio::piped()).stdout(stdout);
+
         self.processes += 1;
         Process::logging_to(
             &mut command,
@@ -168,6 +174,28 @@ impl BankServers {
         self.until(|group| {
             group.clients.iter().any(has_refusal).then_some(()).ok_or("no refusal".into())
         });
+    }
+
+    /// Waits until the payouts that are pending now have their results. The clients keep adding others.
+    pub(crate) fn await_pending_payouts(&mut self) {
+        let earlier = self.until(|group| group.pending_payouts());
+
+        self.until(|group| {
+            let mut left = group.pending_payouts()?;
+            left.retain(|payout| earlier.iter().any(|known| known["id"] == payout["id"]));
+            left.first().map_or(Ok(()), |payout| Err(format!("a payout has no result: {payout}")))
+        });
+    }
+
+    fn pending_payouts(&self) -> Result<Vec<Value>, String> {
+        let line = format!("effects list --json --admin {}", self.group.ports[0].admin_address());
+        let output = self.command(self.build, &line).output().expect("the binary starts");
+        if !output.status.success() {
+            return Err(format!("`{line}` has failed: {output:?}"));
+        }
+
+        let payouts = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+        Ok(payouts.map(|payout| payout.expect("it is JSON")).collect())
     }
 
     pub(crate) fn kill(&mut self, id: usize) {

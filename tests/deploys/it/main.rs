@@ -61,6 +61,9 @@ fn changed_handlers_are_deployed_and_rolled_back_between_crashes() {
             (previous, running) = (running, previous);
             group.crash(&IDS, builds[running]);
         }
+
+        // The group sets a payout aside once four kills have cut off its attempts. A round has at most two kills.
+        group.await_pending_payouts();
     }
     group.finish(check::History::assert_correct);
 }
