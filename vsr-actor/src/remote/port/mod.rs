@@ -9,6 +9,7 @@ mod queries;
 mod relay;
 mod replica;
 mod service;
+mod turns;
 
 pub use config::PortConfig;
 pub use listener::ClientListener;
