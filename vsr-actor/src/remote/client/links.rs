@@ -3,6 +3,7 @@
 use super::{
     connection::{self, DecodeReply},
     directory::{Address, Directory},
+    turns::{Turn, take_turn},
 };
 use crate::{
     ClientConfig, ClientSecurity,
@@ -61,7 +62,10 @@ impl<R: Send + 'static> Links<R> {
             if let Some(seed) = seeds.get(turn % seeds.len().max(1)).cloned() {
                 let links = self.clone();
                 let probe: Work = Box::pin(async move {
-                    let _ = caught_future(links.connect_and_serve(&seed, true)).await;
+                    // It waits only until the next probe is due, so that probes do not pile up.
+                    if let Ok(turn) = timeout(links.config.retry_max, take_turn(&seed)).await {
+                        let _ = caught_future(links.connect_and_serve(&seed, turn, true)).await;
+                    }
                 });
                 extra.spawn(probe);
                 sleep(self.config.retry_max).await;
@@ -93,8 +97,9 @@ impl<R: Send + 'static> Links<R> {
     async fn stay_connected(self: Arc<Self>, address: Address) {
         let mut backoff = self.config.backoff();
         loop {
+            let turn = take_turn(&address).await;
             let began = Instant::now();
-            let served = caught_future(self.connect_and_serve(&address, false)).await;
+            let served = caught_future(self.connect_and_serve(&address, turn, false)).await;
             match served.unwrap_or_else(|panic| {
                 Err(CloseReason::temporary(format!("the transport panicked: {panic}")))
             }) {
@@ -117,11 +122,14 @@ impl<R: Send + 'static> Links<R> {
     async fn connect_and_serve(
         &self,
         address: &Address,
+        turn: Turn,
         is_probe: bool,
     ) -> Result<CloseReason, CloseReason> {
         let too_slow = |_| CloseReason::temporary(format!("no handshake within {TIMEOUT:?}"));
         let (reader, writer, welcome, renewed) =
             timeout(TIMEOUT, self.handshake(address)).await.map_err(too_slow)??;
+        drop(turn);
+
         if is_probe && self.directory.is_connected_to(welcome.replica) {
             return Err(CloseReason::temporary("the client is already connected to this replica"));
         }

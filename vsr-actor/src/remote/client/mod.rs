@@ -6,6 +6,7 @@ mod directory;
 mod error;
 mod links;
 mod queries;
+mod turns;
 
 pub use builder::RemoteClientBuilder;
 pub use error::ConnectError;

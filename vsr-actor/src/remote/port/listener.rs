@@ -1,6 +1,6 @@
 //! Accepts the TCP connections of a client port.
 
-use super::{connection::DRAIN_TIMEOUT, handshake::Port, turns::Turns};
+use super::{connection::DRAIN_TIMEOUT, handshake::Port};
 use crate::{ClientSecurity, observe::PortEvent, util::handshakes::PendingHandshakes};
 use std::{
     net::SocketAddr,
@@ -71,7 +71,6 @@ async fn accept(
     let (port, security) = &*shared;
     let (mut handshakes, mut connections) = (PendingHandshakes::new(usize::MAX), JoinSet::new());
     let (established, mut to_serve) = mpsc::channel(EXTRA_HANDSHAKES);
-    let turns = Turns::new();
     let report = |reason| port.telemetry.report(&PortEvent::CertificatesUnusable { reason });
     let mut renewal = pin!(security.keep_renewed(true, report));
     loop {
@@ -80,10 +79,9 @@ async fn accept(
             handshakes
                 .wait_for_room(places.saturating_add(EXTRA_HANDSHAKES), HANDSHAKE_GRACE)
                 .await;
-            let turn = turns.next().await;
-            (listener.accept().await, turn)
+            listener.accept().await
         };
-        let (accepted, mut turn) = select! {
+        let accepted = select! {
             biased;
             () = shutdown.cancelled() => break,
             never = &mut renewal => match never {},
@@ -107,11 +105,10 @@ async fn accept(
         handshakes.add(async move {
             // A failure means that the connection is broken, which the handshake reports.
             let _ = stream.set_nodelay(true);
-            turn.end_unless(stream.readable()).await;
-
             let (port, security) = &*shared;
-            let handshake = port.accept(Box::pin(stream), security, address.to_string(), shutdown);
-            if let Some(serve) = turn.run(handshake).await {
+            if let Some(serve) =
+                port.accept(Box::pin(stream), security, address.to_string(), shutdown).await
+            {
                 let _ = established.send(serve).await;
             }
         });

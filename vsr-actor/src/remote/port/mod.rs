@@ -9,7 +9,6 @@ mod queries;
 mod relay;
 mod replica;
 mod service;
-mod turns;
 
 pub use config::PortConfig;
 pub use listener::ClientListener;
