@@ -53,13 +53,14 @@ impl<R: Send + 'static> Links<R> {
 
     /// Behind a load balancer, a new connection is the only way to another replica.
     async fn probe_when_stalled(self: &Arc<Self>) {
-        let (mut extra, mut turn) = (JoinSet::new(), 0);
+        let mut extra = JoinSet::new();
+        let mut stalls = 0;
         loop {
             self.directory.session.stalled.notified().await;
             while extra.try_join_next().is_some() {}
             let seeds = self.directory.seeds_to_probe();
-            turn += 1;
-            if let Some(seed) = seeds.get(turn % seeds.len().max(1)).cloned() {
+            stalls += 1;
+            if let Some(seed) = seeds.get(stalls % seeds.len().max(1)).cloned() {
                 let links = self.clone();
                 let probe: Work = Box::pin(async move {
                     // It waits only until the next probe is due, so that probes do not pile up.
