@@ -35,8 +35,7 @@ struct Slot {
     /// The client of that session. `None` only before the first one.
     session_ref: Option<SessionRef>,
     /// Ordered by request number, and at most one window long. A request is removed when it is answered or
-    /// replaced. If this replica misses the eviction of a session, its requests stay until a later session
-    /// uses the slot; a waiting client retries before that, and learns of the eviction.
+    /// replaced, or when its session is evicted.
     waiting: VecDeque<PendingRequest>,
 }
 
@@ -243,11 +242,9 @@ impl PendingRequests {
         (slot.session == session.number && slot.session_ref.is_some()).then_some(slot.waiting.len())
     }
 
-    /// Removes the requests of an evicted session whose client has been notified.
-    pub(crate) fn forget(&mut self, session: SessionId) {
-        if let Some(slot) = self.slot(session) {
-            slot.waiting.clear();
-        }
+    /// Removes and returns all pending requests of a session.
+    pub(crate) fn take_all(&mut self, session: SessionId) -> VecDeque<PendingRequest> {
+        self.slot(session).map(|slot| take(&mut slot.waiting)).unwrap_or_default()
     }
 
     #[inline]

@@ -15,7 +15,7 @@ use crate::{
     },
     observe::Telemetry,
 };
-use std::{mem::take, ops::Range, sync::Arc, time::Duration};
+use std::{collections::VecDeque, mem::take, ops::Range, sync::Arc, time::Duration};
 use vsr_core::{
     Answer, Asked, ClientId, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request,
     RequestNumber, SessionId, Time,
@@ -48,6 +48,9 @@ pub(super) struct Requests {
     /// The runs of consecutive requests of one session that were just executed. The buffer is
     /// reused.
     runs: Vec<(SessionId, Range<u64>)>,
+    /// The sessions that the protocol has just evicted. Their clients are told only after the commits of
+    /// the turn, because a client resends every request that has no reply by then.
+    evicted: Vec<SessionId>,
 }
 
 impl Requests {
@@ -65,6 +68,7 @@ impl Requests {
                 .min(config.limits.forward_bytes_max)
                 .div_ceil(2),
             runs: Vec::new(),
+            evicted: Vec::new(),
         }
     }
 
@@ -173,13 +177,7 @@ impl Requests {
         match opened {
             Opened::Ready => {}
             Opened::Evicted(previous, session_ref, waiting) => {
-                for waiting in waiting {
-                    telemetry.request_answered(
-                        core,
-                        (previous, waiting.request, waiting.since),
-                        Some("Evicted"),
-                    );
-                }
+                observe_evicted(previous, waiting, core, telemetry);
                 self.outbox.push_failed(session_ref.report(evicted(Vec::new())));
             }
             Opened::Outdated(session_ref) => {
@@ -363,12 +361,7 @@ impl Requests {
                 self.outbox.push_failed(session_ref.report(Report::Rejected(request.0, rejection)));
             }
             Answer::Refused(refusal) => session_ref.notify(Report::Refused(request.0, refusal)),
-            Answer::Evicted => {
-                self.outbox.push_failed(
-                    session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }),
-                );
-                self.pending.forget(session);
-            }
+            Answer::Evicted => self.report_eviction(session, saw_all, core, telemetry),
             // This answer does not apply to a request. The client retries.
             Answer::Registered(_) => session_ref.notify(Report::Lost(vec![request.0])),
         }
@@ -383,6 +376,42 @@ impl Requests {
             Answer::Refused(refusal) => session_ref.notify(Report::RegistrationRefused(refusal)),
             // These answers do not apply to a registration. The client retries.
             Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
+        }
+    }
+
+    /// Remembers an eviction for [`answer_evicted`](Self::answer_evicted).
+    pub(super) fn note_eviction(&mut self, session: SessionId) {
+        self.evicted.push(session);
+    }
+
+    pub(super) fn has_evictions(&self) -> bool {
+        !self.evicted.is_empty()
+    }
+
+    /// Answers the pending requests of the evicted sessions. The primary drops those that reach it after the
+    /// eviction, so no commit would. All commits before the evictions must have been carried out.
+    pub(super) fn answer_evicted(&mut self, core: &Replica, telemetry: &mut Telemetry) {
+        for session in take(&mut self.evicted) {
+            // A client without pending requests learns of its eviction with its next request.
+            if self.pending.last_of(session).is_some() {
+                self.report_eviction(session, true, core, telemetry);
+            }
+        }
+    }
+
+    /// Ends all pending requests of an evicted session with one report to its client.
+    fn report_eviction(
+        &mut self,
+        session: SessionId,
+        saw_all: bool,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) {
+        observe_evicted(session, self.pending.take_all(session), core, telemetry);
+
+        if let Some(session_ref) = self.pending.session_ref(session) {
+            let report = Report::Evicted { saw_all, returned: Vec::new() };
+            self.outbox.push_failed(session_ref.report(report));
         }
     }
 
@@ -407,6 +436,18 @@ impl Requests {
             }
         }
         Ok(())
+    }
+}
+
+/// Reports to the telemetry that an eviction has ended these requests.
+fn observe_evicted(
+    session: SessionId,
+    requests: VecDeque<PendingRequest>,
+    core: &Replica,
+    telemetry: &mut Telemetry,
+) {
+    for PendingRequest { request, since, .. } in requests {
+        telemetry.request_answered(core, (session, request, since), Some(Answer::Evicted.name()));
     }
 }
 

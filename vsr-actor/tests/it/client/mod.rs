@@ -3,6 +3,7 @@
 mod busy_client;
 mod callers;
 mod deadlines;
+mod evictions;
 mod fairness;
 mod large_replies;
 mod linearizability;
