@@ -35,7 +35,8 @@ struct Slot {
     /// The client of that session. `None` only before the first one.
     session_ref: Option<SessionRef>,
     /// Ordered by request number, and at most one window long. A request is removed when it is answered or
-    /// replaced, or when its session is evicted.
+    /// replaced. The requests of an evicted session stay until its client retries and learns of the
+    /// eviction, or until a later session uses the slot.
     waiting: VecDeque<PendingRequest>,
 }
 
@@ -131,11 +132,11 @@ impl PendingRequests {
         }
     }
 
-    /// Returns the highest request number that is pending for a session.
-    pub(crate) fn last_of(&self, session: SessionId) -> Option<u64> {
+    /// Returns a session's pending request with the highest number.
+    pub(crate) fn last_of(&self, session: SessionId) -> Option<PendingRequest> {
         let slot =
             self.slots.get(session.slot as usize).filter(|slot| slot.session == session.number)?;
-        slot.waiting.back().map(|last| last.request.0)
+        slot.waiting.back().copied()
     }
 
     pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef> {

@@ -48,8 +48,8 @@ pub(super) struct Requests {
     /// The runs of consecutive requests of one session that were just executed. The buffer is
     /// reused.
     runs: Vec<(SessionId, Range<u64>)>,
-    /// The sessions that the protocol has just evicted. Their clients are told only after the commits of
-    /// the turn, because a client resends every request that has no reply by then.
+    /// The sessions that the protocol has just evicted. It announces an eviction before the operations
+    /// that precede it in their entry, so a pending request may still be executed in this turn.
     evicted: Vec<SessionId>,
 }
 
@@ -157,7 +157,8 @@ impl Requests {
         // During a shutdown, only the replica's own session may send requests that are not pending
         // yet.
         let is_too_late = self.only_new_of.as_ref().is_some_and(|own| {
-            !own.is(&session_ref) && numbers.clone().next() > self.pending.last_of(session)
+            let last_pending = self.pending.last_of(session).map(|last| last.request.0);
+            !own.is(&session_ref) && numbers.clone().next() > last_pending
         });
         if let Some(refusal) =
             self.refusal(session, core).or(is_too_late.then_some(Refusal::NoPrimary))
@@ -361,7 +362,12 @@ impl Requests {
                 self.outbox.push_failed(session_ref.report(Report::Rejected(request.0, rejection)));
             }
             Answer::Refused(refusal) => session_ref.notify(Report::Refused(request.0, refusal)),
-            Answer::Evicted => self.report_eviction(session, saw_all, core, telemetry),
+            Answer::Evicted => {
+                self.outbox.push_failed(
+                    session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }),
+                );
+                observe_evicted(session, self.pending.take_all(session), core, telemetry);
+            }
             // This answer does not apply to a request. The client retries.
             Answer::Registered(_) => session_ref.notify(Report::Lost(vec![request.0])),
         }
@@ -379,39 +385,28 @@ impl Requests {
         }
     }
 
-    /// Remembers an eviction for [`answer_evicted`](Self::answer_evicted).
+    /// Remembers an eviction for [`prompt_evicted`](Self::prompt_evicted).
     pub(super) fn note_eviction(&mut self, session: SessionId) {
         self.evicted.push(session);
     }
 
-    pub(super) fn has_evictions(&self) -> bool {
-        !self.evicted.is_empty()
-    }
+    /// Makes the waiting clients of the evicted sessions retry, by refusing their last request. All commits
+    /// before the evictions must have been carried out, so that this request is certain never to be executed.
+    ///
+    /// The primary drops a forwarded request of an evicted session, and a remote client takes silence for a
+    /// failed replica. The retry reveals the eviction. Reporting it here instead would skip the backoff that
+    /// keeps clients from evicting each other endlessly, and could end a session that has moved on to
+    /// another replica.
+    #[inline]
+    pub(super) fn prompt_evicted(&mut self) {
+        while let Some(session) = self.evicted.pop() {
+            // A client whose resent copy is refused no longer trusts this replica to know the outcome.
+            let last = self.pending.last_of(session).filter(|last| !last.is_copy);
 
-    /// Answers the pending requests of the evicted sessions. The primary drops those that reach it after the
-    /// eviction, so no commit would. All commits before the evictions must have been carried out.
-    pub(super) fn answer_evicted(&mut self, core: &Replica, telemetry: &mut Telemetry) {
-        for session in take(&mut self.evicted) {
-            // A client without pending requests learns of its eviction with its next request.
-            if self.pending.last_of(session).is_some() {
-                self.report_eviction(session, true, core, telemetry);
+            // The request stays pending, because its commit reports the eviction sooner, if it has one.
+            if let (Some(last), Some(session_ref)) = (last, self.pending.session_ref(session)) {
+                session_ref.notify(Report::Refused(last.request.0, Refusal::NoPrimary));
             }
-        }
-    }
-
-    /// Ends all pending requests of an evicted session with one report to its client.
-    fn report_eviction(
-        &mut self,
-        session: SessionId,
-        saw_all: bool,
-        core: &Replica,
-        telemetry: &mut Telemetry,
-    ) {
-        observe_evicted(session, self.pending.take_all(session), core, telemetry);
-
-        if let Some(session_ref) = self.pending.session_ref(session) {
-            let report = Report::Evicted { saw_all, returned: Vec::new() };
-            self.outbox.push_failed(session_ref.report(report));
         }
     }
 

@@ -71,10 +71,8 @@ impl ReplicaTask {
             if !self.effects.is_empty() {
                 self.carry_out(self.effects.len())?;
             }
-            if self.requests.has_evictions() {
-                self.requests.answer_evicted(&self.core, &mut self.telemetry);
-                self.send_replies()?;
-            }
+            self.requests.prompt_evicted();
+
             if self.follow_ups.is_empty() || self.restoring.is_some() {
                 return Ok(());
             }

@@ -1,54 +1,29 @@
-//! A session is evicted while its requests are in flight.
+//! A session is evicted while its requests wait at a backup.
 
 use crate::common::{Ask, Journal, add, cluster_with, read};
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::time::Instant;
+use tokio::{sync::mpsc, time::sleep};
 use vsr_actor::{Cluster, Config, Record, ReplicaId, Verdict, observe::Event, vsr_core::Body};
 
-const BACKUP: ReplicaId = ReplicaId(2);
+const PRIMARY: ReplicaId = ReplicaId(0);
+const BACKUP: ReplicaId = ReplicaId(1);
+const NEXT_BACKUP: ReplicaId = ReplicaId(2);
 
-fn with_sessions(count: u32) -> Config {
+fn two_sessions() -> Config {
     let mut config = Config::default();
-    config.replicated.sessions_max = count;
+    config.replicated.sessions_max = 2;
     config
 }
 
-/// Submits three items at a backup, and evicts their session before they reach the primary, which drops them.
-/// Returns how long their replies took.
-async fn evict_while_forwarding(cluster: &Cluster<Journal>) -> Duration {
-    assert_ne!(cluster.primary().await.expect("a primary"), BACKUP);
-    let client = cluster.client_at(BACKUP).expect("it exists");
-    assert_eq!(add(&client, 1).await, Ok(1));
-
-    let _slow_forwarding = cluster.rule(|_, _, message| match message.body {
-        Body::Request(_) => Verdict::Delay(Duration::from_millis(2)),
-        _ => Verdict::Deliver,
-    });
-    let began = Instant::now();
-    let tickets = [2, 3, 4].map(|item| client.try_submit(Ask::Add(item)).expect("there is room"));
+/// Evicts all sessions, before any item but the first has reached the primary.
+async fn evict(cluster: &Cluster<Journal>) {
+    assert_eq!(cluster.primary().await.expect("a primary"), PRIMARY);
     for _ in 0..2 {
-        assert_eq!(read(&cluster.client()).await, [1], "the items are still on their way");
+        assert_eq!(read(&cluster.client()).await, [1]);
     }
-
-    for (ticket, count) in tickets.into_iter().zip(2..) {
-        assert_eq!(ticket.await, Ok(vec![count]));
-    }
-    let waited = began.elapsed();
-
-    assert_eq!(read(&client).await, [1, 2, 3, 4]);
-    waited
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_backup_reports_an_eviction_without_waiting_for_a_retry() {
-    let config = with_sessions(2);
-    let cluster = cluster_with(3, config.clone()).await;
-
-    let waited = evict_while_forwarding(&cluster).await;
-    assert!(waited < config.client.retry_min / 2, "the replies took {waited:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,27 +35,75 @@ async fn observers_learn_of_each_request_that_an_eviction_ends() {
             recorded.lock().unwrap().push((request.0, *reason));
         }
     };
-    let builder = Cluster::builder(3, Journal::default).config(with_sessions(2)).seed(7);
+    let builder = Cluster::builder(3, Journal::default).config(two_sessions()).seed(7);
     let cluster = builder.observer(observer).start().await.expect("the configuration is valid");
+    let client = cluster.client_at(BACKUP).expect("it exists");
+    assert_eq!(add(&client, 1).await, Ok(1));
 
-    evict_while_forwarding(&cluster).await;
+    let _slow_forwarding = cluster.rule(|_, _, message| match message.body {
+        Body::Request(_) => Verdict::Delay(Duration::from_millis(2)),
+        _ => Verdict::Deliver,
+    });
+    let tickets = [2, 3, 4].map(|item| client.try_submit(Ask::Add(item)).expect("there is room"));
+    evict(&cluster).await;
+
+    for (ticket, count) in tickets.into_iter().zip(2..) {
+        assert_eq!(ticket.await, Ok(vec![count]));
+    }
     assert_eq!(*failures.lock().unwrap(), [(2, "Evicted"), (3, "Evicted"), (4, "Evicted")]);
 }
 
-/// The protocol reports the eviction before it hands over the operations that precede it in their entry.
 #[tokio::test(start_paused = true)]
-async fn a_request_in_one_entry_with_its_eviction_is_executed_once() {
-    for replicas in [1, 3] {
-        let cluster = cluster_with(replicas, with_sessions(1)).await;
-        let client = cluster.client();
-        assert_eq!(add(&client, 1).await, Ok(1));
+async fn a_request_that_was_resent_to_the_same_backup_survives_an_eviction() {
+    let cluster = cluster_with(3, two_sessions()).await;
+    let client = cluster.handle(BACKUP).expect("it runs").client();
+    assert_eq!(add(&client, 1).await, Ok(1));
 
-        let newcomer = cluster.client();
-        let before_eviction = client.try_submit(Ask::Add(2)).expect("there is room");
-        let after_eviction = newcomer.try_submit(Ask::Add(3)).expect("there is room");
-
-        assert_eq!(before_eviction.await, Ok(vec![2]));
-        assert_eq!(after_eviction.await, Ok(vec![3]));
-        assert_eq!(read(&newcomer).await, [1, 2, 3]);
+    let (forwarded, mut forwards) = mpsc::unbounded_channel();
+    let lost_forwarding = cluster.rule(move |_, _, message| match message.body {
+        Body::Request(_) => {
+            forwarded.send(()).expect("the test listens");
+            Verdict::Drop
+        }
+        _ => Verdict::Deliver,
+    });
+    let ticket = client.try_submit(Ask::Add(2)).expect("there is room");
+    for _ in 0..2 {
+        forwards.recv().await;
     }
+
+    evict(&cluster).await;
+    drop(lost_forwarding);
+    assert_eq!(ticket.await, Ok(vec![2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_that_the_client_has_left_does_not_end_its_session() {
+    let cluster = cluster_with(3, two_sessions()).await;
+    let client = cluster.client_at(BACKUP).expect("it exists");
+    assert_eq!(add(&client, 1).await, Ok(1));
+
+    // The client's first backup cannot forward, and learns of the eviction before the next one.
+    let (forwarded, mut forwards) = mpsc::unbounded_channel();
+    let _links = cluster.rule(move |from, to, message| match message.body {
+        Body::Request(_) if from == BACKUP => Verdict::Drop,
+        Body::Request(_) => {
+            forwarded.send(()).expect("the test listens");
+            Verdict::Delay(Duration::from_millis(8))
+        }
+        _ if to == NEXT_BACKUP => Verdict::Delay(Duration::from_millis(1)),
+        _ => Verdict::Deliver,
+    });
+    let _at_both = client.try_submit(Ask::Add(2)).expect("there is room");
+    forwards.recv().await;
+    let at_the_next = client.try_submit(Ask::Add(3)).expect("there is room");
+    forwards.recv().await;
+
+    // A later call reveals the eviction, at the one backup that can vouch for the request before it.
+    evict(&cluster).await;
+    sleep(Duration::from_millis(30)).await;
+    let later = client.try_submit(Ask::Add(4)).expect("there is room");
+
+    assert_eq!(at_the_next.await, Ok(vec![2]));
+    assert_eq!(later.await, Ok(vec![3]));
 }

@@ -86,6 +86,29 @@ async fn an_eviction_of_a_request_that_a_backup_has_forwarded_is_not_noticed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_request_in_one_entry_with_its_eviction_is_not_refused() {
+    let (cluster, network) = start(1, config(1)).await;
+    let client = network.connect::<Ledger>().await;
+    client.request(Write::Add(1)).await.unwrap();
+
+    // The paused replica takes the request and the evicting registration in one turn.
+    cluster.pause(ReplicaId(0)).unwrap();
+    let ticket = client.try_submit(Write::Add(2)).unwrap();
+    sleep(Duration::from_millis(1)).await;
+    let newcomer = cluster.client();
+    let evicting = newcomer.try_submit(Write::Add(3)).unwrap();
+
+    // Without its reply, the client would believe a refusal.
+    network.set_rule(|frame| if frame.is_reply() { Fault::HalfOpen } else { Fault::None });
+    network.close();
+    cluster.resume(ReplicaId(0)).unwrap();
+
+    evicting.await.unwrap();
+    assert_eq!(items(&cluster).await, [1, 2, 3]);
+    assert_eq!(ticket.await.unwrap_err().outcome(), Outcome::Unknown);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_reply_that_the_user_holds_back_is_not_taken_as_not_executed() {
     type Reply = (usize, String);
     /// Never sends the reply with position 0 and one byte, and does not drop it either.
