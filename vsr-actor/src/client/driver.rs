@@ -3,8 +3,8 @@
 //!
 //! A local client resends on a timer, because its replica drops a copy of what is still on its way.
 //! A remote client's copy would race the original on the line. So it resends only what cannot be answered
-//! otherwise: after a refusal, a view change or a broken connection, or when its
-//! [patience](ClientConfig::patience) has run out.
+//! otherwise: after a refusal, a view change or a broken connection, when the replica asks for it, or when
+//! its [patience](ClientConfig::patience) has run out.
 
 use super::{
     PrimaryHint,

@@ -561,8 +561,11 @@ impl<R: Send + 'static> Source for Session<R> {
                 state.queue.copy_returned(number, None);
                 released = state.queue.reject(number, rejection);
             }
-            // A lost registration is repeated only at the driver's next attempt. Repeating it at once would
+            // Nothing is resent before the driver's next attempt. Repeating a registration at once would
             // loop forever if that attempt is what replaced it.
+            report if report == Report::RESEND && stamp.connection == state.connection => {
+                state.queue.mark_all_returned()
+            }
             Report::Lost(numbers) => {
                 numbers.into_iter().for_each(|number| state.queue.copy_lost(number))
             }

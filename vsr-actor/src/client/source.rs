@@ -108,6 +108,10 @@ pub(crate) enum WireRefusal {
 }
 
 impl Report {
+    /// Asks the client to resend what is unanswered, and says nothing about any copy. It is no variant of its
+    /// own, because older clients could not decode one.
+    pub(crate) const RESEND: Self = Self::Lost(Vec::new());
+
     /// Returns how many copies of requests this is the outcome of.
     pub(crate) fn copies(&self) -> usize {
         match self {

@@ -77,7 +77,7 @@ impl Drop for PendingRequests {
             }
         }
         for client in self.registrations() {
-            self.registrations[&client].session_ref.notify(Report::Lost(Vec::new()));
+            self.registrations[&client].session_ref.notify(Report::RESEND);
         }
     }
 }
@@ -132,11 +132,11 @@ impl PendingRequests {
         }
     }
 
-    /// Returns a session's pending request with the highest number.
-    pub(crate) fn last_of(&self, session: SessionId) -> Option<PendingRequest> {
+    /// Returns the highest request number that is pending for a session.
+    pub(crate) fn last_of(&self, session: SessionId) -> Option<u64> {
         let slot =
             self.slots.get(session.slot as usize).filter(|slot| slot.session == session.number)?;
-        slot.waiting.back().copied()
+        slot.waiting.back().map(|last| last.request.0)
     }
 
     pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef> {

@@ -48,9 +48,6 @@ pub(super) struct Requests {
     /// The runs of consecutive requests of one session that were just executed. The buffer is
     /// reused.
     runs: Vec<(SessionId, Range<u64>)>,
-    /// The sessions that the protocol has just evicted. It announces an eviction before the operations
-    /// that precede it in their entry, so a pending request may still be executed in this turn.
-    evicted: Vec<SessionId>,
 }
 
 impl Requests {
@@ -68,7 +65,6 @@ impl Requests {
                 .min(config.limits.forward_bytes_max)
                 .div_ceil(2),
             runs: Vec::new(),
-            evicted: Vec::new(),
         }
     }
 
@@ -157,8 +153,7 @@ impl Requests {
         // During a shutdown, only the replica's own session may send requests that are not pending
         // yet.
         let is_too_late = self.only_new_of.as_ref().is_some_and(|own| {
-            let last_pending = self.pending.last_of(session).map(|last| last.request.0);
-            !own.is(&session_ref) && numbers.clone().next() > last_pending
+            !own.is(&session_ref) && numbers.clone().next() > self.pending.last_of(session)
         });
         if let Some(refusal) =
             self.refusal(session, core).or(is_too_late.then_some(Refusal::NoPrimary))
@@ -385,28 +380,17 @@ impl Requests {
         }
     }
 
-    /// Remembers an eviction for [`prompt_evicted`](Self::prompt_evicted).
-    pub(super) fn note_eviction(&mut self, session: SessionId) {
-        self.evicted.push(session);
-    }
-
-    /// Makes the waiting clients of the evicted sessions retry, by refusing their last request. All commits
-    /// before the evictions must have been carried out, so that this request is certain never to be executed.
+    /// Asks the client of an evicted session to resend, if it waits here. The primary drops the forwarded
+    /// requests of such a session, and a remote client takes silence for a failed replica.
     ///
-    /// The primary drops a forwarded request of an evicted session, and a remote client takes silence for a
-    /// failed replica. The retry reveals the eviction. Reporting it here instead would skip the backoff that
-    /// keeps clients from evicting each other endlessly, and could end a session that has moved on to
-    /// another replica.
-    #[inline]
-    pub(super) fn prompt_evicted(&mut self) {
-        while let Some(session) = self.evicted.pop() {
-            // A client whose resent copy is refused no longer trusts this replica to know the outcome.
-            let last = self.pending.last_of(session).filter(|last| !last.is_copy);
-
-            // The request stays pending, because its commit reports the eviction sooner, if it has one.
-            if let (Some(last), Some(session_ref)) = (last, self.pending.session_ref(session)) {
-                session_ref.notify(Report::Refused(last.request.0, Refusal::NoPrimary));
-            }
+    /// The answer to the resent request reports the eviction. A report from here could overtake replies, end a
+    /// session that has moved on to another replica, and skip the backoff that keeps clients from evicting
+    /// each other endlessly.
+    pub(super) fn session_evicted(&self, session: SessionId) {
+        if self.pending.last_of(session).is_some()
+            && let Some(session_ref) = self.pending.session_ref(session)
+        {
+            session_ref.notify(Report::RESEND);
         }
     }
 

@@ -71,8 +71,6 @@ impl ReplicaTask {
             if !self.effects.is_empty() {
                 self.carry_out(self.effects.len())?;
             }
-            self.requests.prompt_evicted();
-
             if self.follow_ups.is_empty() || self.restoring.is_some() {
                 return Ok(());
             }

@@ -1,6 +1,7 @@
 //! Remote clients and client ports.
 
 mod edge_cases;
+mod evictions;
 mod faults;
 mod groups;
 mod lines;

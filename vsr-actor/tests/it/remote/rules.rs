@@ -17,8 +17,7 @@ use std::{
 use tokio::time::{Instant, sleep};
 use vsr_actor::{
     ClientPort, Cluster, Config, Outcome, Record, ReplicaBuilder, ReplicaId, Replies, ReplyTo,
-    RequestError, TraceContext, Verdict,
-    vsr_core::{Body, ClusterId},
+    RequestError, TraceContext, Verdict, vsr_core::ClusterId,
 };
 
 /// Evicts all sessions of a group that keeps two.
@@ -51,61 +50,6 @@ async fn an_eviction_on_an_unbroken_connection_is_not_noticed() {
         assert_eq!(client.request(Write::Add(item)).await.unwrap().0, item as usize);
         evict(|| cluster.client()).await;
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_eviction_of_a_request_that_a_backup_has_forwarded_is_not_noticed() {
-    let (cluster, _) = start(3, config(2)).await;
-    let backup = ReplicaId(2);
-    assert_ne!(cluster.primary().await.unwrap(), backup);
-
-    // As behind a load balancer, the client reaches the primary only if it gives up on the backup.
-    let ports = cluster.clone();
-    let connections = AtomicUsize::new(0);
-    let network = Network::serving(move |_, stream| {
-        let is_first = connections.fetch_add(1, Ordering::Relaxed) == 0;
-        let replica = ports.handle(if is_first { backup } else { ReplicaId(0) }).unwrap();
-        tokio::spawn(ClientPort::new(&replica).serve(stream));
-        Ok(())
-    });
-    let client = network.balanced().connect::<Ledger>().await;
-    client.request(Write::Add(1)).await.unwrap();
-
-    let _slow_forwarding = cluster.rule(|_, _, message| match message.body {
-        Body::Request(_) => Verdict::Delay(Duration::from_millis(2)),
-        _ => Verdict::Deliver,
-    });
-    let ticket = client.try_submit(Write::Add(2)).unwrap();
-    sleep(Duration::from_millis(1)).await;
-    evict(|| cluster.client()).await;
-    assert_eq!(items(&cluster).await, [1], "the item is still on its way");
-
-    assert_eq!(ticket.await.map(|(position, _)| position), Ok(1));
-    assert_eq!(items(&cluster).await, [1, 2]);
-    assert_eq!(network.connections(), 1, "the client had no reason to look for another replica");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_request_in_one_entry_with_its_eviction_is_not_refused() {
-    let (cluster, network) = start(1, config(1)).await;
-    let client = network.connect::<Ledger>().await;
-    client.request(Write::Add(1)).await.unwrap();
-
-    // The paused replica takes the request and the evicting registration in one turn.
-    cluster.pause(ReplicaId(0)).unwrap();
-    let ticket = client.try_submit(Write::Add(2)).unwrap();
-    sleep(Duration::from_millis(1)).await;
-    let newcomer = cluster.client();
-    let evicting = newcomer.try_submit(Write::Add(3)).unwrap();
-
-    // Without its reply, the client would believe a refusal.
-    network.set_rule(|frame| if frame.is_reply() { Fault::HalfOpen } else { Fault::None });
-    network.close();
-    cluster.resume(ReplicaId(0)).unwrap();
-
-    evicting.await.unwrap();
-    assert_eq!(items(&cluster).await, [1, 2, 3]);
-    assert_eq!(ticket.await.unwrap_err().outcome(), Outcome::Unknown);
 }
 
 #[tokio::test(start_paused = true)]
