@@ -3,8 +3,8 @@
 //!
 //! A local client resends on a timer, because its replica drops a copy of what is still on its way.
 //! A remote client's copy would race the original on the line. So it resends only what cannot be answered
-//! otherwise: after a refusal, a view change or a broken connection, when the replica asks for it, or when
-//! its [patience](ClientConfig::patience) has run out.
+//! otherwise: after a refusal, a view change or a broken connection, or when its
+//! [patience](ClientConfig::patience) has run out.
 
 use super::{
     PrimaryHint,
@@ -234,6 +234,15 @@ impl<R: Send + 'static> Driver<R> {
                 if now < after(quiet_since, patience) {
                     return Released::default();
                 }
+
+                // The replica has explained its silence, and only it can tell what was not executed. Resending
+                // sooner would race the originals on a slow line.
+                if state.is_asked_to_resend {
+                    state.resend();
+                    self.last_sign = now;
+                    return Released::default();
+                }
+
                 (self.fruitless, is_moving) = (self.fruitless.max(ATTEMPTS_PER_REPLICA), false);
             }
         }

@@ -363,11 +363,6 @@ impl<R> RequestQueue<R> {
         self.request(number).into_iter().for_each(|request| request.is_returned = true);
     }
 
-    /// Marks all requests, because the current replica has asked for them again.
-    pub(super) fn mark_all_returned(&mut self) {
-        self.window.iter_mut().for_each(|request| request.is_returned = true);
-    }
-
     /// Returns the index of the first of the `sent` requests that the current replica has refused.
     pub(super) fn first_returned(&self, sent: usize) -> Option<usize> {
         // A port refuses all that is behind a request that it has rejected.

@@ -28,7 +28,7 @@ pub(super) struct QueuedRequest<R> {
     /// A replica lost a copy without answering, so the request may have been proposed.
     pub(super) maybe_proposed: bool,
     given_to: GivenTo,
-    /// The current replica has refused it, or asked for it again, since it was last sent.
+    /// The current replica has refused it since it was last sent.
     pub(super) is_returned: bool,
     /// A replica has rejected a copy since it was last sent, but another copy has no outcome.
     pub(super) is_contested: bool,

@@ -67,6 +67,8 @@ pub(super) struct SessionState<R> {
     register_refusal: Option<Refusal>,
     /// The current replica has refused the registration since it was last sent.
     is_registration_returned: bool,
+    /// The current replica has sent [`Report::RESEND`] since all requests were last sent.
+    pub(super) is_asked_to_resend: bool,
     pub(super) queue: RequestQueue<R>,
     /// How many requests at the front of the window were sent since the last [resend](Self::resend).
     sent: usize,
@@ -138,6 +140,7 @@ impl<R> Session<R> {
             registering: false,
             register_refusal: None,
             is_registration_returned: false,
+            is_asked_to_resend: false,
             queue: RequestQueue::new(entropy(), window),
             sent: 0,
             sent_max: usize::MAX,
@@ -404,6 +407,7 @@ impl<R> SessionState<R> {
         self.client = draw_client();
         self.id = None;
         self.registering = false;
+        self.is_asked_to_resend = false;
         self.sent = 0;
         self.queue.evict(witness)
     }
@@ -419,6 +423,7 @@ impl<R> SessionState<R> {
         self.queue.unshare();
         self.sent = 0;
         self.registering = false;
+        self.is_asked_to_resend = false;
     }
 
     /// Marks what the current replica has refused as unsent, with all behind it. Returns whether there is any.
@@ -563,8 +568,8 @@ impl<R: Send + 'static> Source for Session<R> {
             }
             // Nothing is resent before the driver's next attempt. Repeating a registration at once would
             // loop forever if that attempt is what replaced it.
-            report if report == Report::RESEND && stamp.connection == state.connection => {
-                state.queue.mark_all_returned()
+            report if report == Report::RESEND => {
+                state.is_asked_to_resend |= stamp.connection == state.connection
             }
             Report::Lost(numbers) => {
                 numbers.into_iter().for_each(|number| state.queue.copy_lost(number))

@@ -108,8 +108,8 @@ pub(crate) enum WireRefusal {
 }
 
 impl Report {
-    /// Asks the client to resend what is unanswered, and says nothing about any copy. It is no variant of its
-    /// own, because older clients could not decode one.
+    /// Asks the client to resend to this replica before it tries another one, and says nothing about any copy.
+    /// It is no variant of its own, because older clients could not decode one.
     pub(crate) const RESEND: Self = Self::Lost(Vec::new());
 
     /// Returns how many copies of requests this is the outcome of.

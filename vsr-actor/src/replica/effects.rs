@@ -91,9 +91,6 @@ impl ReplicaTask {
                 match (&mut self.user.host, event) {
                     (Some(host), Event::PeerUp { peer }) => host.monitor(peer, PeerState::Up),
                     (Some(host), Event::PeerDown { peer }) => host.monitor(peer, PeerState::Down),
-                    (_, Event::SessionEvicted { session }) => {
-                        self.requests.session_evicted(session)
-                    }
                     _ => {}
                 }
             }

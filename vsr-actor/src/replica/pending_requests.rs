@@ -77,7 +77,7 @@ impl Drop for PendingRequests {
             }
         }
         for client in self.registrations() {
-            self.registrations[&client].session_ref.notify(Report::RESEND);
+            self.registrations[&client].session_ref.notify(Report::Lost(Vec::new()));
         }
     }
 }
@@ -235,6 +235,13 @@ impl PendingRequests {
     pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef> {
         let slot = self.slots.get(session.slot as usize)?;
         slot.session_ref.as_ref().filter(|_| slot.session == session.number)
+    }
+
+    /// Returns the client of an earlier session in the slot of `newcomer`, if it has pending requests.
+    pub(crate) fn evicted_by(&self, newcomer: SessionId) -> Option<&SessionRef> {
+        let slot = self.slots.get(newcomer.slot as usize)?;
+        let is_waiting = slot.session < newcomer.number && !slot.waiting.is_empty();
+        slot.session_ref.as_ref().filter(|_| is_waiting)
     }
 
     /// Returns how many requests of a session are pending, or `None` if it is not [open](Self::open).

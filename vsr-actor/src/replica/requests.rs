@@ -315,7 +315,11 @@ impl Requests {
         let (session, request) = match asked {
             Asked::Request(session, request) => (session, request),
             Asked::Register(client) => {
-                self.answer_registration(client, answer);
+                // The newcomer goes first, so that it can use its session before it is evicted in turn.
+                self.answer_registration(client, &answer);
+                if let Answer::Registered(newcomer) = answer {
+                    self.ask_evicted_to_resend(newcomer);
+                }
                 return Ok(());
             }
         };
@@ -369,10 +373,10 @@ impl Requests {
         Ok(())
     }
 
-    fn answer_registration(&mut self, client: ClientId, answer: Answer) {
+    fn answer_registration(&mut self, client: ClientId, answer: &Answer) {
         let Some(session_ref) = self.pending.take_registration(client) else { return };
 
-        match answer {
+        match *answer {
             Answer::Registered(session) => session_ref.notify(Report::Registered(session)),
             Answer::Refused(refusal) => session_ref.notify(Report::RegistrationRefused(refusal)),
             // These answers do not apply to a registration. The client retries.
@@ -380,16 +384,13 @@ impl Requests {
         }
     }
 
-    /// Asks the client of an evicted session to resend, if it waits here. The primary drops the forwarded
-    /// requests of such a session, and a remote client takes silence for a failed replica.
+    /// Asks a waiting client that `newcomer` has evicted to resend to this replica. The primary drops the
+    /// forwarded requests of an evicted session, and a remote client would take the silence for a failure.
     ///
     /// The answer to the resent request reports the eviction. A report from here could overtake replies, end a
-    /// session that has moved on to another replica, and skip the backoff that keeps clients from evicting
-    /// each other endlessly.
-    pub(super) fn session_evicted(&self, session: SessionId) {
-        if self.pending.last_of(session).is_some()
-            && let Some(session_ref) = self.pending.session_ref(session)
-        {
+    /// session that has moved on to another replica, and make clients evict each other faster.
+    fn ask_evicted_to_resend(&self, newcomer: SessionId) {
+        if let Some(session_ref) = self.pending.evicted_by(newcomer) {
             session_ref.notify(Report::RESEND);
         }
     }

@@ -5,12 +5,19 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
-use tokio::time::sleep;
+use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{ClientPort, Cluster, RemoteClient, ReplicaId, Verdict, vsr_core::Body};
 
 const PRIMARY: ReplicaId = ReplicaId(0);
 const NEXT_PRIMARY: ReplicaId = ReplicaId(1);
 const BACKUP: ReplicaId = ReplicaId(2);
+
+fn delay_forwarding(cluster: &Cluster<Ledger>, millis: u64) -> impl Sized {
+    cluster.rule(move |_, _, message| match message.body {
+        Body::Request(_) => Verdict::Delay(ms(millis)),
+        _ => Verdict::Deliver,
+    })
+}
 
 /// A client that has added the item 1 through a load balancer. Its first connection leads to the backup, and it
 /// opens another one only if it takes the backup for failed.
@@ -38,13 +45,6 @@ impl BehindBalancer {
         Self { cluster, network, client }
     }
 
-    fn delay_forwarding(&self, millis: u64) -> impl Sized {
-        self.cluster.rule(move |_, _, message| match message.body {
-            Body::Request(_) => Verdict::Delay(ms(millis)),
-            _ => Verdict::Deliver,
-        })
-    }
-
     /// Waits until the backup has the submitted requests, and evicts their session.
     async fn evict(&self) {
         sleep(ms(1)).await;
@@ -61,9 +61,9 @@ impl BehindBalancer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_caller_notices_nothing() {
+async fn the_client_resends_to_the_same_backup() {
     let setup = BehindBalancer::start().await;
-    let _delay = setup.delay_forwarding(2);
+    let _delay = delay_forwarding(&setup.cluster, 2);
 
     let ticket = setup.client.try_submit(Write::Add(2)).unwrap();
     setup.evict().await;
@@ -72,10 +72,38 @@ async fn the_caller_notices_nothing() {
     setup.assert_added_over_one_connection(&[1, 2]).await;
 }
 
+/// Two clients get their replies just as the other two repeat their refused registrations. From then on,
+/// each pair evicts the other.
+#[tokio::test(start_paused = true)]
+async fn four_clients_that_share_two_sessions_all_make_progress() {
+    let (cluster, _) = start(3, config(2)).await;
+    let _delay = delay_forwarding(&cluster, 30);
+
+    let mut clients = JoinSet::new();
+    for _ in 0..4 {
+        // The first client of each network has the same seed, so all retry at the same time.
+        let port = ClientPort::new(&cluster.handle(BACKUP).unwrap());
+        let network = Network::serving(move |_, stream| {
+            tokio::spawn(port.serve(stream));
+            Ok(())
+        });
+
+        let client = network.balanced().connect::<Ledger>().await;
+        clients.spawn(async move {
+            for item in 0..6 {
+                client.request(Write::Add(item)).await.unwrap();
+            }
+        });
+    }
+
+    clients.join_all().await;
+    assert_eq!(items(&cluster).await.len(), 24);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_later_request_that_expires_does_not_keep_an_earlier_one_waiting() {
     let setup = BehindBalancer::start().await;
-    let _delay = setup.delay_forwarding(2);
+    let _delay = delay_forwarding(&setup.cluster, 2);
 
     let patient = setup.client.try_submit(Write::Add(2)).unwrap();
     let hurried = setup.client.with_deadline(ms(30)).try_submit(Write::Pad(String::new())).unwrap();
@@ -89,7 +117,7 @@ async fn a_later_request_that_expires_does_not_keep_an_earlier_one_waiting() {
 #[tokio::test(start_paused = true)]
 async fn a_request_that_was_resent_in_a_new_view_is_resent_again() {
     let setup = BehindBalancer::start().await;
-    let _delay = setup.delay_forwarding(400);
+    let _delay = delay_forwarding(&setup.cluster, 400);
 
     let ticket = setup.client.try_submit(Write::Add(2)).unwrap();
     sleep(ms(1)).await;
