@@ -288,14 +288,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is filling up
-          description: Enlarge it, shorten the retentions, or delete actors. Below its reserve, new work is refused.
+          description: Enlarge it, shorten the retentions, or delete actors. Once no majority has its reserve, new work is refused.
 
       - alert: VsrVolumeNearlyFull
         expr: vsr_actor_volume_free_bytes < vsr_actor_volume_reserve_bytes
         labels: { severity: critical }
         annotations:
           summary: The volume of replica {{ $labels.replica }} of group {{ $labels.group }} is below its reserve
-          description: As the primary, it refuses new work. Enlarge the volume, or delete actors.
+          description: Unless a reachable majority has room, new work is refused. Enlarge the volume, or delete actors.
 
       - alert: VsrErasureOverdue
         expr: vsr_actor_erasure_pending == 1

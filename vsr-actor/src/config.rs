@@ -77,7 +77,7 @@ pub struct Config {
     /// The memory for the caches and the latest changes of [actors](crate::actors) on disk, in bytes. The log and the
     /// pending messages and effects have limits of their own. Default: 512 MiB.
     pub actor_memory_bytes: u64,
-    /// The free space of the data directory's volume, in bytes, below which [actors](crate::actors) refuse new work.
+    /// The free space of the data directory's volume, in bytes, that a majority needs for [actors](crate::actors) to take new work.
     /// With `None`, it grows with their files from 256 MiB to 1.5 GiB, and is at most half of the volume. Default: `None`.
     pub disk_reserve_bytes: Option<u64>,
     /// The seed for timer jitter, or `None` for a random seed at each start. A fixed seed makes the timers

@@ -49,7 +49,7 @@ meters! {
     actor_volume_bytes: Gauge;
     /// Its free space.
     actor_volume_free_bytes: Gauge;
-    /// The free space below which new work is refused.
+    /// The free space that a majority needs to take new work.
     actor_volume_reserve_bytes: Gauge;
     /// 1 until this replica has finished the last erasure, otherwise 0.
     actor_erasure_pending: Gauge;

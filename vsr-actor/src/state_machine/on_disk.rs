@@ -49,7 +49,7 @@ pub struct DiskStatus {
     pub volume_bytes: u64,
     /// The free space of that volume.
     pub free_bytes: u64,
-    /// The free space below which new work is refused. See [`disk_reserve_bytes`](crate::Config::disk_reserve_bytes).
+    /// The free space below which the replica is short of space. See [`disk_reserve_bytes`](crate::Config::disk_reserve_bytes).
     pub reserve_bytes: u64,
     /// While the records are rewritten, about how many of their bytes are done.
     pub rewritten_bytes: Option<u64>,
@@ -59,17 +59,23 @@ pub struct DiskStatus {
     pub obstacle: Option<String>,
     /// Whether this is the primary, and too few of the voters that it reaches have room. It then refuses new work.
     pub is_quorum_short: bool,
+    /// Whether this is the primary, and counts on a quorum with room even if its own volume is short.
+    #[serde(skip)]
+    pub(crate) has_room_elsewhere: bool,
 }
 
 impl DiskStatus {
-    /// Returns whether the replica refuses new work while it is the primary.
+    /// Returns whether the free space is below the reserve. New work needs a reachable majority that has room.
     #[must_use]
     pub fn is_nearly_full(&self) -> bool {
         self.free_bytes < self.reserve_bytes
     }
 
-    pub(crate) fn refuses_new_work(&self) -> bool {
-        self.is_nearly_full() || self.is_quorum_short
+    /// A primary needs no more space than a backup does, so it takes work until it has handed its role over. But a
+    /// replica's silence means that it has room only if `all_report_shortages`.
+    pub(crate) fn refuses_new_work(&self, all_report_shortages: bool) -> bool {
+        let has_majority_room = self.has_room_elsewhere && all_report_shortages;
+        self.is_quorum_short || self.is_nearly_full() && !has_majority_room
     }
 }
 

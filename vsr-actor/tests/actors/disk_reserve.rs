@@ -9,6 +9,8 @@ use crate::common::{
     Directory,
     machines::{IDS, Machines},
 };
+use vsr_actor::{FileLog, Place, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
+use vsr_test_support::ReplicaNetwork;
 
 /// No volume has this much room.
 const UNREACHABLE_RESERVE: Option<u64> = Some(u64::MAX);
@@ -162,6 +164,89 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_short_primary_refuses_nothing_while_a_majority_has_room() {
+    let mut machines = Machines::new();
+    machines.config.disk_reserve_bytes = Some(0);
+    let others = [machines.start::<Flows>(IDS[0]).await, machines.start(IDS[1]).await];
+    machines.config.disk_reserve_bytes = UNREACHABLE_RESERVE;
+    let short = machines.start::<Flows>(IDS[2]).await;
+
+    let system = ActorSystem::new(short.client());
+    system.run("nobody", [Delete]).await;
+    WAIT.until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
+
+    let probe = system.probe("new");
+    let note = async || probe.request(vec![Note(1)]).await;
+    let primary = || others.iter().find(|replica| replica.status().protocol.is_primary);
+    WAIT.until("another one leads", async || primary().is_some()).await;
+
+    // It hands over at most once in ten seconds, so it soon has to keep the role.
+    let mut notes = 0;
+    while let Some(other) = primary() {
+        let (_, answer) = tokio::join!(other.hand_over(Some(short.id())), note());
+        notes += 1;
+        assert_eq!(answer, Ok(notes));
+        sleep(SECOND).await;
+    }
+
+    assert!(short.status().protocol.is_primary);
+    assert_eq!(note().await, Ok(notes + 1));
+
+    // After a reconfiguration, it has to hear from the others again.
+    let moved = short.members().now.change().at(IDS[0], "moved");
+    let (changed, answer) = tokio::join!(short.change(moved), note());
+    changed.unwrap();
+    assert_eq!([answer, note().await], [Ok(notes + 2), Ok(notes + 3)]);
+
+    // Without one of the others, no majority has room.
+    others[0].shutdown().await.unwrap();
+    WAIT.until("it is refused", async || note().await.as_ref().is_err_and(is_refused_for_space))
+        .await;
+}
+
+/// That release reports no shortage, so the others might be just as short.
+#[tokio::test(start_paused = true)]
+async fn a_short_primary_refuses_while_the_group_may_have_replicas_of_0_1_4() {
+    const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/workflows_v2.backup");
+    let directory = Directory::new();
+    let mut network = ReplicaNetwork::default();
+    let log = |id: ReplicaId| FileLog::new(directory.0.join(id.to_string()));
+
+    let mut config = calm();
+    config.cluster = ClusterId(9);
+    config.disk_reserve_bytes = UNREACHABLE_RESERVE;
+    log(IDS[0]).force_from(BACKUP, IDS[0], config.cluster, Flows::default()).await.unwrap();
+    let builder = ReplicaBuilder::new(IDS[0], [IDS[0]], Flows::default());
+    let short = network.start(IDS[0], builder.config(config.clone()).storage(log(IDS[0]))).await;
+
+    config.disk_reserve_bytes = Some(0);
+    let mut others = Vec::new();
+    for id in [IDS[1], IDS[2]] {
+        let builder = ReplicaBuilder::join(id, [IDS[0]], Flows::default());
+        others.push(network.start(id, builder.config(config.clone()).storage(log(id))).await);
+
+        let is_changed = async |change| short.change(change).await.is_ok();
+        WAIT.until("it learns", async || {
+            is_changed(short.members().now.change().learner(id, Place::from("here"))).await
+        })
+        .await;
+        WAIT.until("it votes", async || is_changed(short.members().now.change().voter(id)).await)
+            .await;
+    }
+
+    let primary = || others.iter().find(|replica| replica.status().protocol.is_primary);
+    WAIT.until("another one leads", async || primary().is_some()).await;
+    let system = ActorSystem::new(short.client());
+    assert_eq!(system.run("new", [Note(1)]).await, 1);
+
+    while let Some(other) = primary() {
+        _ = other.hand_over(Some(short.id())).await;
+        sleep(SECOND).await;
+    }
+    assert!(is_refused_for_space(&keyed_call(&system, "new").await.unwrap_err()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_replica_with_room_refuses_new_work_until_a_second_has_room() {
     for large in IDS {
         let mut machines = Machines::new();
@@ -184,6 +269,31 @@ async fn one_replica_with_room_refuses_new_work_until_a_second_has_room() {
         machines.config.disk_reserve_bytes = Some(0);
         let _enlarged = machines.start::<Flows>(replicas[1].id()).await;
         WAIT.until("it is accepted", async || keyed_call(&system, "new").await == Ok(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_group_remembers_which_replicas_are_short() {
+    for first_reserve in [Some(0), UNREACHABLE_RESERVE] {
+        let mut machines = Machines::new();
+        machines.config.idle_heartbeat_interval = Some(5 * SECOND);
+        let mut replicas = Vec::new();
+        for id in IDS {
+            machines.config.disk_reserve_bytes =
+                if id == IDS[0] { first_reserve } else { UNREACHABLE_RESERVE };
+            replicas.push(machines.start::<Flows>(id).await);
+        }
+        let system = ActorSystem::new(replicas[0].client());
+
+        // The calls meet every phase of the idle heartbeat.
+        for idle_seconds in 30..36 {
+            sleep(idle_seconds * SECOND).await;
+            let outcome = keyed_call(&system, "new").await;
+            assert!(
+                outcome.as_ref().is_err_and(is_refused_for_space),
+                "after {idle_seconds} s: {outcome:?}"
+            );
+        }
     }
 }
 

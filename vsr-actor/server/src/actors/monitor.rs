@@ -137,15 +137,15 @@ pub(super) fn paused_code(stats: &Stats) -> Option<String> {
 }
 
 fn disk(stats: &Stats) -> Option<String> {
-    let advice =
-        "This replica's disk is nearly full, so it refuses new work. Enlarge it, or delete actors.";
-    let of_others = "Too few replicas have room on their disks, so new work is refused. Enlarge those, or delete actors.";
-    let shortage = stats
-        .disk
-        .is_nearly_full()
-        .then_some(advice)
-        .or(stats.disk.is_quorum_short.then_some(of_others));
-    shortage.map(Into::into).or(never_rewritten(stats))
+    let own = "This replica's disk is nearly full.";
+    let of_group = "New work is refused, because no reachable majority has room. Enlarge the full disks, start any missing replica, or delete actors.";
+
+    match (stats.disk.is_nearly_full(), stats.disk.is_quorum_short) {
+        (true, true) => Some(format!("{own} {of_group}")),
+        (true, false) => Some(format!("{own} Enlarge it, or delete actors.")),
+        (false, true) => Some(of_group.into()),
+        (false, false) => never_rewritten(stats),
+    }
 }
 
 fn never_rewritten(stats: &Stats) -> Option<String> {

@@ -79,7 +79,7 @@ pub(crate) struct ActorSettings {
     /// The memory for the caches and the latest changes of the actors, in MiB. Default: 512, or a third of a lower limit of the container.
     #[arg(long, value_name = "N")]
     actor_memory_mib: Option<NonZeroU32>,
-    /// The free disk space below which actors refuse new work, in MiB. Default: from 256 to 1536, by their size.
+    /// The free disk space that a majority needs to take new work, in MiB. Default: from 256 to 1536, by their size.
     #[arg(long, value_name = "N")]
     disk_reserve_mib: Option<u32>,
 }

@@ -208,6 +208,12 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         });
         stats
     }
+
+    fn refuses_new_work(&self) -> bool {
+        // The releases that report no shortage cannot run format 7.
+        let has_format_7 = self.state.head.sagas.is_some();
+        self.disk_status.refuses_new_work(has_format_7)
+    }
 }
 
 impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
@@ -224,9 +230,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         fork: |actors| {
             Box::new(SpeculativeState::new(&actors.state, Self::BINARY, &actors.catalog))
         },
-        lend: |actors| {
-            Box::new(Committed::of(&actors.state, actors.disk_status.refuses_new_work()))
-        },
+        lend: |actors| Box::new(Committed::of(&actors.state, actors.refuses_new_work())),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result| {
             actors.listed.take();
@@ -263,7 +267,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
 
     fn next_tick(&self) -> Option<u64> {
         let head = &self.state.head;
-        if head.waiting.has_line(&Cause::DiskSpace) && !self.disk_status.refuses_new_work() {
+        if head.waiting.has_line(&Cause::DiskSpace) && !self.refuses_new_work() {
             return Some(head.last_tick + 1);
         }
         self.state.next_tick(self.catalog.redefines(&self.state.head))

@@ -52,7 +52,7 @@ pub enum Failure {
         /// The value of the limit.
         max: u64,
     },
-    /// A queue or table that all actors share is full, or the primary's disk nearly is.
+    /// A queue or table that all actors share is full, or no majority has room on its disks.
     #[error("overloaded: the group has reached {limit}; {}", remedy_for(.limit))]
     Overloaded {
         /// The name of the [limit](crate::actors::ActorLimits).

@@ -14,7 +14,7 @@ use crate::{
 use vsr_core::{BlobError, Message, Now, ReplicaId, Time};
 use vsr_disk::Checkpoint;
 
-/// A report of a shortage holds for this many heartbeat timeouts.
+/// A report of a shortage holds for at least this many heartbeat timeouts.
 const REPORT_TIMEOUTS: u32 = 4;
 
 impl Checkpoints {
@@ -24,12 +24,16 @@ impl Checkpoints {
         config: &Config,
         now: Time,
     ) {
-        let reports = messages.iter().filter(|message| message.as_crash_report() == Some(REPORT));
-        for report in reports
-            .filter(|report| (report.cluster, report.group) == (config.cluster, config.group))
-        {
-            self.shortages
-                .note_report(report.from, now.after(config.heartbeat_timeout * REPORT_TIMEOUTS));
+        let is_of_group =
+            |message: &&Message| (message.cluster, message.group) == (config.cluster, config.group);
+
+        for message in messages.iter().filter(is_of_group) {
+            if message.as_crash_report() == Some(REPORT) {
+                let until = now.after(config.heartbeat_timeout * REPORT_TIMEOUTS);
+                self.shortages.note_report(message.from, until);
+            } else {
+                self.shortages.note_other_message(message.from, now);
+            }
         }
     }
 }
@@ -140,6 +144,8 @@ impl ReplicaTask {
         checkpoints.shortages.is_own = machine.disk_status().is_nearly_full();
         let room = checkpoints.shortages.room(core, time, config.heartbeat_timeout);
         machine.disk_status().is_quorum_short = matches!(room, Room::InNoQuorum);
+        machine.disk_status().has_room_elsewhere =
+            matches!(room, Room::Elsewhere(_) | Room::Likely);
 
         let successor = match room {
             Room::Elsewhere(successor) if core.status().unready.is_none() => Some(successor),

@@ -15,7 +15,7 @@ pub(super) struct Shortages {
     due: BTreeMap<ReplicaId, Time>,
     /// Since when this replica has known of a shortage as the primary of a view.
     leading: Option<(ViewNumber, Time)>,
-    /// When the last report of each other replica expires.
+    /// The other replicas that are short, and by when each repeats its report if it sends anything.
     reported: BTreeMap<ReplicaId, Time>,
 }
 
@@ -25,6 +25,8 @@ pub(super) enum Room {
     /// Only a quorum without this replica has room. Names a successor, unless any other voter is
     /// suitable.
     Elsewhere(Option<ReplicaId>),
+    /// A quorum has room if the voters are up from which a new primary has not heard yet.
+    Likely,
     /// No quorum has room.
     InNoQuorum,
 }
@@ -42,10 +44,18 @@ impl Shortages {
         self.reported.insert(from, until);
     }
 
+    /// A replica that is still short sends a report first. Time alone proves nothing, because an
+    /// idle group sends few messages.
+    pub(super) fn note_other_message(&mut self, from: ReplicaId, now: Time) {
+        if self.reported.get(&from).is_some_and(|until| now >= *until) {
+            self.reported.remove(&from);
+        }
+    }
+
     /// Returns where the group has room. Only the primary hears from all replicas, so a backup
     /// always gets [`Room::Enough`].
     pub(super) fn room(&mut self, core: &Replica, now: Time, heartbeat_timeout: Duration) -> Room {
-        self.reported.retain(|_, until| now < *until);
+        self.reported.retain(|id, until| now < *until || core.is_up(*id));
         let is_any_short = self.is_own || !self.reported.is_empty();
         let Some(group) = core.membership().filter(|_| is_any_short && core.is_primary()) else {
             return Room::Enough;
@@ -64,11 +74,10 @@ impl Shortages {
             .clone()
             .filter(|(place, id)| *id == status.replica || status.peers >> place & 1 == 1);
 
-        // A new primary has not heard from all voters yet.
-        let is_hopeful = !self.is_own && now < since.after(heartbeat_timeout);
-        let count = if is_hopeful { with_room.count() } else { reached.clone().count() };
-        if count <= group.members.len() / 2 {
-            Room::InNoQuorum
+        let is_quorum = |count: usize| count > group.members.len() / 2;
+        if !is_quorum(reached.clone().count()) {
+            let is_new = now < since.after(heartbeat_timeout);
+            if is_new && is_quorum(with_room.count()) { Room::Likely } else { Room::InNoQuorum }
         } else if self.is_own {
             Room::Elsewhere(reached.next().map(|(_, id)| id).filter(|_| !self.reported.is_empty()))
         } else {

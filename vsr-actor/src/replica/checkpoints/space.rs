@@ -70,7 +70,7 @@ impl SpaceWatch {
         } else {
             tracing::error!(
                 target: "vsr::actors", free_bytes, reserve_bytes,
-                "the volume is nearly full, so new work is refused: enlarge it, or delete actors"
+                "the volume is nearly full, so new work may be refused: enlarge it, or delete actors"
             );
         }
     }
