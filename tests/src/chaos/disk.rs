@@ -130,7 +130,15 @@ impl SmallDisk {
         }
     }
 
-    /// Gives it back.
+    /// Takes all the room except for `free_bytes`.
+    pub(super) fn fill_up_to(&self, free_bytes: u64) -> io::Result<()> {
+        self.fill()?;
+
+        let filler = OpenOptions::new().write(true).open(self.filler())?;
+        filler.set_len(filler.metadata()?.len().saturating_sub(free_bytes))
+    }
+
+    /// Frees the room that was taken.
     pub(super) fn empty(&self) -> io::Result<()> {
         match fs::remove_file(self.filler()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -3,9 +3,11 @@
 use super::model::{Act, Key, Kind, Observed, OneKey, Operation};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Duration,
 };
+use tokio::time::Instant;
 use vsr_actor::linearizability::{Call, CallOutcome, check_by_key};
 
 pub(super) type Event = Call<Operation, Observed>;
@@ -22,6 +24,10 @@ struct Recorded {
     /// Nothing: taken out, for it is known not to have been executed.
     events: Vec<Option<Event>>,
     refused: u64,
+    /// When each call ran that was refused for lack of disk space.
+    refusals_for_space: Vec<Range<Instant>>,
+    /// The first error that no fault explains.
+    unexpected_error: Option<String>,
     acknowledged: usize,
     last_write: Duration,
     longest_gap: Duration,
@@ -61,6 +67,29 @@ impl History {
         let mut inner = self.inner();
         inner.events[ticket.0] = None;
         inner.refused += 1;
+    }
+
+    /// Records a refusal for lack of disk space, with its time, so that it can be compared with the faults.
+    pub(super) fn refused_for_space(&self, ticket: Ticket) {
+        let mut inner = self.inner();
+        let Some(event) = inner.events[ticket.0].take() else { return };
+
+        let invoked = self.began + Duration::from_nanos(event.invoked);
+        inner.refusals_for_space.push(invoked..Instant::now());
+        inner.refused += 1;
+    }
+
+    pub(super) fn refusals_for_space(&self) -> Vec<Range<Instant>> {
+        self.inner().refusals_for_space.clone()
+    }
+
+    /// Records an error that fails the run. Its call keeps an unknown outcome, because an error acknowledges nothing.
+    pub(super) fn failed_unexpectedly(&self, message: String) {
+        self.inner().unexpected_error.get_or_insert(message);
+    }
+
+    pub(super) fn unexpected_error(&self) -> Option<String> {
+        self.inner().unexpected_error.clone()
     }
 
     pub(super) fn len(&self) -> usize {

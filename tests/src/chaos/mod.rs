@@ -19,6 +19,7 @@ mod process;
 mod proxy;
 mod remote;
 mod replica;
+mod shortages;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use plan::{Counts, Plan};
 pub(crate) use process::Process;
 use proxy::{Link, Network};
 use remote::RemoteClients;
+use shortages::Timeline;
 use std::{
     cell::Cell,
     error::Error,
@@ -291,13 +293,23 @@ impl Arguments {
         if stale {
             read_stale(&network, &shared).await?;
         }
+
+        let timeline = Timeline::default();
+        let mut problems = Vec::new();
+        if self.actors && self.broken.is_none() && !disks.is_empty() {
+            problems.extend(shortages::provoke(&mut group, &shared, &timeline).await.err());
+        }
+
+        // The first problem ends the run.
+        let time = if problems.is_empty() { time } else { Duration::ZERO };
         let (end, mut storms) = (Instant::now() + time, Counts::default());
         let fault_log = if self.broken == Some(Broken::RolledBack) {
             roll_back(&mut group, time).await?
         } else {
-            let mut nemesis = Nemesis { group: &mut group, fault_log: FaultLog::default() };
+            let mut nemesis =
+                Nemesis { group: &mut group, fault_log: FaultLog::default(), timeline: &timeline };
             let storm = async {
-                match weather(&network, &admins, &plan.weather, end, &mut storms).await {
+                match weather(&network, &admins, &plan.weather, end, &mut storms, &timeline).await {
                     Ok(()) => pending().await,
                     Err(problem) => problem,
                 }
@@ -316,7 +328,7 @@ impl Arguments {
             nemesis.fault_log.problems.extend(problem);
             nemesis.fault_log
         };
-        let mut problems = fault_log.problems.clone();
+        problems.extend(fault_log.problems.clone());
         let mut converged = None;
         if problems.is_empty() {
             match verify::converge(&mut group).await {
@@ -344,6 +356,8 @@ impl Arguments {
         let carried = network.bytes();
         drop(group);
         let shared = Arc::into_inner(shared).ok_or("clients have ended")?;
+        let refusals = shared.history.refusals_for_space();
+        problems.extend(timeline.problem(&refusals));
         let verdict = Verdict::of(shared.history, verdict.transpose(), &mut problems);
         println!("{verdict}");
         println!("processes and disks: {}", fault_log.counts);
@@ -353,6 +367,7 @@ impl Arguments {
         }
         if let Some(audit) = audit {
             println!("{}", audit.summary);
+            println!("refusals for lack of space: {}", refusals.len());
             problems.extend(audit.problems);
         } else if self.actors && self.broken.is_some() {
             // Another failure must not pass for the detection of the deliberate one.

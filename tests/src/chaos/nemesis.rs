@@ -6,6 +6,7 @@ use super::{
     plan::{Counts, Fault, Step, Victim, Weather},
     proxy::Network,
     replica::{Replica, readiness, tail},
+    shortages::{Cause, Timeline},
 };
 use std::{net::SocketAddr, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -25,6 +26,7 @@ pub(super) struct FaultLog {
 pub(super) struct Nemesis<'a> {
     pub(super) group: &'a mut Group,
     pub(super) fault_log: FaultLog,
+    pub(super) timeline: &'a Timeline,
 }
 
 impl Nemesis<'_> {
@@ -37,6 +39,10 @@ impl Nemesis<'_> {
             }
             sleep_until(due).await;
             self.fault_log.counts.add(step.what.kind());
+
+            let cause =
+                if matches!(step.what, Fault::Fill(_)) { Cause::FullDisk } else { Cause::Outage };
+            let _ongoing = self.timeline.begin(cause);
             if let Err(problem) = self.carry_out(&step.what, step.lasting).await {
                 let problem = format!("{}: {problem}", step.what.kind());
                 return self.fault_log.problems.push(problem);
@@ -180,6 +186,7 @@ pub(super) async fn weather(
     steps: &[Step<Weather>],
     end: Instant,
     counts: &mut Counts,
+    timeline: &Timeline,
 ) -> Result<(), String> {
     for step in steps {
         let due = Instant::now() + step.after;
@@ -189,6 +196,7 @@ pub(super) async fn weather(
         sleep_until(due).await;
         counts.add(step.what.kind());
         let primary = primary(admins).await;
+        let _ongoing = timeline.begin(Cause::Outage);
         network.set(|from, to| step.what.link(primary, from, to));
         sleep_until((Instant::now() + step.lasting).min(end)).await;
         // Short faults stay short. The long ones also prove that no connection bypasses the proxies.

@@ -136,6 +136,7 @@ impl Verdict {
         reads: Result<Option<FinalReads>, String>,
         found: &mut Vec<String>,
     ) -> Self {
+        found.extend(history.unexpected_error());
         let (events, refused, longest_gap) = history.into_parts();
         let began = Instant::now();
         found.extend(problems(&events));

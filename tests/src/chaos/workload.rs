@@ -3,7 +3,7 @@
 
 use super::{
     history::History,
-    model::{Act, Key, Kind, Observed, Operation},
+    model::{Act, Key, Kind, Operation},
 };
 use crate::resp_client::{Connection, Reply};
 use std::{
@@ -79,6 +79,21 @@ impl Workload {
         }
     }
 
+    /// Appends to a new key at one replica, until that is refused for lack of space.
+    pub(super) async fn append_until_refused_for_space(&self, replica: usize) {
+        let key = Key { kind: Kind::Text, number: u64::MAX };
+        let attempt = async || {
+            let act = Act::Append(self.next.fetch_add(1, Ordering::Relaxed));
+            let mut connection = self.connect(self.addresses[replica]).await?;
+            self.ask(&mut connection, Operation { key, act }).await
+        };
+
+        while !matches!(attempt().await, Some(Reply::Error(text)) if outcome(&text) == ErrorOutcome::NoSpace)
+        {
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
     async fn connect(&self, address: SocketAddr) -> Option<Connection> {
         let mut connection = timeout(PATIENCE, Connection::open(address)).await.ok()?.ok()?;
         if self.stale_reads {
@@ -98,10 +113,14 @@ impl Workload {
         match &reply {
             Reply::Error(text) => match outcome(text) {
                 ErrorOutcome::NotExecuted => self.history.refused(ticket),
+                ErrorOutcome::NoSpace if operation.is_write() => {
+                    self.history.refused_for_space(ticket)
+                }
                 ErrorOutcome::Unknown => {}
-                ErrorOutcome::Unexpected => {
+                // A read needs no space.
+                ErrorOutcome::NoSpace | ErrorOutcome::Unexpected => {
                     let message = format!("{operation:?} was answered by {text:?}");
-                    self.history.returned(ticket, Observed::Unexpected(message));
+                    self.history.failed_unexpectedly(message);
                 }
             },
             reply => self.history.returned(ticket, operation.seen(reply)),
@@ -195,6 +214,8 @@ impl Client {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ErrorOutcome {
     NotExecuted,
+    /// It was not executed, which is right only while disks are short of space.
+    NoSpace,
     Unknown,
     Unexpected,
 }
@@ -204,6 +225,8 @@ fn outcome(text: &str) -> ErrorOutcome {
     let starts = |words: &[&str]| words.iter().any(|word| text.starts_with(word));
     if starts(&["CLUSTERDOWN ", "TRYAGAIN ", "LOADING "]) || text.ends_with("it was not executed") {
         ErrorOutcome::NotExecuted
+    } else if starts(&["NOSPACE "]) {
+        ErrorOutcome::NoSpace
     } else if starts(&["ERR UNKNOWNOUTCOME "]) {
         ErrorOutcome::Unknown
     } else {
@@ -246,12 +269,32 @@ pub(super) async fn read_all(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chaos::{front, verify::Verdict};
+    use tokio::net::TcpListener;
 
     #[test]
     fn errors_say_what_became_of_the_operation() {
         let message = "CLUSTERDOWN no primary within 1s: a quorum of replicas cannot be reached";
         assert_eq!(outcome(message), ErrorOutcome::NotExecuted);
         assert_eq!(outcome("ERR UNKNOWNOUTCOME no reply within 1s"), ErrorOutcome::Unknown);
+        assert_eq!(outcome("NOSPACE overloaded"), ErrorOutcome::NoSpace);
         assert_eq!(outcome("WRONGTYPE no"), ErrorOutcome::Unexpected);
+    }
+
+    #[tokio::test]
+    async fn an_unexpected_error_fails_the_run_but_acknowledges_no_write() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        tokio::spawn(front::serve_commands(listener, |_| async { Err("ERR broken".to_owned()) }));
+
+        let workload = Workload::new(vec![address], 0, false);
+        let mut connection = workload.connect(address).await.expect("a listener");
+        let append = Operation { key: Key { kind: Kind::Text, number: 0 }, act: Act::Append(1) };
+        workload.ask(&mut connection, append).await;
+        assert_eq!(workload.history.acknowledged(), 0);
+
+        let mut problems = Vec::new();
+        Verdict::of(workload.history, Ok(None), &mut problems);
+        assert_eq!(problems, [format!("{append:?} was answered by \"ERR broken\"")]);
     }
 }

@@ -21,7 +21,7 @@ use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use vsr_actor::{
     Config, Query,
-    actors::{ActorError, ActorSystem, EffectConfig, Effects},
+    actors::{ActorError, ActorSystem, EffectConfig, Effects, Failure},
 };
 
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
@@ -131,6 +131,9 @@ async fn answer(system: ActorSystem, request: Request) -> Answer {
 
     result.map_err(|error| match error {
         ActorError::Request(error) => front::error_text(&error, error.outcome()),
+        ActorError::Failed(Failure::Overloaded { ref limit }) if limit == "disk_reserve_bytes" => {
+            format!("NOSPACE {error}")
+        }
         // No fault explains these for a row, so their text makes the run fail.
         error => format!("ERR {error}"),
     })
