@@ -9,7 +9,7 @@ use crate::common::{
     Directory,
     machines::{IDS, Machines},
 };
-use vsr_actor::{FileLog, Place, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
+use vsr_actor::{FileLog, Handle, Place, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 use vsr_test_support::ReplicaNetwork;
 
 /// No volume has this much room.
@@ -137,9 +137,8 @@ async fn a_primary_that_alone_is_short_of_space_hands_over() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_primary() {
-    let mut machines = Machines::new();
+/// Starts three replicas. Returns the one that is short of space, and the two that have room.
+async fn start_with_one_short(machines: &mut Machines) -> (Handle<Flows>, [Handle<Flows>; 2]) {
     machines.config.disk_reserve_bytes = Some(0);
     let others = [machines.start::<Flows>(IDS[0]).await, machines.start(IDS[1]).await];
     machines.config.disk_reserve_bytes = UNREACHABLE_RESERVE;
@@ -148,6 +147,14 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
     let system = ActorSystem::new(short.client());
     system.run("nobody", [Delete]).await;
     WAIT.until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
+    (short, others)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_primary() {
+    let mut machines = Machines::new();
+    let (short, others) = start_with_one_short(&mut machines).await;
+    let system = ActorSystem::new(short.client());
 
     let primary = || others.iter().find(|replica| replica.status().protocol.is_primary);
     WAIT.until("another one leads", async || primary().is_some()).await;
@@ -166,14 +173,8 @@ async fn a_replica_that_is_short_of_space_hands_over_each_time_it_becomes_the_pr
 #[tokio::test(start_paused = true)]
 async fn a_short_primary_refuses_nothing_while_a_majority_has_room() {
     let mut machines = Machines::new();
-    machines.config.disk_reserve_bytes = Some(0);
-    let others = [machines.start::<Flows>(IDS[0]).await, machines.start(IDS[1]).await];
-    machines.config.disk_reserve_bytes = UNREACHABLE_RESERVE;
-    let short = machines.start::<Flows>(IDS[2]).await;
-
+    let (short, others) = start_with_one_short(&mut machines).await;
     let system = ActorSystem::new(short.client());
-    system.run("nobody", [Delete]).await;
-    WAIT.until("it is nearly full", async || disk_of(&short).await.is_nearly_full()).await;
 
     let probe = system.probe("new");
     let note = async || probe.request(vec![Note(1)]).await;

@@ -15,7 +15,7 @@ pub(super) struct Shortages {
     due: BTreeMap<ReplicaId, Time>,
     /// Since when this replica has known of a shortage as the primary of a view.
     leading: Option<(ViewNumber, Time)>,
-    /// The other replicas that are short, and by when each repeats its report if it sends anything.
+    /// The other replicas that are short, and until when the last report of each is fresh.
     reported: BTreeMap<ReplicaId, Time>,
 }
 
@@ -25,7 +25,7 @@ pub(super) enum Room {
     /// Only a quorum without this replica has room. Names a successor, unless any other voter is
     /// suitable.
     Elsewhere(Option<ReplicaId>),
-    /// A quorum has room if the voters are up from which a new primary has not heard yet.
+    /// A new primary has not heard from all voters yet. A quorum has room if those voters are up.
     Likely,
     /// No quorum has room.
     InNoQuorum,
@@ -44,8 +44,8 @@ impl Shortages {
         self.reported.insert(from, until);
     }
 
-    /// A replica that is still short sends a report first. Time alone proves nothing, because an
-    /// idle group sends few messages.
+    /// Forgets a stale report, because a replica that is still short would have renewed it before
+    /// this message. The age of a report alone proves nothing, because an idle group sends little.
     pub(super) fn note_other_message(&mut self, from: ReplicaId, now: Time) {
         if self.reported.get(&from).is_some_and(|until| now >= *until) {
             self.reported.remove(&from);
