@@ -316,7 +316,19 @@ impl<'a> Case<'a> {
         let may_be_cut_off = !self.has_exact_times() || self.group.troubles.iter().any(cuts_off);
         let is_untied =
             payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
-        is_untied
-            && (self.treatment.has_lost_step || self.treatment.has_asked_for_help && may_be_cut_off)
+        let is_reported = self.treatment.has_asked_for_help || self.is_marked_instead(payment);
+        is_untied && (self.treatment.has_lost_step || is_reported && may_be_cut_off)
+    }
+
+    /// A steered program begins with a `cx.undo`. The frozen inference cannot tell that from an action in advance
+    /// for the first step, so it does not ask about this step. The mark of a possible loss must then call the operator.
+    fn is_marked_instead(&self, payment: Payment) -> bool {
+        let first = self.program.leaves(0).into_iter().next().and_then(Node::payment);
+        let follows_cleanup = self.program.style.is_steered() && first == Some(payment);
+        let names_step = |loss: &String| loss.contains("a step that was given up or dropped");
+
+        follows_cleanup
+            && self.info.possible_loss.as_ref().is_some_and(names_step)
+            && self.info.needs_operator_since.is_some()
     }
 }

@@ -157,5 +157,9 @@ fn seeds_that_have_found_faults_pass() {
     for seed in [543, 1234] {
         run(seed, Style::Steered, &mut report);
     }
+    // The step right after that cleanup is dropped with an unknown outcome, which must be marked as a possible loss.
+    for seed in [1462, 1538, 1575, 2366] {
+        run(seed, Style::Steered, &mut report);
+    }
     assert!(report.faults.is_empty(), "{:?}", report.faults);
 }
