@@ -4,7 +4,7 @@
 //! ends at the end of the log, or when the peer refuses a part. The peer keeps asking meanwhile, which
 //! tells this replica what it must not trim.
 
-use super::lane::{Feed, Next};
+use super::supply::{Feed, Next};
 use crate::{
     event::Event,
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
@@ -47,7 +47,9 @@ impl Replica {
         let index = self.lane_to(peer);
         let lane = &mut self.lanes[index];
         let is_idle = lane.sender.is_drained() && lane.sender.has_room(self.now.monotonic);
-        let Some(feed) = lane.feed.as_mut().filter(|_| !is_idle && !repeats) else { return false };
+        let Some(feed) = lane.supply.feed_mut().filter(|_| !is_idle && !repeats) else {
+            return false;
+        };
 
         // The peer accepts a snapshot's chunks and its primary's entries under any nonce.
         feed.snapshot.take_if(|snapshot| snapshot.op() <= after);
@@ -71,7 +73,7 @@ impl Replica {
     /// Answers a state request. A large answer begins a feed.
     pub(crate) fn send_state(&mut self, to: ReplicaId, answer: NewState) {
         let index = self.lane_to(to);
-        if self.lanes[index].feed.is_some() {
+        if self.lanes[index].supply.feed().is_some() {
             self.lanes[index].give_up(self.now.monotonic);
         }
 
@@ -82,7 +84,7 @@ impl Replica {
             }
         };
         if self.may_repeat(to, bytes) {
-            if self.lanes[index].lags_in == Some(self.view) {
+            if self.lanes[index].supply.lags_in(self.view) {
                 self.ask_for_receipt(to);
             }
             return self.send_to(to, Body::NewState(Box::new(answer)));
@@ -103,7 +105,7 @@ impl Replica {
 
         // The peer may have asked several replicas, and will refuse all but one.
         self.lanes[index].sender.window.forget();
-        self.lanes[index].keeps_up = false;
+        self.lanes[index].log.is_busy = true;
     }
 
     /// Withholds the snapshot until the peer has turned to another source. Each new attempt would send the
@@ -112,7 +114,8 @@ impl Replica {
         let now = self.now.monotonic;
         let Some(index) = self.lanes.find(peer) else { return };
 
-        if let Some(snapshot) = self.lanes[index].feed.take().and_then(|feed| feed.snapshot) {
+        let feed = self.lanes[index].supply.feed();
+        if let Some(snapshot) = feed.and_then(|feed| feed.snapshot.clone()) {
             let until = now.after(self.patience(snapshot.header().bytes()) * 2);
             self.lanes[index].unreadable = Some((snapshot.header().digest, until));
         }
@@ -139,8 +142,8 @@ impl Replica {
     }
 
     fn begin_feed(&mut self, index: usize, feed: Feed) {
-        self.lanes[index].feed = Some(Box::new(feed));
-        self.lanes[index].lags_in = self.has_announced_view().then_some(self.view);
+        let led_view = self.has_announced_view().then_some(self.view);
+        self.lanes[index].supply.begin_feed(feed, led_view);
         self.lanes.has_work = true;
     }
 
@@ -157,43 +160,47 @@ impl Replica {
 
     /// Puts the next part of a feed into the stream. Returns `false` if there is none now.
     pub(super) fn continue_feed(&mut self, index: usize) -> bool {
-        let lane = &mut self.lanes[index];
+        let lane = &self.lanes[index];
         let has_room = lane.sender.open_bytes() / OPEN_CHUNKS_MAX
             < self.config.limits.transfer_bytes_max as u64;
-        let may_continue =
-            |feed: &mut Box<Feed>| has_room || !matches!(feed.next, Next::Chunk { .. });
-        let Some(mut feed) = lane.feed.take_if(may_continue) else { return false };
+        let may_continue = |feed: &&Feed| has_room || !matches!(feed.next, Next::Chunk { .. });
+        let Some(feed) = lane.supply.feed().filter(may_continue).cloned() else { return false };
 
-        let message = self.next_answer(index, &feed);
-        let has_more = message.is_some();
-        match message {
+        let answer = self.next_answer(index, &feed);
+        let has_more = answer.is_some();
+        let next = match answer {
             Some((message, next)) => {
-                feed.next = next;
                 self.stream(index, message);
+                next
             }
-            None => self.end_feed(index, &mut feed),
-        }
+            None => self.end_feed(index, &feed),
+        };
 
         let lane = &mut self.lanes[index];
-        if feed.next != Next::Nothing || !lane.sender.is_drained() {
-            lane.feed = Some(feed);
+        if let Some(feed) = lane.supply.feed_mut() {
+            feed.next = next;
         }
+        lane.drop_finished_feed();
         has_more
     }
 
-    /// A primary returns to `Prepare` only when the backup can take that, and feeds it new entries until then.
-    fn end_feed(&mut self, index: usize, feed: &mut Feed) {
+    /// Returns what is left of a feed that has no part now. A primary returns to `Prepare` only when the backup
+    /// can take that, and feeds it new entries until then.
+    fn end_feed(&mut self, index: usize, feed: &Feed) -> Next {
         let end = self.log.end();
         let has_caught_up = self.has_announced_view()
             && feed.view == self.view
             && feed.next == Next::Entries { after: end.op, hash: end.hash };
-
         if !has_caught_up {
-            feed.next = Next::Nothing;
-        } else if self.lanes[index].keeps_up {
-            feed.next = Next::Nothing;
-            self.lanes[index].lags_in = None;
+            return Next::Nothing;
         }
+
+        let lane = &mut self.lanes[index];
+        if lane.log.is_busy {
+            return feed.next;
+        }
+        lane.supply.resume_entries();
+        Next::Nothing
     }
 
     /// Returns the next part of a feed. It is what a request would get now, or would have got
@@ -248,8 +255,8 @@ impl Replica {
         let Part::Entries(suffix) = part else { return };
         let lane = &mut self.lanes[index];
 
-        let repeated = suffix.entries.iter().filter(|entry| entry.last() <= lane.sent_op);
+        let repeated = suffix.entries.iter().filter(|entry| entry.last() <= lane.log.sent_op);
         lane.sender.resent_bytes += repeated.map(|entry| entry.bytes() as u64).sum::<u64>();
-        lane.sent_op = lane.sent_op.max(suffix.op());
+        lane.log.sent_op = lane.log.sent_op.max(suffix.op());
     }
 }

@@ -1,13 +1,13 @@
 //! What a replica keeps for the data to and from each peer.
 
+use super::supply::{Next, PeerLog, Supply};
 use crate::{
     flow::{receiver::Receiver, sender::Sender, window::Window},
-    id::{Hash, Nonce, OpNumber, ReplicaId, Time, ViewNumber},
+    id::{Nonce, OpNumber, ReplicaId, Time, ViewNumber},
     message::Message,
     replica::Replica,
-    snapshot::Snapshot,
 };
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
 use serde::Serialize;
 
@@ -52,19 +52,10 @@ pub(crate) struct Lane {
     /// For how many heartbeat intervals a receipt has been overdue.
     pub(super) silent_intervals: u32,
 
-    pub(super) feed: Option<Box<Feed>>,
+    pub(super) supply: Supply,
+    pub(super) log: PeerLog,
     /// The digest of a snapshot that could not be read, and until when the peer does not get it.
     pub(super) unreadable: Option<(u128, Time)>,
-    /// The view in which the peer gets no `Prepare`, because it lacks earlier entries.
-    pub(super) lags_in: Option<ViewNumber>,
-    /// Whether the peer was a backup with nothing left to store at its last receipt.
-    pub(super) keeps_up: bool,
-    /// The latest entry that the peer was sent.
-    pub(super) sent_op: OpNumber,
-    /// The end of the peer's log at its last receipt, until a heartbeat has relied on that.
-    pub(super) arrived_op: Option<OpNumber>,
-    /// Where a receipt has restarted the entries in this heartbeat interval.
-    pub(super) rewound_to: Option<OpNumber>,
 
     pub(super) requests: Requests,
 
@@ -112,34 +103,23 @@ pub(super) struct Requests {
     pub(super) dropped_there: u64,
 }
 
-/// A snapshot or a log that is sent part by part, as the window has room.
-#[derive(Clone, Debug)]
-pub(super) struct Feed {
-    /// The first `NewState`, without its data.
-    pub(super) answer: Message,
-    pub(super) view: ViewNumber,
-    pub(super) nonce: Nonce,
-    /// Kept until the peer has all of it.
-    pub(super) snapshot: Option<Arc<Snapshot>>,
-    pub(super) next: Next,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Next {
-    Chunk { offset: u64 },
-    Entries { after: OpNumber, hash: Hash },
-    Nothing,
-}
-
 impl Lane {
     pub(super) fn is_sending(&self) -> bool {
-        self.feed.is_some() || !self.sender.is_drained()
+        self.supply.feed().is_some() || !self.sender.is_drained()
+    }
+
+    /// Forgets a feed once the peer has used its last part.
+    pub(super) fn drop_finished_feed(&mut self) {
+        let has_ended = self.supply.feed().is_some_and(|feed| feed.next == Next::Nothing);
+        if has_ended && self.sender.is_drained() {
+            self.supply.drop_feed();
+        }
     }
 
     /// Drops all data for the peer. The protocol asks again for what it still needs.
     pub(super) fn give_up(&mut self, now: Time) {
         self.sender.clear();
-        self.feed = None;
+        self.supply.drop_feed();
         self.silent_intervals = 0;
         self.requests.lost_until = Some(now);
     }
@@ -212,13 +192,9 @@ impl Replica {
             sender: Sender::new(stream, window),
             wants_mark: false,
             silent_intervals: 0,
-            feed: None,
+            supply: Supply::Replicating,
+            log: PeerLog::default(),
             unreadable: None,
-            lags_in: None,
-            keeps_up: true,
-            sent_op: OpNumber(0),
-            arrived_op: None,
-            rewound_to: None,
             requests: Requests::default(),
             receiver: Receiver::default(),
             received_at: self.now.monotonic,

@@ -11,3 +11,4 @@ mod receipts;
 mod receiving;
 mod releases;
 mod sending;
+mod supply;

@@ -1,6 +1,6 @@
 //! Acts on receipts, and repeats marks while one is due (rule W3).
 
-use super::lane::{Next, Sent};
+use super::{lane::Sent, supply::Next};
 use crate::{
     event::{Event, Ignored},
     flow::{frame::Receipt, receiver::Receiver},
@@ -25,7 +25,7 @@ impl Replica {
         if receipted.has_refused {
             lane.give_up(now);
         }
-        lane.feed.take_if(|feed| feed.next == Next::Nothing && lane.sender.is_drained());
+        lane.drop_finished_feed();
 
         if let Some(member) = member.filter(|_| receipted.has_used_segments) {
             self.note_moving_data(member);
@@ -42,9 +42,9 @@ impl Replica {
         let ignores_loss = self.switched_off(RuleSwitch::IgnoreLostEntries);
         let log_end = receipt.log_end.filter(|end| end.view == self.view);
         let lane = &mut self.lanes[index];
-        lane.arrived_op = log_end.map(|end| end.op);
-        lane.keeps_up = log_end.is_some() && receipt.arrived.is_empty();
-        if lane.feed.is_some() {
+        lane.log.arrived_op = log_end.map(|end| end.op);
+        lane.log.is_busy = log_end.is_none() || !receipt.arrived.is_empty();
+        if lane.supply.feed().is_some() {
             return;
         }
 
@@ -52,15 +52,15 @@ impl Replica {
         let Some(end) = log_end else {
             // The backup wants no entries now. It would drop new ones, and then have to fetch them.
             if sent_op.is_some() {
-                lane.lags_in = Some(self.view);
+                lane.supply.wait(self.view);
             }
             return;
         };
 
         let has_lost = Some(end.op) < sent_op && !ignores_loss;
-        let lags = has_lost || lane.lags_in == Some(self.view);
+        let lags = has_lost || lane.supply.lags_in(self.view);
         // A backup that refuses the same entries again must not cause a busy loop.
-        if lags && lane.rewound_to.replace(end.op) != Some(end.op) {
+        if lags && lane.log.rewound_to.replace(end.op) != Some(end.op) {
             let to = lane.peer;
             if has_lost {
                 self.observe(Event::Retransmitted { to, after: end.op });
@@ -72,7 +72,7 @@ impl Replica {
     /// Asks whether an entry has arrived, unless a new receipt shows that it only waits for the peer's disk.
     pub(crate) fn check_arrival(&mut self, peer: ReplicaId, op: OpNumber) {
         let index = self.lane_to(peer);
-        if self.lanes[index].arrived_op.take() < Some(op) {
+        if self.lanes[index].log.arrived_op.take() < Some(op) {
             self.ask_for_receipt(peer);
         }
     }
@@ -99,16 +99,16 @@ impl Replica {
     fn repeat_mark(&mut self, index: usize) {
         let marks_once = self.switched_off(RuleSwitch::MarkOnce);
         let lane = &mut self.lanes[index];
-        lane.rewound_to = None;
+        lane.log.rewound_to = None;
 
-        let lags = matches!(self.mode, Mode::Primary(_)) && lane.lags_in == Some(self.view);
+        let lags = matches!(self.mode, Mode::Primary(_)) && lane.supply.lags_in(self.view);
         lane.wants_mark = (lane.wants_mark || lags || lane.is_sending()) && !marks_once;
         if !lane.wants_mark {
             return;
         }
 
         // An old snapshot takes space, so it is kept only as long as the peer would keep its part.
-        let reached = match lane.feed.as_ref().map(|feed| feed.next) {
+        let reached = match lane.supply.feed().map(|feed| feed.next) {
             Some(Next::Chunk { offset }) => offset,
             _ => u64::MAX,
         };

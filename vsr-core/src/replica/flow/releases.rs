@@ -49,7 +49,7 @@ impl Replica {
 
         let lane = &mut self.lanes[index];
         lane.release = Release::Earlier;
-        lane.lags_in = None;
+        lane.supply.resume_entries();
         lane.wants_mark = false;
         lane.give_up(self.now.monotonic);
     }

@@ -53,14 +53,14 @@ impl Replica {
     #[inline]
     pub(crate) fn send_entry(&mut self, to: usize, entry: &Entry, beat: u64) {
         let index = self.lane_to(self.id_of(to));
-        if self.lanes[index].lags_in == Some(self.view) {
+        if self.lanes[index].supply.lags_in(self.view) {
             self.lanes.has_work = true;
             return;
         }
 
         let bytes = size_hint(entry.len(), entry.bytes()) as u64;
         if self.reserve_in(index, bytes) || self.switched_off(RuleSwitch::SendBeyondWindow) {
-            self.lanes[index].sent_op = entry.last();
+            self.lanes[index].log.sent_op = entry.last();
             self.send(to, Body::Prepare { entry: entry.clone(), commit: self.commit, beat });
         } else {
             self.feed_backup(index, OpNumber(entry.first().0 - 1), entry.parent());
@@ -185,7 +185,7 @@ impl Replica {
 
     fn sent_whole(&self, index: usize) -> Sent {
         let lane = &self.lanes[index];
-        let gets_entries = self.has_announced_view() && lane.lags_in != Some(self.view);
+        let gets_entries = self.has_announced_view() && !lane.supply.lags_in(self.view);
         Sent {
             entries: gets_entries.then(|| (self.view, self.log.op())),
             requests: lane.requests.sent,
