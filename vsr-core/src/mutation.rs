@@ -528,6 +528,12 @@ switches! {
     SegmentsAreNoLife = "segments-are-no-life",
     /// W7: send segments to a peer of an earlier release.
     AssumeWindows = "assume-windows",
+    /// C19: wait for a next primary, however far it is behind.
+    WaitForSlowPrimary = "wait-for-slow-primary",
+    /// G6: refuse a read after a timeout, although the replica is in touch with its group.
+    ExpireReadsInTouch = "expire-reads-in-touch",
+    /// R12: abandon a handover because writes are still in flight.
+    HandOverOnlyWhenCommitted = "hand-over-only-when-committed",
 }
 
 /// The rules that are switched off.

@@ -83,6 +83,11 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("W3", MarkOnce, "lost_mark_is_repeated", "c1 1 answered"),
     ("W5", OnePartPerRequest, "one_request_brings_the_whole_log", "R2 op 5"),
     ("W6", SegmentsAreNoLife, "slow_answer_outlasts_a_round_of_recovery", "R2 status Normal"),
+    ("C19", WaitForSlowPrimary, "next_primary_that_is_behind_steps_aside", "R2 primary"),
+    ("C19", WaitForSlowPrimary, "feed_to_the_next_primary_postpones_no_vote", "R2 primary"),
+    ("C19", WaitForSlowPrimary, "next_primary_that_recovers_declines", "R2 primary"),
+    ("G6", ExpireReadsInTouch, "read_outlasts_a_timeout_while_heartbeats_arrive", "c2 read 1 = 1"),
+    ("R12", HandOverOnlyWhenCommitted, "hand_over_goes_ahead_of_slow_writes", "R1 primary"),
     ("W7", AssumeWindows, "rolled_back_binary_gets_whole_messages", "c1 5 answered"),
 ];
 

@@ -54,6 +54,8 @@ pub const RULES: &[Rule] = &[
     rule("C18", "A replica that cannot write a new view to its storage stays in the current view. While all storages are full, the last primary remains and reads are still served.")
         .also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties"]),
     // State transfer.
+    rule("C19", "A quorum with the whole log does not wait for a next primary that is behind, is recovering, or has a slow link.")
+        .also(&["tests/it/capacity.rs: outages_end_after_two_overlapping_faults", "vsr-actor/tests/it/replica/slow_replicas.rs: a_view_starts_within_five_timeouts_whichever_backups_catch_up"]),
     rule("D1", "State transfer within the current view only appends to the log."),
     rule("D2", "Requesting the log of a newer view does not change the requester's state. A late response from an earlier view is dropped."),
     rule("D3", "A replica does not vote or acknowledge on the basis of an incomplete transfer. It may still take part in a view change with its unchanged log.")
@@ -96,6 +98,8 @@ pub const RULES: &[Rule] = &[
         .also(&["vsr-actor/src/util/clock.rs: the_time_that_a_machine_sleeps_counts"]),
     rule("G4", "A backup serves a read once it has applied the op-number that the primary returned for that read."),
     rule("G5", "A read that waits for an unknown op-number does not displace other reads."),
+    rule("G6", "A read does not expire while its replica is in touch with the group, unless it waits for an unknown op-number.")
+        .also(&["tests/it/capacity.rs: outages_end_after_two_overlapping_faults"]),
     // Clients.
     rule("H1", "A request number identifies exactly one operation. A request that a view change dropped can be retried."),
     rule("H2", "A session is opened through the log, and is never reused by another client."),
@@ -127,7 +131,7 @@ pub const RULES: &[Rule] = &[
         "Each seed, restore and force starts a history with a random id. A replica gives up its data only for its own history, or for one that names it as predecessor.",
     ),
     rule("R11", "A reconfiguration is proposed only if a quorum of the next voters has responded within a timeout, is connected, and lags by at most one pipeline of operations and bytes."),
-    rule("R12", "A primary can hand over to a chosen replica without votes or timeouts."),
+    rule("R12", "A primary can hand over to a chosen replica without votes. It waits at most one timeout for the writes in flight, and stays if the successor is behind or the log makes no progress."),
     rule("R13", "Replicas do not wait for the first primary of an epoch if they already abandoned that primary in the previous epoch."),
     rule(
         "R14",

@@ -8,7 +8,10 @@ use crate::{
 };
 use std::{
     fmt,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
@@ -32,6 +35,8 @@ pub(crate) struct Endpoint {
     pub(crate) activity: Option<Arc<Activity>>,
     /// That of a local replica of actors.
     pub(crate) guard: Weak<Guard>,
+    /// Whether a local replica is not ready because it lags. No client waits for this, so a change wakes none.
+    pub(crate) is_behind: Arc<AtomicBool>,
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
@@ -49,6 +54,7 @@ pub(crate) fn closed(id: ReplicaId) -> Endpoint {
         failed: None,
         activity: None,
         guard: Weak::new(),
+        is_behind: Arc::default(),
     }
 }
 
@@ -103,6 +109,7 @@ pub(crate) struct EndpointGuard {
     own: mpsc::WeakSender<SessionReady>,
     started: Option<(ViewNumber, ReplicaId)>,
     version: Option<u32>,
+    is_behind: Arc<AtomicBool>,
 }
 
 impl EndpointGuard {
@@ -113,10 +120,16 @@ impl EndpointGuard {
         queue: mpsc::Sender<SessionReady>,
         reads: mpsc::Sender<ReadJob>,
     ) -> Self {
-        endpoints
-            .send_modify(|endpoints| (endpoints[index].id, endpoints[index].failed) = (id, None));
-        let keeper =
-            Self { endpoints, index, own: queue.downgrade(), started: None, version: None };
+        let is_behind = Arc::<AtomicBool>::default();
+        endpoints.send_modify(|endpoints| {
+            let endpoint = &mut endpoints[index];
+            endpoint.id = id;
+            endpoint.failed = None;
+            endpoint.is_behind = is_behind.clone();
+        });
+
+        let own = queue.downgrade();
+        let keeper = Self { endpoints, index, own, started: None, version: None, is_behind };
         keeper.set(Some(queue), Some(reads));
         keeper
     }
@@ -128,6 +141,10 @@ impl EndpointGuard {
             self.endpoints
                 .send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
         }
+    }
+
+    pub(crate) fn set_behind(&self, is_behind: bool) {
+        self.is_behind.store(is_behind, Ordering::Relaxed);
     }
 
     pub(crate) fn announce_guard(&self, guard: &Arc<Guard>) {

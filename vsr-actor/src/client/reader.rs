@@ -1,7 +1,7 @@
 //! Runs one read. It changes nothing, so the client tries one replica after the other until one serves it.
 
 use super::{
-    endpoints::{primary_hint, quiet_since},
+    endpoints::{Endpoint, primary_hint, quiet_since},
     read_job::{Attempt, ReadJob},
     read_route::{Asked, ReadRoute},
     session::Session,
@@ -10,7 +10,7 @@ use crate::{
     Outcome, RequestError,
     util::timers::{Timers, after},
 };
-use std::{future::poll_fn, pin::Pin, task::Poll, time::Duration};
+use std::{future::poll_fn, pin::Pin, sync::atomic::Ordering, task::Poll, time::Duration};
 use tokio::{
     sync::{mpsc, oneshot},
     time::Instant,
@@ -146,6 +146,12 @@ impl Reader<'_> {
                 let is_moving =
                     |index: usize| quiet_since(&endpoints.borrow()[index], begun) > begun;
                 return Err(match refusal {
+                    // A replica that is catching up keeps the read, so it has given no reason.
+                    None | Some(Refusal::NoPrimary)
+                        if attempts.wait_for_lag(&endpoints.borrow()) =>
+                    {
+                        RequestError::Behind { waited, hint }
+                    }
                     None if last.is_some_and(is_moving) => RequestError::Overloaded { waited },
                     Some(Refusal::Overloaded) => RequestError::Overloaded { waited },
                     Some(Refusal::Behind) => RequestError::Behind { waited, hint },
@@ -169,6 +175,12 @@ struct Attempts<T> {
 impl<T> Attempts<T> {
     fn is_open(&self, replica: usize) -> bool {
         self.newest.iter().chain(&self.earlier).any(|(index, _)| *index == replica)
+    }
+
+    /// Whether an attempt is open at a replica that is known to lag.
+    fn wait_for_lag(&self, endpoints: &[Endpoint]) -> bool {
+        let mut open = self.newest.iter().chain(&self.earlier);
+        open.any(|(index, _)| endpoints[*index].is_behind.load(Ordering::Relaxed))
     }
 
     /// Sends a job to a replica, unless that has one already. Returns `None` if the replica has stopped.

@@ -83,7 +83,17 @@ pub(crate) struct Receipted<N> {
     pub(crate) note: N,
     pub(crate) marked_at: Time,
     pub(crate) has_used_segments: bool,
+    /// How much the receiver has used of the latest message among those segments that is no `NewState`.
+    pub(crate) others: Option<Used>,
+    /// See [`Window::measure`].
+    pub(crate) has_opened_window: bool,
     pub(crate) has_refused: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Used {
+    Part,
+    Whole,
 }
 
 impl Waiting {
@@ -297,13 +307,18 @@ impl<N: Copy + Default> Sender<N> {
 
         let used = receipt.next.saturating_sub(self.floor);
         self.floor += used;
+        let mut others = None;
         for open in self.open.drain(..used as usize) {
+            if !open.segment.is_answer {
+                others = Some(if open.segment.is_last { Used::Whole } else { Used::Part });
+            }
             self.open_bytes -= open.segment.bytes.len();
         }
 
         let lost_bytes = self.find_losses(receipt);
+        let mut has_opened_window = false;
         if let Some(index) = index {
-            self.settle(now, self.marks[index], lost_bytes);
+            has_opened_window = self.settle(now, self.marks[index], lost_bytes);
             self.marks.drain(..=index);
         }
 
@@ -312,6 +327,8 @@ impl<N: Copy + Default> Sender<N> {
             note: self.receipted.note,
             marked_at: self.receipted.at,
             has_used_segments: used > 0,
+            others,
+            has_opened_window,
             has_refused: receipt.refused.is_some_and(|number| current.contains(&number)),
         })
     }
@@ -330,8 +347,8 @@ impl<N: Copy + Default> Sender<N> {
         bytes
     }
 
-    /// Frees the window up to a mark, and measures the link.
-    fn settle(&mut self, now: Time, marked: Marked<N>, lost_bytes: u64) {
+    /// Frees the window up to a mark, and measures the link. Returns whether that has opened the window.
+    fn settle(&mut self, now: Time, marked: Marked<N>, lost_bytes: u64) -> bool {
         let settled = marked.position - self.receipted.position;
         self.delivered.bytes += settled.saturating_sub(lost_bytes);
         self.delivered.at = now;
@@ -344,6 +361,6 @@ impl<N: Copy + Default> Sender<N> {
             bytes: self.delivered.bytes - marked.delivered.bytes,
             period: since(marked.delivered.at),
         };
-        self.window.measure(now, &sample);
+        self.window.measure(now, &sample)
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Window {
     segment_bytes: u64,
     timeout: Duration,
     bytes: u64,
+    /// The smallest size since the window last opened.
+    low_bytes: u64,
     measured_at: Time,
     expires_at: Time,
     /// The round trip without a queue of this sender's making.
@@ -40,6 +42,7 @@ impl Window {
             segment_bytes,
             timeout,
             bytes: 0,
+            low_bytes: u64::MAX,
             measured_at: Time(0),
             expires_at: Time(0),
             round_trip: Duration::ZERO,
@@ -69,7 +72,20 @@ impl Window {
         self.expires_at = Time(0);
     }
 
-    pub(super) fn measure(&mut self, now: Time, sample: &Sample) {
+    /// Returns whether the window has opened by another half. That shows that it was too small for the link, and
+    /// can happen only a few times in a row.
+    pub(super) fn measure(&mut self, now: Time, sample: &Sample) -> bool {
+        self.low_bytes = self.low_bytes.min(self.bytes(now));
+        self.resize(now, sample);
+
+        let has_opened = self.bytes(now) >= self.low_bytes + self.low_bytes / 2;
+        if has_opened {
+            self.low_bytes = self.bytes(now);
+        }
+        has_opened
+    }
+
+    fn resize(&mut self, now: Time, sample: &Sample) {
         // Under a light load a longer round trip is the route's, and not a queue.
         let is_light = sample.load <= self.bytes_min() + self.segment_bytes;
         if is_light || sample.round_trip < self.round_trip {

@@ -113,6 +113,9 @@ impl Replica {
             {
                 self.cast_vote();
             }
+            if matches!(message.body, Body::DoViewChange(_)) {
+                self.decline_to_lead(sender, view);
+            }
             return Err(Ignored::Recovering);
         }
 

@@ -557,11 +557,11 @@ impl Replica {
             // The replica had entered a view without installing its log, so it must not act in the
             // older view again.
             self.mode = Mode::ViewChange(Box::new(ViewChange::new(self.replicas())));
-            self.restart_failure_timer();
+            self.start_failure_timer();
             self.send_do_view_change();
         } else if primary != self.roles.me {
             self.mode = Mode::Backup(Backup::default());
-            self.restart_failure_timer();
+            self.start_failure_timer();
             self.wake_after_start();
         } else if self.mutated(Mutation::PrimaryResumes) {
             self.become_primary(0, self.committed_point());

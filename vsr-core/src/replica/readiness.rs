@@ -75,8 +75,8 @@ pub(crate) struct Following {
 }
 
 impl Replica {
-    /// Records the primary's commit-number. A backup has one heartbeat timeout to apply up to it, the same
-    /// limit as for a read. It gets no such allowance when it joins a view, because it may have missed a lot.
+    /// Records the primary's commit-number. A backup has one heartbeat timeout to apply up to it. It
+    /// gets no such allowance when it joins a view, because it may have missed a lot.
     pub(super) fn follow(&mut self) {
         let now = self.now.monotonic;
         let applied = self.commits.last_applied();

@@ -8,6 +8,10 @@
 //! A primary keeps reads waiting until it has announced its view. After stepping down it accepts no new ones,
 //! but a quorum can still confirm those in flight. At most `reads_max` reads wait. A turn serves up to
 //! `turn_ops_max` of them, after its commits.
+//!
+//! A read takes as long as its replica needs, like a write (rule G6). Refusing it sooner would not help, because its
+//! retry would begin the same wait again. It expires only if the replica has lost touch with its group, or has never
+//! heard of the operation that the read waits for.
 
 use super::{Mode, Replica};
 use crate::{
@@ -17,7 +21,7 @@ use crate::{
     id::{Nonce, OpNumber, ReadId, Time, ViewNumber},
     input::ReadKind,
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
 };
 use alloc::{
     collections::{BTreeMap, VecDeque},
@@ -181,18 +185,19 @@ impl Replica {
     }
 
     /// Whether another read may wait. A full queue evicts a read that waits for an op-number unknown to this
-    /// replica, because that operation may never come.
+    /// replica, because that operation may never come. Otherwise it evicts one that has waited a timeout for this
+    /// replica to catch up, whose caller may have gone.
     fn has_room_for_read(&mut self) -> bool {
         if self.reads.len() < self.config.limits.reads_max {
             return true;
         }
 
-        let highest_known = match &self.mode {
-            Mode::Backup(backup) => backup.commit_target.max(self.log.op()),
-            _ => self.log.op(),
-        };
-        let farthest = self.reads.indexed.last_key_value().map(|(key, _)| *key);
-        let Some(key) = farthest.filter(|(op, _)| *op > highest_known) else { return false };
+        let farthest = self.reads.indexed.last_key_value();
+        let unknown = farthest.filter(|((op, _), _)| *op > self.highest_known_op());
+        let nearest = self.reads.indexed.first_key_value();
+        let late = nearest.filter(|(_, since)| self.has_timeout_passed(**since));
+
+        let Some((&key, _)) = unknown.or(late) else { return false };
         if self.mutated(Mutation::ReadsKeepTheirPlace) {
             return false;
         }
@@ -200,6 +205,14 @@ impl Replica {
         self.reads.indexed.remove(&key);
         self.refuse_read(key.1, Refusal::Behind);
         true
+    }
+
+    fn highest_known_op(&self) -> OpNumber {
+        self.mode.commit_target().max(self.log.op())
+    }
+
+    fn has_timeout_passed(&self, since: Time) -> bool {
+        self.now.monotonic >= since.after(self.config.heartbeat_timeout)
     }
 
     /// Starts a round for all new reads that no lease covers. A primary first has to announce its view.
@@ -461,13 +474,19 @@ impl Replica {
         }
     }
 
+    /// Whether the state reflects a confirmed read, and the host has that state at hand.
+    #[inline]
+    pub(super) fn can_serve_read(&self) -> bool {
+        self.reads.has_ready(self.commits.emitted()) && !self.pause.is_active
+    }
+
     /// Serves the reads that the state reflects after this turn's commits, up to the limit for a turn. A
     /// group of one confirms a round in the turn that starts it.
     pub(super) fn serve_reads(&mut self) {
         self.confirm_rounds();
         let at = self.commits.emitted();
         for _ in 0..self.config.limits.turn_ops_max {
-            if !self.reads.has_ready(at) || self.pause.is_active {
+            if !self.can_serve_read() {
                 return;
             }
             if let Some(((_, id), _)) = self.reads.indexed.pop_first() {
@@ -491,11 +510,28 @@ impl Replica {
         }
     }
 
-    /// Runs at every heartbeat interval. Refuses reads that have waited for a timeout, so that their clients
-    /// try elsewhere. Repeats the latest round, which covers all earlier ones.
+    /// Runs at every heartbeat interval. Repeats the latest round, which covers all earlier ones.
     pub(super) fn repeat_reads(&mut self) {
+        if self.reads.is_empty() {
+            return;
+        }
+        self.expire_reads();
+
+        let has_stepped_down = matches!(&self.mode, Mode::Primary(primary) if primary.abdicated);
+        if let Some(id) =
+            self.reads.rounds.back().map(|round| round.id).filter(|_| !has_stepped_down)
+        {
+            self.send_round(id);
+        }
+    }
+
+    /// Refuses the reads that have waited for a timeout and may wait in vain, so that their clients try elsewhere.
+    fn expire_reads(&mut self) {
         let now = self.now.monotonic;
         let timeout = self.config.heartbeat_timeout;
+        let is_in_touch = self.is_in_touch() && !self.switched_off(RuleSwitch::ExpireReadsInTouch);
+        let is_answered = is_in_touch && (self.is_primary() || self.follows_a_primary());
+        let highest_known = self.highest_known_op();
         let is_late = |since: Time| now >= since.after(timeout);
 
         let mut discarded = Vec::new();
@@ -505,29 +541,36 @@ impl Replica {
             }
             !is_late(reader.since)
         };
-        self.reads.fresh.retain(&mut keep);
-        self.reads.rounds.retain_mut(|round| {
-            round.readers.retain(&mut keep);
-            // A round without readers may still renew the lease.
-            !round.readers.is_empty() || !is_late(round.asked_at)
-        });
-        self.reads.indexed.retain(|(_, id), since| {
-            if is_late(*since) {
+        if !is_answered {
+            self.reads.fresh.retain(&mut keep);
+            self.reads.rounds.retain_mut(|round| {
+                round.readers.retain(&mut keep);
+                // A round without readers may still renew the lease.
+                !round.readers.is_empty() || !is_late(round.asked_at)
+            });
+        }
+
+        self.reads.indexed.retain(|(op, id), since| {
+            let is_expected = is_in_touch && *op <= highest_known;
+            let expires = !is_expected && is_late(*since);
+            if expires {
                 discarded.push((*id, Refusal::Behind));
             }
-            !is_late(*since)
+            !expires
         });
 
         for (id, reason) in discarded {
             self.refuse_read(id, reason);
         }
+    }
 
-        let has_stepped_down = matches!(&self.mode, Mode::Primary(primary) if primary.abdicated);
-        if let Some(id) =
-            self.reads.rounds.back().map(|round| round.id).filter(|_| !has_stepped_down)
-        {
-            self.send_round(id);
+    /// Whether this replica is a primary that hears a quorum, or a backup that receives heartbeats or its log.
+    fn is_in_touch(&self) -> bool {
+        if self.is_primary() {
+            let heard = self.other_voters().filter(|voter| self.is_heard(*voter)).count();
+            return 1 + heard >= self.quorum();
         }
+        matches!(self.mode, Mode::Backup(_)) && !self.has_timeout_passed(self.timers.postponed_at)
     }
 
     fn refuse_read(&mut self, id: ReadId, reason: Refusal) {

@@ -124,10 +124,7 @@ impl Replica {
     pub fn deadline(&self) -> Time {
         if matches!(self.mode, Mode::Stopped) {
             Time(u64::MAX)
-        } else if (self.commits.emitted() < self.commit && !self.is_applying_held()
-            || self.reads.has_ready(self.commits.emitted()))
-            && !self.pause.is_active
-        {
+        } else if self.can_apply() || self.can_serve_read() {
             Time(0)
         } else {
             self.next_timer().min(self.tick_at())

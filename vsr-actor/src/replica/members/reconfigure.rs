@@ -7,7 +7,7 @@ use crate::{
 };
 use std::time::Duration;
 use tokio::sync::oneshot;
-use vsr_core::{Change, ChangeError, HandOverError, Membership, ReplicaId};
+use vsr_core::{Change, ChangeError, HandOverError, Membership, ReplicaId, Unready};
 
 /// How many heartbeat timeouts a proposed change waits for the quorum of the next epoch.
 const PATIENCE_TIMEOUTS: u32 = 20;
@@ -129,7 +129,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Transfers the primary's role to `to`, or with `None` to the backup replica with the longest log.
-    /// Returns the new primary once it leads. Requests pause for two message delays and one fsync.
+    /// Returns the new primary once it leads. Requests pause for two message delays and one fsync, and before that
+    /// for up to a heartbeat timeout while the writes in flight commit. Clients resend those that take longer.
     /// Cancel-safe: once begun, the handover continues.
     ///
     /// ```
@@ -147,8 +148,8 @@ impl<M: StateMachine> Handle<M> {
     /// ```
     ///
     /// # Errors
-    /// Returns an error if this replica is not the primary, no suitable successor is reachable, or the
-    /// successor does not take over within four heartbeat timeouts.
+    /// Returns an error if this replica is not the primary, no suitable successor is reachable, the
+    /// successor is behind, or it does not take over within four heartbeat timeouts.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (sender, receiver) = oneshot::channel();
         self.tell(Control::Members(MembersCommand::HandOver(to, sender))).await;
@@ -167,7 +168,19 @@ impl<M: StateMachine> Handle<M> {
 
         match self.timers().timeout(self.heartbeat_timeout() * 4, successor_leads).await {
             Some(Some(())) => Ok(successor),
-            _ => Err(HandOverError::NotHere { id: successor }),
+            _ => Err(self.explain_failed_hand_over(successor).await),
         }
+    }
+
+    async fn explain_failed_hand_over(&self, successor: ReplicaId) -> HandOverError {
+        // Only the primary knows its reason. A backup that has asked for the role can tell whether it lags.
+        let is_behind = matches!(self.status().protocol.unready, Some(Unready::Behind { .. }));
+        if successor == self.id() && is_behind {
+            return HandOverError::Behind { id: successor };
+        }
+
+        let (sender, receiver) = oneshot::channel();
+        self.tell(Control::Members(MembersCommand::HandOverFailure(sender))).await;
+        receiver.await.ok().flatten().unwrap_or(HandOverError::TimedOut { id: successor })
     }
 }

@@ -77,6 +77,9 @@ impl ReplicaTask {
             MembersCommand::HandOver(to, result) => {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
+            MembersCommand::HandOverFailure(result) => {
+                drop(result.send(self.core.hand_over_failure()))
+            }
         }
 
         Ok(())

@@ -5,7 +5,7 @@ use crate::{
     ReplicaError,
     replica::{limits::keep_limits, status::Publisher},
 };
-use vsr_core::StatusName;
+use vsr_core::{StatusName, Unready};
 
 impl ReplicaTask {
     /// Publishes changes of the status to watchers and clients.
@@ -18,6 +18,7 @@ impl ReplicaTask {
             self.telemetry.status(&status);
         }
 
+        self.endpoint.set_behind(matches!(status.unready, Some(Unready::Behind { .. })));
         if status.status == StatusName::Normal {
             self.endpoint.announce(status.view, status.primary);
             if status.is_primary {

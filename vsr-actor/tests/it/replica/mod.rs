@@ -14,6 +14,7 @@ mod recovery;
 mod replays;
 mod seeded_groups;
 mod slow_links;
+mod slow_replicas;
 mod statuses;
 mod threads;
 mod traces;

@@ -9,16 +9,16 @@ use tokio::{
 use vsr_actor::{Config, LinkSpeed, Message, ReplicaId, Transport, prelude::*, vsr_core::Body};
 use vsr_test_support::Wait;
 
-const MILLISECOND: Duration = Duration::from_millis(1);
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-const PRIMARY: ReplicaId = ReplicaId(0);
-const NEAR: ReplicaId = ReplicaId(1);
-const FAR: ReplicaId = ReplicaId(2);
+pub(super) const PRIMARY: ReplicaId = ReplicaId(0);
+pub(super) const NEAR: ReplicaId = ReplicaId(1);
+pub(super) const FAR: ReplicaId = ReplicaId(2);
 
 /// Keeps only the documents that begin with 1, so that a load need not grow the state.
 #[derive(Default, Serialize, Deserialize)]
-struct Documents(Vec<Bytes>);
+pub(super) struct Documents(Vec<Bytes>);
 
 impl StateMachine for Documents {
     type Operation = Bytes;
@@ -31,9 +31,9 @@ impl StateMachine for Documents {
     }
 }
 
-struct DocumentCluster(Cluster<Documents>);
+pub(super) struct DocumentCluster(pub(super) Cluster<Documents>);
 
-fn link(megabits: u32, round_trip_ms: u32) -> LinkSpeed {
+pub(super) fn link(megabits: u32, round_trip_ms: u32) -> LinkSpeed {
     LinkSpeed::megabits(megabits).delay(MILLISECOND * round_trip_ms / 2)
 }
 
@@ -70,7 +70,7 @@ impl DocumentCluster {
         requests
     }
 
-    async fn store(&self, megabytes: usize) {
+    pub(super) async fn store(&self, megabytes: usize) {
         let client = self.0.client();
         for _ in 0..5 * megabytes {
             client.request(vec![1; 200_000].into()).await.unwrap();
@@ -92,7 +92,7 @@ impl DocumentCluster {
         assert!(waited.is_some(), "{} of {}", applied(FAR), applied(PRIMARY));
     }
 
-    fn assert_no_failover(&self) {
+    pub(super) fn assert_no_failover(&self) {
         assert_eq!(self.0.handle(NEAR).unwrap().status().protocol.view.0, 0);
     }
 }

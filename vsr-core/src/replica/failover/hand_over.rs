@@ -4,14 +4,19 @@
 //! enters the next view that the successor leads, and sends its log for that view to all voters. They enter
 //! the view immediately, without votes or timeouts. That also releases the backups from any lease, because
 //! its holder has left.
+//!
+//! On a slow link, committing what is in flight can take minutes, and the primary's own link may be the reason for
+//! the handover. So after one timeout it goes ahead without that, if the new view can start. As in a failover, the
+//! view may then drop uncommitted proposals, and their clients resend them.
 
 use crate::{
     effect::Effect,
     event::Event,
-    id::{Now, ReplicaId},
+    id::{Now, OpNumber, ReplicaId, Time},
     message::Body,
     mutation::{Mutation, RuleSwitch},
-    replica::{Mode, Replica, nonces::WANTS_TO_LEAD},
+    quorum::ReplicaSet,
+    replica::{Mode, Replica, nonces::WANTS_TO_LEAD, operation::normal::Primary},
 };
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -35,15 +40,70 @@ pub enum HandOverError {
     /// No other voter is reachable.
     #[error("no other voter is reachable")]
     Nobody,
+    /// The successor lacks committed operations, and did not get them within a heartbeat timeout.
+    #[error("{id} cannot become primary: it is behind. Let it catch up, or name another voter")]
+    Behind {
+        /// The successor.
+        id: ReplicaId,
+    },
+    /// The writes in flight made no progress, or the new view did not start in time.
+    #[error(
+        "{id} has not become primary in time: a disk or a link is slow or stalled. Check which replica leads before you try again"
+    )]
+    TimedOut {
+        /// The successor.
+        id: ReplicaId,
+    },
+}
+
+/// The latest handover of a primary.
+#[derive(Clone, Debug)]
+pub(crate) enum HandOver {
+    None,
+    Pending(Pending),
+    Failed(HandOverError),
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Pending {
+    successor: usize,
+    until: Time,
+    /// The commit-number at the start. A successor that does not reach it lags by more than a timeout.
+    commit: OpNumber,
+    /// The members that have taken more of the log since the start.
+    advancing: ReplicaSet,
+}
+
+impl HandOver {
+    pub(crate) fn is_pending(&self) -> bool {
+        matches!(self, Self::Pending(_))
+    }
+
+    /// Records that a member has acknowledged new entries, or has received a part of one.
+    #[inline]
+    pub(crate) fn note_advance(&mut self, member: usize) {
+        if let Self::Pending(pending) = self {
+            pending.advancing.insert(member);
+        }
+    }
+}
+
+/// Ignores a failure, which changes nothing in the protocol.
+impl core::hash::Hash for HandOver {
+    fn hash<H: core::hash::Hasher>(&self, hasher: &mut H) {
+        if let Self::Pending(pending) = self {
+            pending.hash(hasher);
+        }
+    }
 }
 
 impl Replica {
     /// Starts a handover of the primary's role to `to`, or to the most up-to-date voter if `to` is `None`.
     /// Returns the chosen successor.
     ///
-    /// The handover happens once all proposals are committed. It is abandoned if that takes longer than a
-    /// heartbeat timeout, so check the view for the outcome. A backup that names itself asks its primary to
-    /// hand over.
+    /// The handover happens once all proposals are committed, or else after a heartbeat timeout. It fails if the
+    /// successor is behind or the log makes no progress, which [`hand_over_failure`](Self::hand_over_failure)
+    /// then reports. A backup that names itself asks its primary to hand over.
     ///
     /// # Errors
     /// Returns an error if this replica is not the primary, or if no suitable successor is reachable.
@@ -56,6 +116,16 @@ impl Replica {
         let mut result = Err(HandOverError::Nobody);
         self.within(now, effects, |replica| result = replica.choose_successor(to));
         result
+    }
+
+    /// Returns why this primary has given up its latest handover, if it has.
+    #[must_use]
+    pub fn hand_over_failure(&self) -> Option<HandOverError> {
+        let Mode::Primary(primary) = &self.mode else { return None };
+        match &primary.hand_over {
+            HandOver::Failed(error) => Some(error.clone()),
+            HandOver::None | HandOver::Pending(_) => None,
+        }
     }
 
     /// Chooses the successor for [`hand_over`](Self::hand_over), and stops proposing.
@@ -119,33 +189,74 @@ impl Replica {
         // Requests wait during a handover, so it gets only one timeout.
         let until = self.now.monotonic.after(self.config.heartbeat_timeout);
         if let Mode::Primary(primary) = &mut self.mode {
-            primary.successor = Some((successor, until));
+            let advancing = ReplicaSet::default();
+            primary.hand_over =
+                HandOver::Pending(Pending { successor, until, commit: self.commit, advancing });
         }
         Ok(self.id_of(successor))
     }
 
     /// Called at the end of each turn. Does nothing unless a successor is chosen.
     pub(crate) fn hand_over_when_ready(&mut self) {
-        let now = self.now.monotonic;
-        let op = self.log.op();
-        let all_is_committed = self.commit == op && self.durability.op() == op;
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        let Some((successor, until)) = primary.successor else { return };
-
-        if now >= until {
-            primary.successor = None;
-            if self.leaving {
-                self.abdicate();
-            }
-            return;
-        }
+        let Mode::Primary(primary) = &self.mode else { return };
+        let HandOver::Pending(pending) = &primary.hand_over else { return };
+        let successor = pending.successor;
 
         // With everything committed and the whole log at the successor, the new view has nothing to
         // fetch and drops no proposal.
-        if !all_is_committed || primary.progress[successor].acked < op || primary.abdicated {
-            return;
+        let op = self.log.op();
+        let is_settled = self.commit == op
+            && self.durability.op() == op
+            && primary.progress[successor].acked >= op
+            && !primary.abdicated;
+
+        if self.now.monotonic >= pending.until {
+            match self.check_successor(primary, pending) {
+                Ok(()) => self.pass_role_to(successor),
+                Err(error) => self.give_up_hand_over(error),
+            }
+        } else if is_settled {
+            self.pass_role_to(successor);
+        }
+    }
+
+    /// Checks that the successor's view can start, because a primary cannot return to the view that it has left.
+    fn check_successor(&self, primary: &Primary, pending: &Pending) -> Result<(), HandOverError> {
+        let Pending { successor, commit, advancing, .. } = *pending;
+        let id = self.id_of(successor);
+        if !self.is_heard(successor) {
+            return Err(HandOverError::NotHere { id });
+        }
+        if primary.progress[successor].acked < commit {
+            return Err(HandOverError::Behind { id });
         }
 
+        let op = self.log.op();
+        let keeps_up = |voter: &usize| {
+            self.is_heard(*voter)
+                && (advancing.contains(*voter) || primary.progress[*voter].acked >= op)
+        };
+        let has_quorum = 1 + self.other_voters().filter(keeps_up).count() >= self.quorum();
+        let can_start =
+            keeps_up(&successor) && has_quorum && self.durability.op() == op && !primary.abdicated;
+
+        if can_start && !self.switched_off(RuleSwitch::HandOverOnlyWhenCommitted) {
+            Ok(())
+        } else {
+            Err(HandOverError::TimedOut { id })
+        }
+    }
+
+    fn give_up_hand_over(&mut self, error: HandOverError) {
+        if let Mode::Primary(primary) = &mut self.mode {
+            primary.hand_over = HandOver::Failed(error);
+        }
+        if self.leaving {
+            self.abdicate();
+        }
+    }
+
+    fn pass_role_to(&mut self, successor: usize) {
         // The view number determines the primary, so the views of other voters are skipped.
         let mut view = self.view.next();
         while self.primary_of(view) != successor {

@@ -179,7 +179,7 @@ impl Replica {
 
         // The new deadline must not be later than the old one, or waking would delay a failover.
         let promised = self.timers.failure_at;
-        self.restart_failure_timer();
+        self.start_failure_timer();
         self.timers.failure_at = self.timers.failure_at.min(promised);
     }
 

@@ -42,6 +42,10 @@ pub(crate) struct ViewChange {
     without_log: ReplicaSet,
     /// The sender of the log that the view will start with.
     pub(crate) chosen: Option<usize>,
+    /// Since when the next primary fetches what it lacks of that log.
+    pub(super) chosen_at: Option<Time>,
+    /// The other voters that have sent their logs or have begun to.
+    pub(super) callers: ReplicaSet,
     /// Whether this replica announces the view by sending its log to all voters, as in a handover (rule R12).
     pub(crate) calls_all: bool,
     /// Whether a large log is on its way to the next primary, or has arrived there.
@@ -58,6 +62,8 @@ impl ViewChange {
             logs: vec![None; replicas],
             without_log: ReplicaSet::default(),
             chosen: None,
+            chosen_at: None,
+            callers: ReplicaSet::default(),
             calls_all: false,
             has_streamed_log: false,
             #[cfg(feature = "inject")]
@@ -296,7 +302,7 @@ impl Replica {
 
         // The next primary may be down too, so the view change has a timeout of its own (rule C1).
         self.timers.attempts += 1;
-        self.restart_failure_timer();
+        self.start_failure_timer();
         self.send_do_view_change();
     }
 
@@ -448,14 +454,16 @@ impl Replica {
             self.follow_into(view)?;
         }
 
-        match &self.mode {
+        let next_primary = self.primary_of(view);
+        match &mut self.mode {
             // The sender missed `StartView`.
             Mode::Primary(primary) if primary.announced => {
                 self.answer_left_behind(from);
                 Err(Ignored::AlreadyStarted)
             }
             Mode::Primary(_) => Err(Ignored::NotDurable),
-            Mode::ViewChange(_) if self.primary_of(view) == self.roles.me => {
+            Mode::ViewChange(change) if next_primary == self.roles.me => {
+                change.callers.insert(from);
                 let Some(body) = body else { return Ok(()) };
                 self.observe(Event::DoViewChangeReceived {
                     from: self.id_of(from),
@@ -469,7 +477,7 @@ impl Replica {
             Mode::Backup(_) => Err(Ignored::AlreadyStarted),
             // The next primary is calling for logs, so it still lacks this one. Unless the log is
             // in flight, it goes out again at the next interval.
-            Mode::ViewChange(_) if self.primary_of(view) == from => {
+            Mode::ViewChange(_) if next_primary == from => {
                 let is_in_flight = self.is_streaming_to(self.id_of(from));
                 if let Mode::ViewChange(change) = &mut self.mode {
                     change.has_streamed_log &= is_in_flight;
@@ -570,6 +578,7 @@ impl Replica {
             .filter_map(|(index, log)| log.as_ref().map(|log| (index, log)));
         let logs = logs.filter(|(_, log)| log.suffix.base <= base_max);
         change.chosen = logs.max_by_key(rank).map(|(index, _)| index);
+        change.chosen_at = change.chosen.map(|_| self.now.monotonic);
         #[cfg(feature = "inject")]
         if self.config.mutations.contains(Mutation::ChooseLast) {
             change.chosen = Some(change.latest);
@@ -731,6 +740,6 @@ impl Replica {
         }
 
         self.cancel_reads();
-        self.restart_failure_timer();
+        self.start_failure_timer();
     }
 }

@@ -70,6 +70,16 @@ impl Replica {
         true
     }
 
+    /// Returns the size of the entries in an answer. A feed begins with a small part, because the peer may have asked
+    /// several replicas, and can refuse only a complete message.
+    pub(crate) fn first_part_bytes_max(&self, to: ReplicaId) -> usize {
+        let bytes_max = self.config.limits.transfer_bytes_max;
+        if self.may_repeat(to, bytes_max as u64) {
+            return bytes_max;
+        }
+        bytes_max.min(self.config.segment_bytes() as usize)
+    }
+
     /// Answers a state request. A large answer begins a feed.
     pub(crate) fn send_state(&mut self, to: ReplicaId, answer: NewState) {
         let index = self.lane_to(to);

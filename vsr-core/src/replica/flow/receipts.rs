@@ -3,10 +3,14 @@
 use super::{lane::Sent, supply::Next};
 use crate::{
     event::{Event, Ignored},
-    flow::{frame::Receipt, receiver::Receiver},
+    flow::{
+        frame::Receipt,
+        receiver::Receiver,
+        sender::{Receipted, Used},
+    },
     id::{OpNumber, ReplicaId},
     mutation::RuleSwitch,
-    replica::{Mode, Replica},
+    replica::{Mode, Replica, failover::failure_timer::Sign},
 };
 
 impl Replica {
@@ -28,13 +32,28 @@ impl Replica {
         lane.drop_finished_feed();
 
         if let Some(member) = member.filter(|_| receipted.has_used_segments) {
-            self.note_moving_data(member);
+            let sign = self.sign_in(member, &receipted);
+            self.note_moving_data(member, sign);
+            if let Mode::Primary(primary) = &mut self.mode {
+                primary.hand_over.note_advance(member);
+            }
         }
         self.check_requests(index, receipt, &receipted);
         if self.has_announced_view() {
             self.check_entries(index, receipt, receipted.note);
         }
         Ok(())
+    }
+
+    /// Between views, a stream has only answers and this replica's log. An answer belongs to the peer's transfer,
+    /// which may take any time, so it postpones no vote here (rule C19).
+    fn sign_in(&self, to: usize, receipted: &Receipted<Sent>) -> Option<Sign> {
+        if self.switched_off(RuleSwitch::WaitForSlowPrimary) {
+            return Some(Sign::LogLeaving { to, is_link_fast: true });
+        }
+
+        let is_link_fast = receipted.others? == Used::Whole || receipted.has_opened_window;
+        Some(Sign::LogLeaving { to, is_link_fast })
     }
 
     /// Continues a backup's entries from the end of its log, if some were lost or withheld.

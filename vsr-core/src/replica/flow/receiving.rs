@@ -10,7 +10,7 @@ use crate::{
     id::ReplicaId,
     message::{Body, Message, Part},
     mutation::RuleSwitch,
-    replica::{Mode, Replica, durability::Formation},
+    replica::{Mode, Replica, durability::Formation, failover::failure_timer::Sign},
 };
 
 /// Bounds the lanes that replicas outside the membership can open.
@@ -72,6 +72,7 @@ impl Replica {
         if sender >= self.roles.voters || !self.has_vote() {
             Err(Ignored::NoVote)
         } else if matches!(self.mode, Mode::Recovering(_)) {
+            self.decline_to_lead(sender, message.view);
             Err(Ignored::Recovering)
         } else {
             self.on_do_view_change(sender, message.view, None)
@@ -95,23 +96,21 @@ impl Replica {
         if is_answer {
             self.note_arriving_answer(index);
         } else if let Some(member) = member {
-            self.note_moving_data(member);
+            // Between views, logs are the only messages in a stream besides answers.
+            self.note_moving_data(member, Some(Sign::LogArriving));
         }
     }
 
     /// A message can take longer than any timeout, so its progress counts as a sign of life (rule W6).
-    pub(super) fn note_moving_data(&mut self, member: usize) {
+    pub(super) fn note_moving_data(&mut self, member: usize, sign: Option<Sign>) {
         if self.switched_off(RuleSwitch::SegmentsAreNoLife) {
             return;
         }
 
-        let primary = self.primary_of(self.view);
-        match &mut self.mode {
-            Mode::Primary(primary) => primary.progress[member].hear(self.now.monotonic),
-            Mode::ViewChange(_) if primary == member || primary == self.roles.me => {
-                self.restart_failure_timer()
-            }
-            _ => {}
+        if let Mode::Primary(primary) = &mut self.mode {
+            primary.progress[member].hear(self.now.monotonic);
+        } else if let Some(sign) = sign {
+            self.postpone_vote(sign);
         }
     }
 
@@ -128,17 +127,7 @@ impl Replica {
 
         self.lanes.feeder = Some((lane.peer, self.now.monotonic));
         self.note_arriving_chunk();
-        let waits_for_peer = match self.mode {
-            Mode::Recovering(_) => self.transfer.is_some(),
-            Mode::ViewChange(_) => {
-                self.transfer.as_ref().is_some_and(|transfer| transfer.view == self.view)
-            }
-            Mode::Backup(_) => self.lanes[index].peer == self.id_of(self.primary_of(self.view)),
-            _ => false,
-        };
-        if waits_for_peer {
-            self.restart_failure_timer();
-        }
+        self.postpone_vote(Sign::AnswerArriving(self.lanes[index].peer));
     }
 
     /// Returns the peer whose entries or snapshot are arriving. A second source would only send the same.

@@ -205,7 +205,7 @@ impl Replica {
             self.announce_if_durable();
         } else {
             self.set_mode(Mode::Backup(Backup::default()));
-            self.restart_failure_timer();
+            self.start_failure_timer();
         }
     }
 }

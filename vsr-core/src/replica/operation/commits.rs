@@ -168,9 +168,8 @@ impl Replica {
 
         // A snapshot must see the state at exactly its op-number, so it ends the commits of this
         // turn.
-        let mut frozen = self.pause.is_active || self.is_applying_held();
-        let last = self.pause.stop_at.map_or(self.commit, |op| op.min(self.commit));
-        while self.commits.emitted < last && room > 0 && !frozen {
+        let mut frozen = false;
+        while self.can_apply() && room > 0 && !frozen {
             let next = self.commits.emitted.next();
             let entry = self
                 .log

@@ -13,7 +13,12 @@ use crate::{
     log::Point,
     message::Body,
     mutation::{Mutation, RuleSwitch},
-    replica::{Mode, Replica, failover::idle_heartbeats::Pace, nonces::WRITING, reads::Probes},
+    replica::{
+        Mode, Replica,
+        failover::{failure_timer::Sign, hand_over::HandOver, idle_heartbeats::Pace},
+        nonces::WRITING,
+        reads::Probes,
+    },
     stop::StopReason,
 };
 use alloc::{boxed::Box, vec, vec::Vec};
@@ -37,8 +42,8 @@ pub(crate) struct Primary {
     /// When the last heartbeat went out.
     pub(crate) beat_at: Time,
     pub(crate) pace: Pace,
-    /// The successor in a handover, and the deadline. Nothing is proposed in the meantime (rule R12).
-    pub(crate) successor: Option<(usize, Time)>,
+    /// Nothing is proposed while a handover is pending (rule R12).
+    pub(crate) hand_over: HandOver,
     /// Whether the log ends with a reconfiguration entry, so that requests must wait (rule R1).
     pub(crate) closing: bool,
     /// The probes that the backups have answered in this view.
@@ -212,7 +217,7 @@ impl Replica {
             beat_at: now,
             pace: Pace::usual(now),
             closing: self.epoch_is_closing(),
-            successor: None,
+            hand_over: HandOver::None,
             probes: Probes::new(self.replicas()),
             leased_until: Time(0),
             beat: 0,
@@ -438,12 +443,7 @@ impl Replica {
             self.note_promised_interval(info.pace);
             self.note_peers_of_primary(from, info.heard);
             self.forget_attempts_if_view_lasts();
-            self.restart_failure_timer();
-            // The primary is alive after all, so a vote against it must not help to form a quorum
-            // later (rule P2).
-            if !self.mutated(Mutation::KeepOwnVote) {
-                self.cancel_vote();
-            }
+            self.postpone_vote(Sign::Broadcast);
         }
         Ok(fresh)
     }
@@ -558,6 +558,7 @@ impl Replica {
         let fresh = op > primary.progress[from].acked;
         if fresh {
             primary.progress[from].acked = op;
+            primary.hand_over.note_advance(from);
             // A learner may come back with a shorter log, because no quorum relies on it.
             primary.progress[from].must_hold = if from < voters { op } else { OpNumber(0) };
         }

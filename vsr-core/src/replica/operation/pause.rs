@@ -44,6 +44,16 @@ impl Replica {
         self.pause.is_held && self.commits.emitted() >= self.since()
     }
 
+    /// Whether a committed operation may be passed to the state machine now.
+    #[inline]
+    pub(crate) fn can_apply(&self) -> bool {
+        let emitted = self.commits.emitted();
+        emitted < self.commit
+            && self.pause.stop_at.is_none_or(|last| emitted < last)
+            && !self.pause.is_active
+            && !self.is_applying_held()
+    }
+
     /// Makes applying stop after `op`, which must be the end of an entry, until this is called with `None`.
     /// No snapshot is taken meanwhile, so the host can check the replay of a log before it becomes permanent.
     pub fn stop_applying_at(&mut self, op: Option<OpNumber>) {

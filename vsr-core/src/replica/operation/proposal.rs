@@ -17,7 +17,7 @@ impl Primary {
     /// Whether the primary may add entries: its view is announced (rule C7), and it is not stepping
     /// down, ending its epoch (rule R1) or handing over (rule R12).
     pub(crate) fn may_propose(&self) -> bool {
-        self.announced && !self.abdicated && !self.closing && self.successor.is_none()
+        self.announced && !self.abdicated && !self.closing && !self.hand_over.is_pending()
     }
 }
 

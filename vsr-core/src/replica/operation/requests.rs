@@ -407,11 +407,31 @@ impl Replica {
     pub(crate) fn forward(&mut self) {
         let may_speak = matches!(self.mode, Mode::Backup(_)) && self.durability.view() >= self.view;
         if may_speak && !self.credits.pending.is_empty() {
+            let has_piled_up =
+                self.credits.pending.bytes() / 2 > self.config.limits.entry_bytes_max;
             let run = self.credits.pending.finish();
-            let to = self.primary_of(self.view);
-            self.observe_step(Event::Forwarded { to: self.id_of(to), requests: run.len() });
-            self.send_requests(self.id_of(to), run);
+            if has_piled_up { self.forward_in_parts(&run) } else { self.forward_run(run) }
         }
+    }
+
+    /// Splits the requests that have waited for a view to become durable. The primary could propose none of them
+    /// until all of a single message had arrived.
+    #[cold]
+    fn forward_in_parts(&mut self, run: &Run) {
+        let mut part = RunBuilder::default();
+        for request in run.requests() {
+            if part.bytes() >= self.config.limits.entry_bytes_max {
+                self.forward_run(part.finish());
+            }
+            part.push(&request);
+        }
+        self.forward_run(part.finish());
+    }
+
+    fn forward_run(&mut self, run: Run) {
+        let to = self.id_of(self.primary_of(self.view));
+        self.observe_step(Event::Forwarded { to, requests: run.len() });
+        self.send_requests(to, run);
     }
 
     /// Releases the credit or the pending registration of a committed request.

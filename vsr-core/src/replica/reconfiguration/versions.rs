@@ -294,7 +294,8 @@ impl Replica {
 
     /// Returns `false` if no later common version is known, or if the primary cannot propose it right now.
     fn propose_common_version(&mut self) -> bool {
-        let is_busy = matches!(&self.mode, Mode::Primary(primary) if primary.successor.is_some());
+        let is_busy =
+            matches!(&self.mode, Mode::Primary(primary) if primary.hand_over.is_pending());
         let is_new = self.config.can_log_results && self.log.op() == OpNumber(0);
         let may_advance = self.config.version > self.version() || is_new;
         if !may_advance || !self.is_primary() || is_busy || self.epoch_is_closing() {

@@ -103,7 +103,7 @@ impl Replica {
         // Outside the requested view, the uncommitted entries may differ from that view's (rule
         // D4).
         let until = if normal { self.log.op() } else { self.commit };
-        let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
+        let suffix = log.suffix(start, until, self.first_part_bytes_max(to));
         if !normal && suffix.entries.is_empty() {
             return Err(Ignored::NothingNew);
         }

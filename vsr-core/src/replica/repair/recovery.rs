@@ -17,7 +17,7 @@ use crate::{
     event::{Event, Ignored},
     id::{Nonce, OpNumber, ReplicaId, ViewNumber},
     message::{Body, RecoveryResponse, Standing},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     quorum::logs_needed,
     replica::{Mode, Replica},
     stop::StopReason,
@@ -116,7 +116,7 @@ impl Replica {
         }
 
         self.observe(Event::RecoveryStarted { view: self.view });
-        self.restart_failure_timer();
+        self.start_failure_timer();
         self.timers.repeat_at = self.now.monotonic.after(self.config.heartbeat_interval);
         self.send_recovery();
     }
@@ -127,6 +127,21 @@ impl Replica {
             self.fetch_again();
         } else {
             self.send_recovery();
+        }
+    }
+
+    /// Repeats the request to a replica that waits for this one to lead a view, so that it votes at once (rule C19).
+    /// This replica is otherwise silent for as long as it fetches a log.
+    pub(crate) fn decline_to_lead(&mut self, to: usize, view: ViewNumber) {
+        let Mode::Recovering(recovering) = &self.mode else { return };
+        let is_silent = self.transfer.as_ref().is_some_and(|transfer| transfer.view < view)
+            && !self.switched_off(RuleSwitch::WaitForSlowPrimary);
+
+        if is_silent
+            && self.primary_of(view) == self.roles.me
+            && self.durability.view() >= self.view
+        {
+            self.send(to, Body::Recovery { nonce: recovering.nonce, boot: self.durability.boot() });
         }
     }
 
@@ -271,7 +286,7 @@ impl Replica {
         let Some((view, op)) = best else { return };
 
         self.observe(Event::RecoveryTargetKnown { view, op });
-        self.restart_failure_timer();
+        self.start_failure_timer();
         if self.begin_transfer(view, self.id_of(self.primary_of(view)))
             && let Some(transfer) = &mut self.transfer
         {

@@ -145,6 +145,12 @@ impl Replica {
     /// Records the sender of entries or of a whole snapshot, which keeps the entries that follow.
     pub(crate) fn note_log_source(&mut self, from: ReplicaId) {
         self.log_source = Some((from, OFFERS_DECLINED));
+
+        // A request to any other replica would start a second feed of the same data.
+        let is_feeding = self.feeder() == Some(from);
+        if let Some(transfer) = self.transfer.as_mut().filter(|_| is_feeding) {
+            transfer.source = from;
+        }
     }
 
     /// Declines a new snapshot while another replica may still have the entries. A retry asks any replica, and

@@ -16,7 +16,7 @@ use crate::{
     log::Point,
     message::{Body, NewState, Part},
     mutation::{Mutation, RuleSwitch},
-    replica::{Mode, Replica, nonces::FETCHING},
+    replica::{Mode, Replica, failover::failure_timer::Sign, nonces::FETCHING},
     snapshot::Arrived,
     stop::StopReason,
     suffix::Suffix,
@@ -429,12 +429,7 @@ impl Replica {
             transfer.failed_attempts = 0;
         }
         self.fetched_view = self.fetched_view.max(view);
-
-        let waits_for_it = view == self.view || matches!(self.mode, Mode::Recovering(_));
-        if waits_for_it && !self.mutated(Mutation::TransferIsNoLife) {
-            self.restart_failure_timer();
-            self.cancel_vote();
-        }
+        self.postpone_vote(Sign::Fetched(view));
     }
 
     /// Restarts staging after a contradiction. Returns `false` if nothing was staged, which means that the

@@ -24,7 +24,7 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use bytes::Bytes;
 
 /// Builds a log with one operation per entry. `names` distinguishes the operations.
-fn log(names: &[u128]) -> Vec<Entry> {
+pub(super) fn log(names: &[u128]) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     for name in names {
         let parent = entries.last().map_or(Hash::default(), Entry::hash);
@@ -87,7 +87,7 @@ fn stops_at(replica: &mut Replica, from: u32, body: Body) -> Option<StopReason> 
 }
 
 /// Steps, ends the turn, and completes writes at once. Returns all effects, in order.
-fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
+pub(super) fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
     let mut inputs = vec![input];
     let mut all_effects = Vec::new();
     while let Some(input) = inputs.pop() {

@@ -1,4 +1,5 @@
 mod batches;
+mod deadlines;
 pub(super) mod divergence;
 mod snapshots;
 
