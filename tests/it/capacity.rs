@@ -1,24 +1,61 @@
 //! The protocol on links and disks of a limited speed. `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number.
 
+use vsr_core::{Mutations, RuleSwitch};
 use vsr_test::capacity::{Fault, Plan, run};
 
 fn variable(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().expect("it is a number"))
 }
 
+fn seeds() -> std::ops::Range<u64> {
+    let first = variable("VSR_SEED").unwrap_or(0);
+    first..first + variable("VSR_SEEDS").unwrap_or(20)
+}
+
 #[test]
 fn outages_end_after_their_causes() {
-    let first = variable("VSR_SEED").unwrap_or(0);
-    (first..first + variable("VSR_SEEDS").unwrap_or(20)).for_each(check_seed);
+    seeds().map(Plan::draw).for_each(check);
+}
+
+#[test]
+fn outages_end_after_two_overlapping_faults() {
+    seeds().map(Plan::draw_overlapping).for_each(check);
 }
 
 #[test]
 fn seeds_that_have_found_faults_pass() {
-    [226, 364, 641, 670, 677].into_iter().for_each(check_seed);
+    [226, 364, 375, 641, 670, 677].map(Plan::draw).into_iter().for_each(check);
+    [37, 47, 65, 463, 556, 716].map(Plan::draw_overlapping).into_iter().for_each(check);
 }
 
-fn check_seed(seed: u64) {
-    let plan = Plan::draw(seed);
+#[test]
+fn a_backup_is_not_fed_by_two_replicas() {
+    let outcome = run(&Plan::draw_overlapping(152)).unwrap();
+    assert!(outcome.ratio() <= 1.1, "{outcome:?}");
+}
+
+/// The client's replica returns to a new view with 7 MB of requests.
+#[test]
+fn requests_that_have_waited_for_a_view_are_proposed_as_they_arrive() {
+    let outcome = run(&Plan::draw_overlapping(361)).unwrap();
+    assert!(outcome.outage_ms <= outcome.backlog_ms + 2500, "{outcome:?}");
+}
+
+#[test]
+fn the_checks_of_views_and_reads_fail_without_their_rules() {
+    let cases = [
+        (47, RuleSwitch::WaitForSlowPrimary, "W view change"),
+        (1, RuleSwitch::ExpireReadsInTouch, "W reads"),
+    ];
+
+    for (seed, switch, property) in cases {
+        let mut plan = Plan::draw_overlapping(seed);
+        plan.mutations = Mutations::default().with_switch(switch);
+        assert_eq!(run(&plan).unwrap().check().unwrap_err().property, property);
+    }
+}
+
+fn check(plan: Plan) {
     assert_eq!(run(&plan).and_then(|outcome| outcome.check()), Ok(()), "{plan:?}");
 }
 

@@ -6,6 +6,7 @@ use crate::{
     subject::{Hosted, Subject},
 };
 use bytes::Bytes;
+use std::any::Any;
 use vsr_core::Entry;
 
 #[derive(Clone, Debug)]
@@ -50,5 +51,9 @@ impl Hosted for Documents {
 
     fn digest(&self) -> Result<Option<u128>, Violation> {
         Ok(Some(self.count.into()))
+    }
+
+    fn as_any(&self) -> Option<&dyn Any> {
+        Some(self)
     }
 }

@@ -3,8 +3,10 @@
 use super::{
     Millis,
     documents::Documents,
+    faults::{Fault, Present},
     links::{self, Link},
-    plan::{DISK_BYTES_PER_MS, Fault, Plan},
+    plan::{DISK_BYTES_PER_MS, Plan},
+    readers::Readers,
     writer::Writer,
 };
 use crate::{
@@ -17,8 +19,8 @@ use crate::{
     world::World,
 };
 use bytes::Bytes;
-use std::{mem, rc::Rc};
-use vsr_core::{Config, Input, MessageName, Now, OpNumber, ReplicaId, Time, WriteId};
+use std::{any::Any, mem, rc::Rc};
+use vsr_core::{Config, Input, MessageName, Now, OpNumber, ReplicaId, Time, ViewNumber, WriteId};
 
 /// Flushes all waiting writes together.
 #[derive(Clone, Default)]
@@ -33,11 +35,13 @@ pub(super) struct Group<'a> {
     plan: &'a Plan,
     pub(super) world: World,
     pub(super) writer: Writer,
+    /// By replica.
+    pub(super) readers: Vec<Readers>,
     pub(super) now: Millis,
     /// The bytes of all messages that can carry data, including marks and receipts.
     pub(super) sent_bytes: u64,
     pub(super) loss_per_mille: u64,
-    fault: Option<Fault>,
+    pub(super) faults: Present,
     /// By sender and receiver.
     links: Vec<Vec<Link>>,
     disks: Vec<Disk>,
@@ -48,6 +52,7 @@ fn config(plan: &Plan, replica: usize) -> Config {
     let members = (0..plan.replicas as u32).map(ReplicaId).collect();
     let mut config = Config::new(ReplicaId(replica as u32), members);
     config.probes_links = true;
+    config.mutations = plan.mutations;
     if !plan.has_windows {
         config.segment_bytes = 0;
     }
@@ -72,10 +77,11 @@ impl<'a> Group<'a> {
             plan,
             world: World::new(configs, Storage::Delayed, Trace::default(), plan.seed, &subject),
             writer: Writer::new(document),
+            readers: (0..plan.replicas).map(|_| Readers::default()).collect(),
             now: 0,
             sent_bytes: 0,
             loss_per_mille: 0,
-            fault: None,
+            faults: Present::default(),
             links: vec![vec![Link::default(); plan.replicas]; plan.replicas],
             disks: vec![Disk::default(); plan.replicas],
             prng: Prng::new(plan.seed),
@@ -97,20 +103,42 @@ impl<'a> Group<'a> {
         self.world.start(replica, self.clock(), &mut out)?;
         self.disks[replica] =
             Disk { written: self.world.hosts[replica].disk().op(), ..Disk::default() };
-        self.dispatch(replica, out);
+        self.dispatch(replica, out)
+    }
+
+    pub(super) fn set_faults(&mut self, faults: Present) -> Result<(), Violation> {
+        let before = mem::replace(&mut self.faults, faults);
+        for replica in (0..self.plan.replicas).filter(|_| faults != before) {
+            let loss = Fault::LostLog(replica);
+            if faults.has(loss) && !before.has(loss) {
+                self.world.lose(replica);
+            } else if faults.is_down(replica) && !before.is_down(replica) {
+                self.world.crash(replica);
+            }
+
+            if faults.is_down(replica) {
+                self.readers[replica].crash();
+            } else if before.is_down(replica) {
+                self.start_replica(replica)?;
+            }
+        }
         Ok(())
     }
 
-    pub(super) fn set_fault(&mut self, fault: Option<Fault>) -> Result<(), Violation> {
-        match (mem::replace(&mut self.fault, fault), fault) {
-            (None, Some(Fault::Crash(replica))) => self.world.crash(replica),
-            (None, Some(Fault::LostLog(replica))) => self.world.lose(replica),
-            (Some(Fault::Crash(replica) | Fault::LostLog(replica)), None) => {
-                self.start_replica(replica)?
+    /// Returns how many of the client's requests a replica has applied.
+    pub(super) fn documents_at(&self, replica: usize) -> u64 {
+        let machine = self.world.hosts[replica].machine().as_any();
+        machine.and_then(<dyn Any>::downcast_ref).map_or(0, |documents: &Documents| documents.count)
+    }
+
+    /// Makes the reads that are due.
+    pub(super) fn read(&mut self) {
+        let committed = self.world.checkers.committed();
+        for (readers, host) in self.readers.iter_mut().zip(&self.world.hosts) {
+            if host.is_up() {
+                readers.make_read_if_due(self.now, committed);
             }
-            _ => {}
         }
-        Ok(())
     }
 
     pub(super) fn pass_a_millisecond(&mut self) -> Result<(), Violation> {
@@ -119,7 +147,7 @@ impl<'a> Group<'a> {
 
         let target = self.target();
         for replica in 0..self.plan.replicas {
-            if self.world.hosts[replica].is_up() {
+            if self.world.hosts[replica].is_up() && !self.faults.has(Fault::Pause(replica)) {
                 self.turn(replica, target == Some(replica))?;
             }
         }
@@ -127,35 +155,34 @@ impl<'a> Group<'a> {
     }
 
     fn transmit(&mut self) {
-        let mut budget = self.plan.link_bytes_per_ms();
-        match self.fault {
-            Some(Fault::Stall) => budget = 0,
-            Some(Fault::Slowdown) => budget /= 10,
-            Some(Fault::Cut(absent) | Fault::Crash(absent) | Fault::LostLog(absent)) => {
-                for other in 0..self.plan.replicas {
-                    self.links[absent][other] = Link::default();
-                    self.links[other][absent] = Link::default();
-                }
-            }
-            None => {}
-        }
-
+        let rate = self.plan.link_bytes_per_ms();
         let arrival = self.now + self.plan.round_trip_ms / 2;
-        for uplink in &mut self.links {
+
+        for (from, uplink) in self.links.iter_mut().enumerate() {
+            for (to, link) in uplink.iter_mut().enumerate() {
+                if self.faults.loses_messages_of(from) || self.faults.loses_messages_of(to) {
+                    *link = Link::default();
+                }
+                link.budget = self.faults.rate_of(to, rate);
+            }
+
+            let budget = self.faults.rate_of(from, rate);
             links::transmit(uplink, budget, self.plan.shares_uplinks, arrival);
         }
     }
 
     /// Returns the replica that the client uses.
     fn target(&self) -> Option<usize> {
-        let hosts = &self.world.hosts;
-        let primary = || {
-            let primaries = hosts.iter().filter_map(|host| {
-                Some((host.core.as_ref().filter(|core| core.is_primary())?.view(), host.index))
-            });
-            primaries.max().map(|(_, index)| index)
-        };
-        self.plan.via.filter(|via| hosts[*via].is_up()).or_else(primary)
+        let via = self.plan.via.filter(|via| self.world.hosts[*via].is_up());
+        via.or_else(|| self.primary().map(|(_, replica)| replica))
+    }
+
+    /// Returns the latest view that has a primary, and that primary.
+    pub(super) fn primary(&self) -> Option<(ViewNumber, usize)> {
+        let primaries = self.world.hosts.iter().filter_map(|host| {
+            Some((host.core.as_ref().filter(|core| core.is_primary())?.view(), host.index))
+        });
+        primaries.max()
     }
 
     fn turn(&mut self, replica: usize, has_client: bool) -> Result<(), Violation> {
@@ -176,11 +203,12 @@ impl<'a> Group<'a> {
         if has_client {
             self.writer.submit(self.now, &mut self.world.hosts[replica], &mut inputs);
         }
+        self.readers[replica].submit(self.now, &mut self.world.hosts[replica], &mut inputs);
 
         if !inputs.is_empty() {
             let mut out = Outbox::default();
             self.world.turn(replica, now, &mut inputs, &mut out)?;
-            self.dispatch(replica, out);
+            self.dispatch(replica, out)?;
         }
         Ok(())
     }
@@ -206,7 +234,7 @@ impl<'a> Group<'a> {
         Ok(done)
     }
 
-    fn dispatch(&mut self, replica: usize, out: Outbox) {
+    fn dispatch(&mut self, replica: usize, out: Outbox) -> Result<(), Violation> {
         use MessageName::{DoViewChange, NewState, Prepare, Request, StartView};
 
         for (to, message) in out.sent {
@@ -224,5 +252,9 @@ impl<'a> Group<'a> {
         for (_, of, heard) in &out.answers {
             self.writer.hear(self.now, *of, heard);
         }
+        for (reader, result) in &out.reads {
+            self.readers[replica].hear(self.now, reader, result)?;
+        }
+        Ok(())
     }
 }

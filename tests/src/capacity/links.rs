@@ -13,6 +13,8 @@ pub(super) struct Link {
     queue: VecDeque<(u64, Message)>,
     queued_bytes: u64,
     flying: VecDeque<(Millis, Message)>,
+    /// The bytes that the receiver's side of the link takes in this millisecond.
+    pub(super) budget: u64,
 }
 
 pub(super) fn size_of(message: &Message) -> u64 {
@@ -40,9 +42,13 @@ impl Link {
         }
     }
 
+    fn wanted(&self) -> u64 {
+        self.queued_bytes.min(self.budget)
+    }
+
     /// Returns how much of the budget it has used.
     fn transmit(&mut self, budget: u64, arrival: Millis) -> u64 {
-        let used = budget.min(self.queued_bytes);
+        let used = budget.min(self.wanted());
         self.queued_bytes -= used;
 
         let mut left = used;
@@ -66,7 +72,7 @@ impl Link {
 /// Passes a millisecond on the links of one replica. A shared budget is split evenly among those that need it.
 pub(super) fn transmit(links: &mut [Link], mut budget: u64, is_shared: bool, arrival: Millis) {
     let mut busy: Vec<_> = links.iter_mut().filter(|link| link.queued_bytes > 0).collect();
-    busy.sort_by_key(|link| std::cmp::Reverse(link.queued_bytes));
+    busy.sort_by_key(|link| std::cmp::Reverse(link.wanted()));
 
     while let Some(link) = busy.pop() {
         if is_shared {

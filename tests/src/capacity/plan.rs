@@ -1,29 +1,14 @@
-//! The resources, the load and the fault of one run.
+//! The resources, the load and the faults of one run.
 
+use super::faults::{Fault, Present};
 use crate::prng::Prng;
-use vsr_core::Limits;
+use vsr_core::{Limits, Mutations};
 
 /// A disk writes 125 MB a second.
 pub(super) const DISK_BYTES_PER_MS: u64 = 125_000;
 
 /// Each byte of the load is really copied and hashed, so faster links get no more than 20 MB a second.
 const LOAD_BYTES_PER_MS_MAX: u64 = 20_000;
-
-/// What goes wrong for a while. Replica 0 is the first primary.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Fault {
-    /// The links carry nothing, and lose nothing.
-    Stall,
-    /// The links have a tenth of their rate.
-    Slowdown,
-    /// All messages from and to this replica are lost.
-    Cut(usize),
-    /// This replica is down.
-    Crash(usize),
-    /// This replica is down, and returns without its log.
-    LostLog(usize),
-}
 
 /// The settings of one run.
 #[derive(Clone, Debug)]
@@ -39,7 +24,7 @@ pub struct Plan {
     pub shares_uplinks: bool,
     /// The round trip of each link.
     pub round_trip_ms: u64,
-    /// How many of a thousand messages are lost, from the end of the fault on.
+    /// How many of a thousand messages are lost, from the end of the last fault on.
     pub loss_per_mille: u64,
     /// The time of one flush.
     pub fsync_ms: u64,
@@ -57,8 +42,12 @@ pub struct Plan {
     pub fault: Option<Fault>,
     /// When the fault begins and ends, from the start of the load.
     pub fault_ms: std::ops::Range<u64>,
+    /// Another fault, and when it begins and ends.
+    pub second_fault: Option<(Fault, std::ops::Range<u64>)>,
     /// With `false`, the replicas send as release 0.1.4 does.
     pub has_windows: bool,
+    /// The rules of the protocol that are switched off.
+    pub mutations: Mutations,
 }
 
 impl Default for Plan {
@@ -78,7 +67,9 @@ impl Default for Plan {
             via: None,
             fault: None,
             fault_ms: 0..0,
+            second_fault: None,
             has_windows: true,
+            mutations: Mutations::default(),
         }
     }
 }
@@ -113,9 +104,47 @@ impl Plan {
             fault_ms: start..start + prng.range(200, 2000),
             ..Self::default()
         };
-        let load = plan.capacity() * prng.pick(&[10, 30, 50]) / 100;
-        plan.requests = load.min(LOAD_BYTES_PER_MS_MAX) * plan.load_ms / plan.request_bytes as u64;
+        plan.set_load(prng.pick(&[10, 30, 50]));
         plan
+    }
+
+    /// Draws a run in which a long fault leaves one replica far behind. A second fault begins before that replica has
+    /// caught up, and often hits the primary.
+    #[must_use]
+    pub fn draw_overlapping(seed: u64) -> Self {
+        let mut plan = Self::draw(seed);
+        let mut prng = Prng::new(!seed);
+
+        // Replica 1 is the next primary.
+        let behind = if prng.chance(400) { 1 } else { prng.index(plan.replicas) };
+        let lasting = [Fault::Cut, Fault::Crash, Fault::LostLog, Fault::SlowLinks];
+        let end = plan.fault_ms.start + prng.range(5000, 10_000);
+        plan.fault = Some(prng.pick(&lasting)(behind));
+        plan.fault_ms.end = end;
+
+        // A second lost log is left out, because a group of three need not survive it.
+        let victim = if prng.chance(600) { 0 } else { prng.index(plan.replicas) };
+        let passing = [
+            Fault::Stall,
+            Fault::Slowdown,
+            Fault::Cut(victim),
+            Fault::Crash(victim),
+            Fault::Pause(victim),
+            Fault::SlowLinks(victim),
+        ];
+        let start = prng.range(end - 4000, end + 1000);
+        plan.second_fault = Some((prng.pick(&passing), start..start + prng.range(200, 2000)));
+
+        // On faster links, a replica catches up before a timeout has passed.
+        plan.megabits = prng.pick(&[20, 20, 50, 100]);
+        plan.load_ms = 16_000;
+        plan.set_load(prng.pick(&[30, 50]));
+        plan
+    }
+
+    fn set_load(&mut self, percent_of_capacity: u64) {
+        let load = self.capacity() * percent_of_capacity / 100;
+        self.requests = load.min(LOAD_BYTES_PER_MS_MAX) * self.load_ms / self.request_bytes as u64;
     }
 
     pub(super) fn link_bytes_per_ms(&self) -> u64 {
@@ -150,7 +179,15 @@ impl Plan {
         self.load_ms * index / self.requests
     }
 
-    pub(super) fn fault_at(&self, time: u64) -> Option<Fault> {
-        self.fault.filter(|_| self.fault_ms.contains(&time))
+    pub(super) fn faults_at(&self, time: u64) -> Present {
+        let first = self.fault.filter(|_| self.fault_ms.contains(&time));
+        let second = self.second_fault.as_ref().filter(|(_, during)| during.contains(&time));
+        Present([first, second.map(|(fault, _)| *fault)])
+    }
+
+    /// When the last fault ends.
+    pub(super) fn healed_at(&self) -> u64 {
+        let second_end = self.second_fault.as_ref().map_or(0, |(_, during)| during.end);
+        self.fault_ms.end.max(second_end)
     }
 }
