@@ -157,6 +157,39 @@ tests:
         exp_samples:
           - { labels: '{alertname="VsrBackupBehind", job="kv", instance="b"}', value: 1 }
 
+  - name: commits are slow at a and stand still at b, while c is only busy and d is a backup
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_op_number{job="kv", instance="a", group="0", replica="0"}', values: 320+600x20 }
+      - { series: 'vsr_commit_number{job="kv", instance="a", group="0", replica="0"}', values: 0+600x20 }
+      - { series: 'vsr_operations_committed_total{job="kv", instance="a", group="0", replica="0"}', values: 0+600x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_op_number{job="kv", instance="b", group="0", replica="0"}', values: 8x20 }
+      - { series: 'vsr_commit_number{job="kv", instance="b", group="0", replica="0"}', values: 7x20 }
+      - { series: 'vsr_operations_committed_total{job="kv", instance="b", group="0", replica="0"}', values: 7x20 }
+      - { series: 'vsr_up{job="kv", instance="c", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="c", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_op_number{job="kv", instance="c", group="0", replica="0"}', values: 5000+600000x20 }
+      - { series: 'vsr_commit_number{job="kv", instance="c", group="0", replica="0"}', values: 0+600000x20 }
+      - { series: 'vsr_operations_committed_total{job="kv", instance="c", group="0", replica="0"}', values: 0+600000x20 }
+      - { series: 'vsr_up{job="kv", instance="d", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="d", group="0", replica="0"}', values: 0x20 }
+      - { series: 'vsr_op_number{job="kv", instance="d", group="0", replica="0"}', values: 320+600x20 }
+      - { series: 'vsr_commit_number{job="kv", instance="d", group="0", replica="0"}', values: 0+600x20 }
+      - { series: 'vsr_operations_committed_total{job="kv", instance="d", group="0", replica="0"}', values: 0+600x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="VsrCommitsSlow", job="kv", instance="a"}', value: 1 }
+          - { labels: '{alertname="VsrCommitsSlow", job="kv", instance="b"}', value: 1 }
+
   - name: a catch-up has used half of its log
     interval: 1m
     input_series:

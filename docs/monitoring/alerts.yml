@@ -145,6 +145,16 @@ groups:
           summary: Group {{ $labels.group }} has frequent view changes
           description: Heartbeats arrive too late. Check for CPU saturation, slow disks and packet loss, or raise --heartbeat-timeout.
 
+      # The operations in flight, divided by the rate of commits, are the time that one takes to commit. A histogram
+      # would show nothing while none commits.
+      - alert: VsrCommitsSlow
+        expr: vsr_op_number - vsr_commit_number > rate(vsr_operations_committed_total[2m]) and vsr_is_primary == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Writes of group {{ $labels.group }} take more than a second to commit at replica {{ $labels.replica }}
+          description: If the primary's own network or machine is slow, move its role with the command `members lead`.
+
       - alert: VsrStatesDiffer
         expr: increase(vsr_digests_differ_total[10m]) > 0
         labels: { severity: critical }
