@@ -190,6 +190,22 @@ tests:
           - { labels: '{alertname="VsrCommitsSlow", job="kv", instance="a"}', value: 1 }
           - { labels: '{alertname="VsrCommitsSlow", job="kv", instance="b"}', value: 1 }
 
+  - name: most requests are slow at a, and only a few at b
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="a", group="0", replica="0", le="1"}', values: 0+10x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="a", group="0", replica="0", le="10"}', values: 0+60x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="a", group="0", replica="0", le="+Inf"}', values: 0+100x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="b", group="0", replica="0", le="1"}', values: 0+90x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="b", group="0", replica="0", le="10"}', values: 0+95x20 }
+      - { series: 'vsr_request_duration_seconds_bucket{job="kv", instance="b", group="0", replica="0", le="+Inf"}', values: 0+100x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="VsrCommitsSlow", job="kv", instance="a"}', value: 1 }
+
   - name: a catch-up has used half of its log
     interval: 1m
     input_series:

@@ -145,10 +145,12 @@ groups:
           summary: Group {{ $labels.group }} has frequent view changes
           description: Heartbeats arrive too late. Check for CPU saturation, slow disks and packet loss, or raise --heartbeat-timeout.
 
-      # The operations in flight, divided by the rate of commits, are the time that one takes to commit. A histogram
-      # would show nothing while none commits.
+      # The operations in flight, divided by the rate of commits, are the time that one takes to commit, even if none
+      # does. The histogram covers forwarded requests, which wait before they reach the primary's log.
       - alert: VsrCommitsSlow
-        expr: vsr_op_number - vsr_commit_number > rate(vsr_operations_committed_total[2m]) and vsr_is_primary == 1
+        expr: >
+          (vsr_op_number - vsr_commit_number > rate(vsr_operations_committed_total[2m]) and vsr_is_primary == 1)
+          or histogram_quantile(0.5, rate(vsr_request_duration_seconds_bucket[2m])) > 1
         for: 2m
         labels: { severity: critical }
         annotations:

@@ -41,6 +41,6 @@ pub enum Refusal {
     TooLarge,
     /// The number is outside of the session's window.
     OutsideWindow,
-    /// The replica did not apply the operations that the read must reflect within the timeout.
+    /// The replica has not applied the operations that the read must reflect, and may not soon.
     Behind,
 }

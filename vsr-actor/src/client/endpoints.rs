@@ -35,7 +35,7 @@ pub(crate) struct Endpoint {
     pub(crate) activity: Option<Arc<Activity>>,
     /// That of a local replica of actors.
     pub(crate) guard: Weak<Guard>,
-    /// Whether a local replica is not ready because it lags. No client waits for this, so a change wakes none.
+    /// Whether a local replica has a primary, and committed operations left to apply. No client waits for this, so a change wakes none.
     pub(crate) is_behind: Arc<AtomicBool>,
 }
 

@@ -5,6 +5,7 @@ use super::{
     read_job::ReadJob,
 };
 use crate::{ClientConfig, util::timers::after};
+use std::time::Duration;
 use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
 
@@ -27,18 +28,20 @@ pub(super) struct ReadRoute {
 
 impl ReadRoute {
     /// Returns the replica at `index` if a remote client should keep waiting for its answer. A second answer
-    /// would only share the line with the first.
+    /// would only share the line with the first. But a replica that lags keeps the read, so half of the `deadline`
+    /// is left for another.
     pub(super) fn keep(
         &self,
         endpoints: &[Endpoint],
         index: usize,
         Asked(at, view): Asked,
+        deadline: Duration,
     ) -> Option<(usize, mpsc::Sender<ReadJob>)> {
         let (endpoint, latest) = (&endpoints[index], latest(endpoints));
         let quiet_since = quiet_since(endpoint, at);
         let is_left_behind = latest > view && latest > endpoint.started && quiet_since == at;
-        let is_patient =
-            Instant::now() < after(quiet_since, self.config.patience()?) && !is_left_behind;
+        let patience = self.config.patience()?.min(deadline / 2);
+        let is_patient = Instant::now() < after(quiet_since, patience) && !is_left_behind;
         endpoint.reads.clone().filter(|_| is_patient).map(|queue| (index, queue))
     }
 

@@ -80,8 +80,9 @@ impl Reader<'_> {
                 let open = last
                     .filter(|index| attempts.is_open(*index) && !attempts.is_long_poll)
                     .zip(asked);
-                let kept =
-                    open.and_then(|(index, asked)| self.route.keep(&endpoints, index, asked));
+                let kept = open.and_then(|(index, asked)| {
+                    self.route.keep(&endpoints, index, asked, self.deadline)
+                });
                 let is_patient = kept.is_some();
                 if !is_patient {
                     let now = if last.is_none() { begun } else { Instant::now() };

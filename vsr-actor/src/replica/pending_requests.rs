@@ -200,7 +200,9 @@ impl PendingRequests {
 
         match slot.waiting.binary_search_by_key(&waiting.request, |old| old.request) {
             Ok(at) => {
-                slot.waiting[at] = PendingRequest { is_copy: true, ..waiting };
+                // The duration of a request counts from its first copy.
+                let since = slot.waiting[at].since;
+                slot.waiting[at] = PendingRequest { is_copy: true, since, ..waiting };
                 if let Some(session_ref) = &slot.session_ref {
                     session_ref.notify(Report::Lost(vec![waiting.request.0]));
                 }

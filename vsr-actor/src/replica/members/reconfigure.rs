@@ -9,8 +9,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use vsr_core::{Change, ChangeError, HandOverError, Membership, ReplicaId, Unready};
 
-/// How many heartbeat timeouts a proposed change waits for the quorum of the next epoch.
+/// How many heartbeat timeouts a proposed change waits for the quorum of the next epoch, and a handover for its view.
 const PATIENCE_TIMEOUTS: u32 = 20;
+
+/// After this many heartbeat timeouts, a handover has ended unless a link is slow.
+const HAND_OVER_TIMEOUTS: u32 = 4;
 
 /// How often a change is retried while answers of members are outstanding. The pauses grow to a fifth of a
 /// timeout, and add up to about four timeouts. Retries are counted instead of timed: if the machine stalls,
@@ -130,7 +133,8 @@ impl<M: StateMachine> Handle<M> {
 
     /// Transfers the primary's role to `to`, or with `None` to the backup replica with the longest log.
     /// Returns the new primary once it leads. Requests pause for two message delays and one fsync, and before that
-    /// for up to a heartbeat timeout while the writes in flight commit. Clients resend those that take longer.
+    /// while the writes in flight commit. If the other voters are a quorum, the handover waits at most a heartbeat
+    /// timeout for that, and clients resend the rest.
     /// Cancel-safe: once begun, the handover continues.
     ///
     /// ```
@@ -149,16 +153,36 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// # Errors
     /// Returns an error if this replica is not the primary, no suitable successor is reachable, the
-    /// successor is behind, or it does not take over within four heartbeat timeouts.
+    /// successor is behind, or it does not take over within twenty heartbeat timeouts.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (sender, receiver) = oneshot::channel();
         self.tell(Control::Members(MembersCommand::HandOver(to, sender))).await;
         let successor = receiver.await.unwrap_or(Err(HandOverError::Nobody))?;
 
+        let view = self.status().protocol.log_view;
+        for _ in 0..PATIENCE_TIMEOUTS / HAND_OVER_TIMEOUTS {
+            if self.await_primary(successor).await {
+                return Ok(successor);
+            }
+            if let Some(error) = self.hand_over_failure(successor).await {
+                return Err(error);
+            }
+
+            // A slow link delays the writes in flight, and then the news of the next view.
+            let status = self.status().protocol;
+            if successor == self.id() || status.log_view != view {
+                break;
+            }
+        }
+        Err(HandOverError::TimedOut { id: successor })
+    }
+
+    /// Returns whether `primary` leads within the time of an ordinary handover.
+    async fn await_primary(&self, primary: ReplicaId) -> bool {
         let mut watch = self.watch_status();
-        let successor_leads = async {
+        let leads = async {
             let mut status = watch.latest();
-            while status.protocol.primary != successor
+            while status.protocol.primary != primary
                 || status.protocol.status != vsr_core::StatusName::Normal
             {
                 status = watch.next().await?;
@@ -166,21 +190,19 @@ impl<M: StateMachine> Handle<M> {
             Some(())
         };
 
-        match self.timers().timeout(self.heartbeat_timeout() * 4, successor_leads).await {
-            Some(Some(())) => Ok(successor),
-            _ => Err(self.explain_failed_hand_over(successor).await),
-        }
+        let patience = self.heartbeat_timeout() * HAND_OVER_TIMEOUTS;
+        self.timers().timeout(patience, leads).await.flatten().is_some()
     }
 
-    async fn explain_failed_hand_over(&self, successor: ReplicaId) -> HandOverError {
+    async fn hand_over_failure(&self, successor: ReplicaId) -> Option<HandOverError> {
         // Only the primary knows its reason. A backup that has asked for the role can tell whether it lags.
         let is_behind = matches!(self.status().protocol.unready, Some(Unready::Behind { .. }));
         if successor == self.id() && is_behind {
-            return HandOverError::Behind { id: successor };
+            return Some(HandOverError::Behind { id: successor });
         }
 
         let (sender, receiver) = oneshot::channel();
         self.tell(Control::Members(MembersCommand::HandOverFailure(sender))).await;
-        receiver.await.ok().flatten().unwrap_or(HandOverError::TimedOut { id: successor })
+        receiver.await.ok().flatten()
     }
 }

@@ -18,7 +18,9 @@ impl ReplicaTask {
             self.telemetry.status(&status);
         }
 
-        self.endpoint.set_behind(matches!(status.unready, Some(Unready::Behind { .. })));
+        let has_primary = matches!(status.unready, None | Some(Unready::Behind { .. }));
+        self.endpoint.set_behind(has_primary && status.applied < status.commit_target);
+
         if status.status == StatusName::Normal {
             self.endpoint.announce(status.view, status.primary);
             if status.is_primary {

@@ -4,6 +4,7 @@ mod edge_cases;
 mod evictions;
 mod faults;
 mod groups;
+mod lagging;
 mod lines;
 mod recovery;
 mod rules;

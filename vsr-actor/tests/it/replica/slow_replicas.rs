@@ -7,11 +7,15 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::{
+    sync::mpsc,
     task::JoinSet,
     time::{Instant, sleep},
 };
 use vsr_actor::{
-    Client, HandOverError, LinkSpeed, ReplicaId, RequestError, Verdict, prelude::*, vsr_core::Body,
+    Client, HandOverError, LinkSpeed, ReplicaId, RequestError, Verdict,
+    observe::{Event, Record},
+    prelude::*,
+    vsr_core::Body,
 };
 
 const FIVE_TIMEOUTS: Duration = Duration::from_millis(2500);
@@ -201,7 +205,7 @@ async fn an_operator_can_move_the_primary_during_an_import() {
 
 #[tokio::test(start_paused = true)]
 async fn a_primary_with_a_slow_link_raises_the_alert_and_can_be_replaced() {
-    /// The expression of `VsrCommitsSlow`, over ten seconds.
+    /// The first expression of `VsrCommitsSlow`, over ten seconds.
     async fn are_commits_slow(group: &DocumentCluster) -> bool {
         let status = || group.0.handle(PRIMARY).unwrap().status().protocol;
         let before = status();
@@ -222,6 +226,39 @@ async fn a_primary_with_a_slow_link_raises_the_alert_and_can_be_replaced() {
         assert_eq!(group.hand_over(FAR).await, Ok(FAR), "{megabits} Mbit/s");
         group.at(NEAR).with_deadline(SECOND).request(document(50_000)).await.unwrap();
     }
+}
+
+/// The second expression of `VsrCommitsSlow` needs that.
+#[tokio::test(start_paused = true)]
+async fn the_duration_of_a_forwarded_request_includes_its_retries() {
+    let (sender, mut durations) = mpsc::unbounded_channel();
+    let observer = move |record: &Record<'_>| {
+        if let Event::RequestStopped { duration, .. } = record.event {
+            _ = sender.send(*duration);
+        }
+    };
+    let builder = Cluster::builder(3, Documents::default).observer(observer);
+    let group = DocumentCluster(builder.seed(7).start().await.unwrap());
+    group.0.primary().await.unwrap();
+
+    group.set_links_of(PRIMARY, link(2, 2));
+    group.at(NEAR).request(document(500_000)).await.unwrap();
+    let duration = durations.recv().await.unwrap();
+    assert!(duration >= 4 * SECOND, "{duration:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_whose_log_the_next_view_needs_leads_until_its_writes_are_committed() {
+    let group = DocumentCluster::of(3, link(5, 2)).await;
+    group.0.crash(FAR).await.unwrap();
+    let _import = group.import();
+    sleep(SECOND).await;
+
+    let still_leads = async {
+        sleep(4 * SECOND).await;
+        group.0.handle(PRIMARY).unwrap().status().protocol.is_primary
+    };
+    assert_eq!(tokio::join!(group.hand_over(NEAR), still_leads), (Ok(NEAR), true));
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,8 +6,9 @@
 //! its holder has left.
 //!
 //! On a slow link, committing what is in flight can take minutes, and the primary's own link may be the reason for
-//! the handover. So after one timeout it goes ahead without that, if the new view can start. As in a failover, the
-//! view may then drop uncommitted proposals, and their clients resend them.
+//! the handover. So after one timeout it goes ahead without that, if the other voters can start the view
+//! without its log. As in a failover, that view may drop uncommitted proposals, and their clients resend them. If the
+//! view needs this replica's log, the handover keeps waiting while the log makes progress.
 
 use crate::{
     effect::Effect,
@@ -70,7 +71,7 @@ pub(crate) struct Pending {
     until: Time,
     /// The commit-number at the start. A successor that does not reach it lags by more than a timeout.
     commit: OpNumber,
-    /// The members that have taken more of the log since the start.
+    /// The members that have taken more of the log within this timeout.
     advancing: ReplicaSet,
 }
 
@@ -101,7 +102,8 @@ impl Replica {
     /// Starts a handover of the primary's role to `to`, or to the most up-to-date voter if `to` is `None`.
     /// Returns the chosen successor.
     ///
-    /// The handover happens once all proposals are committed, or else after a heartbeat timeout. It fails if the
+    /// The handover happens once all proposals are committed, or after a heartbeat timeout if the other voters
+    /// are a quorum. It fails if the
     /// successor is behind or the log makes no progress, which [`hand_over_failure`](Self::hand_over_failure)
     /// then reports. A backup that names itself asks its primary to hand over.
     ///
@@ -210,18 +212,29 @@ impl Replica {
             && primary.progress[successor].acked >= op
             && !primary.abdicated;
 
-        if self.now.monotonic >= pending.until {
-            match self.check_successor(primary, pending) {
-                Ok(()) => self.pass_role_to(successor),
-                Err(error) => self.give_up_hand_over(error),
+        if self.now.monotonic < pending.until {
+            if is_settled {
+                self.pass_role_to(successor);
             }
-        } else if is_settled {
-            self.pass_role_to(successor);
+            return;
+        }
+
+        // A primary cannot return to the view that it has left. So it leaves early only if the next view need not
+        // wait for its log, which would take as long as committing.
+        match self.count_voters_that_keep_up(primary, pending) {
+            Ok(others) if is_settled || others >= self.quorum() => self.pass_role_to(successor),
+            Ok(others) if others + 1 == self.quorum() && !self.leaving => self.extend_hand_over(),
+            Ok(_) => self.give_up_hand_over(HandOverError::TimedOut { id: self.id_of(successor) }),
+            Err(error) => self.give_up_hand_over(error),
         }
     }
 
-    /// Checks that the successor's view can start, because a primary cannot return to the view that it has left.
-    fn check_successor(&self, primary: &Primary, pending: &Pending) -> Result<(), HandOverError> {
+    /// Counts the other voters that have the whole log or are getting it. Fails unless the successor is one of them.
+    fn count_voters_that_keep_up(
+        &self,
+        primary: &Primary,
+        pending: &Pending,
+    ) -> Result<usize, HandOverError> {
         let Pending { successor, commit, advancing, .. } = *pending;
         let id = self.id_of(successor);
         if !self.is_heard(successor) {
@@ -236,14 +249,23 @@ impl Replica {
             self.is_heard(*voter)
                 && (advancing.contains(*voter) || primary.progress[*voter].acked >= op)
         };
-        let has_quorum = 1 + self.other_voters().filter(keeps_up).count() >= self.quorum();
-        let can_start =
-            keeps_up(&successor) && has_quorum && self.durability.op() == op && !primary.abdicated;
+        let can_leave = self.durability.op() == op
+            && !primary.abdicated
+            && !self.switched_off(RuleSwitch::HandOverOnlyWhenCommitted);
 
-        if can_start && !self.switched_off(RuleSwitch::HandOverOnlyWhenCommitted) {
-            Ok(())
+        if can_leave && keeps_up(&successor) {
+            Ok(self.other_voters().filter(keeps_up).count())
         } else {
             Err(HandOverError::TimedOut { id })
+        }
+    }
+
+    fn extend_hand_over(&mut self) {
+        if let Mode::Primary(primary) = &mut self.mode
+            && let HandOver::Pending(pending) = &mut primary.hand_over
+        {
+            pending.until = self.now.monotonic.after(self.config.heartbeat_timeout);
+            pending.advancing = ReplicaSet::default();
         }
     }
 
