@@ -48,6 +48,8 @@ mod messages;
 mod migration_trials;
 mod migrations;
 mod released;
+#[cfg(all(feature = "disk", unix))]
+mod released_format_7;
 mod restores;
 mod slow;
 #[cfg(all(feature = "disk", target_os = "linux"))]

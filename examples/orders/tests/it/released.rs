@@ -11,7 +11,8 @@ use axum::{
     http::{HeaderMap, StatusCode},
     routing::post,
 };
-use serde_json::Value;
+use orders::domain::{ChangeAddress, DAY, Order};
+use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     fs,
@@ -21,8 +22,14 @@ use vsr_test_support::{Process, command};
 
 /// Its workflows have format 1.
 const FIRST: &str = "7e24123";
-pub(crate) const LATEST: &str = "a2346846";
-pub(crate) const RELEASES: [&str; 2] = [FIRST, LATEST];
+/// Its workflows have a state and updates, but are no sagas.
+const SECOND: &str = "a2346846";
+pub(crate) const LATEST: &str = "42f9a8ff";
+pub(crate) const RELEASES: [&str; 3] = [FIRST, SECOND, LATEST];
+
+fn has_sagas(release: &str) -> bool {
+    ![FIRST, SECOND].contains(&release)
+}
 
 pub(crate) fn fixture(release: &str, file: &str) -> String {
     format!("{}/tests/fixtures/{release}/{file}", env!("CARGO_MANIFEST_DIR"))
@@ -50,7 +57,7 @@ async fn record(
     match (order, path.as_str()) {
         _ if !recorder.has_outage => StatusCode::OK,
         ("retrying", "charges") | ("undoing", "refunds") => StatusCode::SERVICE_UNAVAILABLE,
-        ("undo-failed", "refunds") => StatusCode::PAYMENT_REQUIRED,
+        ("undo-failed", "refunds") | ("asking", "shipments") => StatusCode::PAYMENT_REQUIRED,
         _ => StatusCode::OK,
     }
 }
@@ -115,13 +122,18 @@ impl RecordedShop {
     }
 
     /// Brings all workflows to their ends, and returns the requests that the provider has received.
-    fn finish(mut self, next_release: &str) -> String {
+    fn finish(mut self, release: &str, next_release: &str) -> String {
+        if has_sagas(release) {
+            self.attend_to_sagas();
+        } else {
+            self.await_status("order", "undo-failed", "undo-failed");
+            self.shop.ok("workflows retry order undo-failed");
+        }
+
         self.await_status("order", "stuck", "stuck");
-        self.await_status("order", "undo-failed", "undo-failed");
         self.shop.ok(r#"actors send order waiting {"Signal":true}"#);
         self.shop.ok(r#"actors send order parent/0 {"Signal":true}"#);
         self.shop.ok(r#"actors send order rejected {"Signal":false}"#);
-        self.shop.ok("workflows retry order undo-failed");
         for (workflow, key, status) in [
             ("order", "waiting", "completed"),
             ("order", "rejected", "failed"),
@@ -140,11 +152,39 @@ impl RecordedShop {
         self.shop.ok("workflows retry order --all");
         self.await_status("order", "stuck", "completed");
 
-        for (product, taken) in [("pen", 3), ("desk", 3)] {
+        let pens = if has_sagas(release) { 4 } else { 3 };
+        for (product, taken) in [("pen", pens), ("desk", 3)] {
             let product = self.shop.connect().actor::<orders::domain::Product>(product);
             assert_eq!(self.shop.runtime.block_on(product.state()).unwrap().0.taken, taken);
         }
         self.recorder.requests.lock().unwrap().iter().cloned().collect()
+    }
+
+    /// Ends the holds, checks that the queued update takes effect, and answers the questions.
+    fn attend_to_sagas(&self) {
+        let state = |address| json!({ "stage": "awaiting-approval", "address": address });
+        self.shop.ok("effects resume");
+        self.shop.ok("workflows release");
+        await_state(&self.shop, "waiting", &state("office"));
+        await_state(&self.shop, "rejected", &state("beach"));
+
+        for key in ["asking", "undo-failed"] {
+            let number = self.shop.await_question(&format!("order {key}"));
+            self.shop.ok(&format!("workflows answer order {key} {number} retry"));
+        }
+        self.await_status("order", "asking", "completed");
+    }
+
+    /// While effects are held, no workflow takes a turn, so an update stays in its queue.
+    fn queue_an_update(&self, key: &str, address: &str) {
+        self.shop.ok("effects hold");
+
+        let order = self.shop.connect().with_deadline(30 * DAY).workflow::<Order>(key);
+        let change = ChangeAddress { address: address.into() };
+        self.shop.runtime.spawn(async move { order.update(change).await });
+
+        // The turn that would take the update is a pending effect.
+        self.shop.await_output("effects list", key);
     }
 
     fn order_a_desk(&self, key: &str) {
@@ -169,7 +209,7 @@ fn released_requests(release: &str) -> String {
 #[test]
 fn the_workflows_in_the_directories_finish_with_their_keys() {
     for release in RELEASES {
-        let requests = RecordedShop::from_directories(release, CURRENT).finish(NEXT);
+        let requests = RecordedShop::from_directories(release, CURRENT).finish(release, NEXT);
         assert_eq!(requests, released_requests(release), "{release}");
     }
 }
@@ -183,17 +223,23 @@ fn the_workflows_in_the_backup_of_format_1_finish_with_their_keys() {
     await_state(&group.shop, "waiting", &Value::Null);
     assert_eq!(change_address(&group.shop, "waiting", "office").1["code"], "not-updatable");
 
-    assert_eq!(group.finish(NEXT), released_requests(FIRST));
+    assert_eq!(group.finish(FIRST, NEXT), released_requests(FIRST));
 }
 
 #[test]
-fn the_workflows_in_the_latest_backup_keep_their_updates_and_finish_with_their_keys() {
-    let group = RecordedShop::from_backup(LATEST, CURRENT);
+fn the_workflows_in_the_backup_of_format_2_keep_their_updates_and_finish_with_their_keys() {
+    let group = RecordedShop::from_backup(SECOND, CURRENT);
 
-    let state = serde_json::json!({ "stage": "awaiting-approval", "address": "office" });
+    let state = json!({ "stage": "awaiting-approval", "address": "office" });
     await_state(&group.shop, "waiting", &state);
 
-    assert_eq!(group.finish(NEXT), released_requests(LATEST));
+    assert_eq!(group.finish(SECOND, NEXT), released_requests(SECOND));
+}
+
+#[test]
+fn the_sagas_in_the_latest_backup_finish_with_their_keys() {
+    let group = RecordedShop::from_backup(LATEST, CURRENT);
+    assert_eq!(group.finish(LATEST, NEXT), released_requests(LATEST));
 }
 
 #[test]
@@ -230,12 +276,17 @@ fn write_the_fixtures() {
     assert_eq!(change_address(&group.shop, "waiting", "office").0, 200);
     group.shop.ok("workflows cancel order undo-failed");
     group.shop.ok("workflows cancel order undoing");
-    group.shop.ok(&format!(r#"actors send order retrying {{"Start":{}}}"#, order_of("pen")));
-    group.await_status("order", "undo-failed", "undo-failed");
+    for key in ["retrying", "asking"] {
+        group.shop.ok(&format!(r#"actors send order {key} {{"Start":{}}}"#, order_of("pen")));
+    }
+    group.shop.await_question("order undo-failed");
+    group.shop.await_question("order asking");
     group.shop.await_output("workflows show order parent/0", "wait for a signal");
     for key in ["undoing", "retrying"] {
         group.shop.await_output(&format!("workflows show order {key}"), "503 Service");
     }
+
+    group.queue_an_update("rejected", "beach");
 
     group.shop.ok("backup --to backup");
     fs::copy(group.shop.directory.join("backup"), fixture(LATEST, "backup.bin")).unwrap();
@@ -247,7 +298,7 @@ fn write_the_fixtures() {
     let mut tar = command("tar", "--sparse -cz data-0 data-1 data-2 -f", &group.shop.directory);
     assert!(tar.arg(fixture(LATEST, "directories.tar.gz")).status().unwrap().success());
 
-    let requests = RecordedShop::from_directories(LATEST, &former).finish(&former_next);
-    assert_eq!(RecordedShop::from_backup(LATEST, &former).finish(&former_next), requests);
+    let requests = RecordedShop::from_directories(LATEST, &former).finish(LATEST, &former_next);
+    assert_eq!(RecordedShop::from_backup(LATEST, &former).finish(LATEST, &former_next), requests);
     fs::write(fixture(LATEST, "requests.txt"), requests).unwrap();
 }

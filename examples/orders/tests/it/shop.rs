@@ -125,8 +125,12 @@ impl Shop {
 
     /// Runs a command against the first server, and returns whether it has succeeded, and its output.
     pub(crate) fn run(&self, line: &str) -> (bool, String) {
+        self.run_at(0, line)
+    }
+
+    pub(crate) fn run_at(&self, id: u16, line: &str) -> (bool, String) {
         let mut process =
-            self.spawn(CURRENT, &format!("{line} --admin 127.0.0.1:{}", self.ports(0)[2]));
+            self.spawn(CURRENT, &format!("{line} --admin 127.0.0.1:{}", self.ports(id)[2]));
         (process.wait().success(), process.output())
     }
 
@@ -206,7 +210,12 @@ impl Shop {
     }
 
     pub(crate) fn connect(&self) -> ActorSystem {
-        let servers = (0..self.servers).map(|id| format!("127.0.0.1:{}", self.ports(id)[1]));
+        self.connect_to(0..self.servers)
+    }
+
+    pub(crate) fn connect_to(&self, ids: impl IntoIterator<Item = u16>) -> ActorSystem {
+        let servers: Vec<_> =
+            ids.into_iter().map(|id| format!("127.0.0.1:{}", self.ports(id)[1])).collect();
         let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none());
         ActorSystem::remote(self.runtime.block_on(client).unwrap())
     }
