@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck disable=SC2086 # POSIX sh has no arrays, so commands and ports are split into words.
 # Runs stock Redis clients against three replicas: redis-cli with RESP2 and RESP3, redis-benchmark on each
 # port, redis-py (pipelines, WATCH loops, expiry, SCAN), and the locks, caches and rate limiters of common
 # libraries. It also compares scripts with redis-server, and tests a port with a password.
@@ -61,7 +62,6 @@ done
 if have redis-cli; then
     for p in $ports; do
         for flags in "" "-3"; do
-            # shellcheck disable=SC2086
             cli="redis-cli $flags -p $p"
             expect PONG $cli PING
             expect OK $cli SET "key:$p" value
@@ -266,7 +266,6 @@ if have redis-cli; then
     serve
     expect "NOAUTH Authentication required." redis-cli -p "$guarded" GET k
     for flags in "" "-3"; do
-        # shellcheck disable=SC2086
         cli="redis-cli $flags -p $guarded -a secret --no-auth-warning"
         expect OK $cli SET k v EX 1000
         expect v $cli GET k

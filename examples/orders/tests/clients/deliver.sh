@@ -1,3 +1,4 @@
+#!/bin/sh
 # Delivers one desk after another with curl, until the file `stop` exists.
 set -eu
 number=0
