@@ -9,7 +9,7 @@ from typing import Any
 
 from sandbox import Container, Site, instruction, run, until
 
-CONTROLLERS = "statefulset,job,serviceaccount,pvc-protection,garbagecollector"
+CONTROLLERS = "statefulset,job,serviceaccount,pvc-protection,garbagecollector,disruption"
 
 
 def get(*words: str) -> Any:
@@ -70,10 +70,19 @@ class Pod:
         return variables
 
     def await_probe(self, name: str) -> None:
+        until(lambda: self.probe(name))
+
+    def passes(self, name: str) -> bool:
+        try:
+            return bool(self.probe(name))
+        except AssertionError:
+            return False
+
+    def probe(self, name: str) -> str:
         """A kubelet uses the pod's address, and checks no certificate."""
         probe = self.spec[name]["httpGet"]
         url = f"{probe['scheme']}://{self.container.name}:{probe['port']}{probe['path']}"
-        until(lambda: self.container.run("curl", "-sSk", "--fail-with-body", "-m", str(self.spec[name]["timeoutSeconds"]), url))
+        return self.container.run("curl", "-sSk", "--fail-with-body", "-m", str(self.spec[name]["timeoutSeconds"]), url)
 
 
 def read_secret(name: str) -> dict[str, str]:

@@ -1,17 +1,21 @@
 """Takes each deployment through an order and a backup. Run it with `check`."""
 
+import itertools
 import json
 import os
 import re
 import shutil
 import ssl
+import subprocess
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 from cluster import Pod, get, start_control_plane
+from kubelet import Kubelet
 from sandbox import HOSTS, REPOSITORY, Container, Site, commands_under, instruction, make_network, make_root, run, until
 
 SERVERS = HOSTS[:3]
@@ -30,9 +34,9 @@ class Provider(BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def call(caller: Container, host: str, path: str, body: object = None) -> str:
+def call(caller: Container, host: str, path: str, body: object = None, key: str = "1") -> str:
     token = caller.run("cat", "secrets/staff.token").strip()
-    flags = ["--json", json.dumps(body), "-H", "Idempotency-Key: 1"] if body else []
+    flags = ["--json", json.dumps(body), "-H", f"Idempotency-Key: {key}"] if body else []
     url = f"https://{host}:8080/{path}"
     return caller.run("curl", "-sS", "--fail-with-body", "--cacert", "secrets/ca.crt", "--oauth2-bearer", token, *flags, url)
 
@@ -53,6 +57,12 @@ def assert_backup(job: Container) -> None:
 
 def read_settings(file: Path) -> dict[str, str]:
     return dict(re.findall(r"^(\w+)=(.*)", file.read_text(), re.MULTILINE))
+
+
+def is_restarted(unit: dict[str, str], exit_code: int) -> bool:
+    """Follows the table in the manual page systemd.service."""
+    policies = ["always", "on-success" if exit_code == 0 else "on-failure"]
+    return unit["Restart"] in policies and str(exit_code) not in unit["RestartPreventExitStatus"].split()
 
 
 def replace_in(file: Path, pattern: str, text: str) -> None:
@@ -159,6 +169,87 @@ class Kubernetes(Deployment):
         await_receipt(first, "orders-2.orders")
 
 
+class Rollout(Deployment):
+    """The script `roll` replaces the pods, while callers use the Service and never retry."""
+
+    def test_rollout(self) -> None:
+        with Site() as self.site:
+            image = self.site.make_image()
+            self.serve_provider(self.site, [image])
+            start_control_plane(self.site)
+            self.install_over_a_rolling_update()
+
+            self.kubelets = [Kubelet(self.site, image, name) for name in SERVERS]
+            self.is_over = threading.Event()
+            caller = Container("other", image, 0, directory="/mnt", mounts=[(self.site.files, "/mnt", True)])
+            try:
+                self.deploy_under_load(caller)
+            finally:
+                for kubelet in self.kubelets:
+                    kubelet.is_over.set()
+                for kubelet in self.kubelets:
+                    kubelet.join(10)
+
+    def install_over_a_rolling_update(self) -> None:
+        """The manifest of 0.1.5 has the default strategy."""
+        servers = self.site.files / "kubernetes/servers.yaml"
+        manifest = servers.read_text()
+        replace_in(servers, "  updateStrategy: .*\n", "")
+        self.site.shell(commands_under("deployment.md", "Kubernetes")[0])
+
+        servers.write_text(manifest)
+        self.site.shell("kubectl apply -k kubernetes")
+
+    def deploy_under_load(self, caller: Container) -> None:
+        for kubelet in self.kubelets:
+            kubelet.start()
+        until(lambda: all(kubelet.is_routed() for kubelet in self.kubelets))
+
+        with ThreadPoolExecutor() as pool:
+            loads = [pool.submit(self.deliver, caller, product) for product in ["pen", "desk"]]
+            try:
+                self.restart_all()
+                self.undo_a_stuck_deploy()
+            finally:
+                self.is_over.set()
+
+        for product, load in zip(["pen", "desk"], loads, strict=True):
+            self.assertGreater(load.result(), 20)
+            self.assertIn(f'"stocked":{load.result()},', call(caller, "orders-0.orders", f"product/state?key={product}"))
+
+    def deliver(self, caller: Container, product: str) -> int:
+        """Returns the number of its calls, or fails at the first that is refused."""
+        for count in itertools.count():
+            if self.is_over.wait(0.05):
+                break
+            hosts = [kubelet.name for kubelet in self.kubelets if kubelet.is_routed()]
+            call(caller, f"{hosts[count % len(hosts)]}.orders", f"product/add?key={product}", {"count": 1, "cents": 250}, str(count))
+        return count
+
+    def starts(self) -> list[int]:
+        return [kubelet.starts for kubelet in self.kubelets]
+
+    def roll(self, patience: int) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"PATIENCE": str(patience)}
+        return subprocess.run(self.site.files / "kubernetes/roll", env=environment, capture_output=True, text=True)
+
+    def restart_all(self) -> None:
+        run("kubectl", "rollout", "restart", "statefulset", "orders")
+        rolled = self.roll(120)
+        self.assertEqual((rolled.returncode, self.starts()), (0, [2, 2, 2]), rolled)
+
+    def undo_a_stuck_deploy(self) -> None:
+        run("kubectl", "set", "image", "statefulset/orders", "orders=orders:broken")
+        self.assertIn("disruption budget", self.roll(20).stderr)
+        until(lambda: self.starts() == [3, 2, 2])
+
+        # With a changed template, the healthy pods are outdated too. They must wait for the broken one.
+        run("kubectl", "rollout", "undo", "statefulset", "orders")
+        run("kubectl", "rollout", "restart", "statefulset", "orders")
+        rolled = self.roll(120)
+        self.assertEqual((rolled.returncode, self.starts()), (0, [4, 3, 3]), rolled)
+
+
 class Compose(Deployment):
     def test_compose(self) -> None:
         with Site() as self.site:
@@ -216,6 +307,13 @@ class Systemd(Deployment):
             job.run("touch", "/var/backups/orders/orders-20200101T000000Z.backup")
             job.run("KEEP=1", *command)
             assert_backup(job)
+
+            token = job.run("cat", "secrets/admin.token").strip()
+            admins = ",".join(f"{name}:8400" for name in SERVERS)
+            job.run(f"VSR_ADMIN_TOKEN={token}", "orders", "members", "remove", "2", "--cacert", "secrets/ca.crt", "--admin", admins)
+            unit = read_settings(roots[2] / "etc/systemd/system/orders.service")
+            self.assertFalse(is_restarted(unit, site.processes["orders-2"].wait(60)))
+            self.assertEqual([is_restarted(unit, code) for code in [1, 2, 78]], [True, False, False])
 
     def install(self, site: Site, number: int) -> Path:
         root = site.directory / SERVERS[number]

@@ -16,7 +16,7 @@ spec:
   selector: { app: orders }
   ports: [{ name: peers, port: 7400 }, { name: admin, port: 8400 }]
 ---
-# Draining nodes never takes the majority down.
+# Neither draining nodes nor `roll` takes the majority down.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: { name: orders }
@@ -31,12 +31,15 @@ spec:
   serviceName: orders
   replicas: 3
   podManagementPolicy: Parallel # the group forms only when all three run
+  # With that policy, a rolling update would delete a pod while another is down. The script `roll` replaces them instead.
+  updateStrategy: { type: OnDelete, rollingUpdate: null } # null removes the default of an earlier manifest
   selector: { matchLabels: { app: orders } }
   template:
     metadata: { labels: { app: orders } }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      terminationGracePeriodSeconds: 35 # 5 for the hook, and 30 for the shutdown
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -65,6 +68,8 @@ spec:
             capabilities: { drop: [ALL] }
           livenessProbe: { httpGet: { scheme: HTTPS, path: /healthz, port: 8400 }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { scheme: HTTPS, path: /readyz, port: 8400 }, timeoutSeconds: 3, periodSeconds: 2 }
+          # The gateway closes its port at SIGTERM, but the Service needs a moment to send callers elsewhere.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           volumeMounts:
             - { name: data, mountPath: /var/lib/orders }
             - { name: secrets, mountPath: /etc/orders/secrets, readOnly: true }
