@@ -126,7 +126,7 @@ impl Replica {
         }
 
         self.lanes.feeder = Some((lane.peer, self.now.monotonic));
-        self.note_arriving_chunk();
+        self.note_arriving_chunk(self.lanes[index].peer);
         self.postpone_vote(Sign::AnswerArriving(self.lanes[index].peer));
     }
 

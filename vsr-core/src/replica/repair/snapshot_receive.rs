@@ -42,6 +42,8 @@ pub(crate) struct Incoming {
     from: ReplicaId,
     /// When the last chunk arrived.
     since: Time,
+    /// When that sender's last segment arrived, which may or may not belong to the next chunk.
+    segment_at: Time,
 }
 
 /// The host's progress in storing the state.
@@ -79,10 +81,10 @@ impl Incoming {
     }
 }
 
-/// Ignores the timestamp and the stage id, which the exhaustive search does not compare.
+/// Ignores the timestamps and the stage id, which the exhaustive search does not compare.
 impl Hash for Incoming {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { header, protocol, state, from, since: _ } = self;
+        let Self { header, protocol, state, from, since: _, segment_at: _ } = self;
         (header, protocol, state.through(), self.is_under_way(), from).hash(hasher);
     }
 }
@@ -108,7 +110,7 @@ impl Replica {
         self.forget_incoming(|incoming| incoming.header.op <= reached);
         self.check_piece(piece)?;
         self.prefer_log_source(from)?;
-        self.make_room_for(piece)?;
+        self.make_room_for(from, piece)?;
         self.take_piece(from, piece)?;
 
         self.note_progress(view);
@@ -133,12 +135,9 @@ impl Replica {
     }
 
     /// Keeps a partial snapshot from being replaced while its next chunk is arriving.
-    pub(crate) fn note_arriving_chunk(&mut self) {
-        let feeder = self.feeder();
-        if let Some(incoming) =
-            self.incoming.as_mut().filter(|incoming| Some(incoming.from) == feeder)
-        {
-            incoming.since = self.now.monotonic;
+    pub(crate) fn note_arriving_chunk(&mut self, from: ReplicaId) {
+        if let Some(incoming) = self.incoming.as_mut().filter(|incoming| incoming.from == from) {
+            incoming.segment_at = self.now.monotonic;
         }
     }
 
@@ -202,7 +201,7 @@ impl Replica {
 
     /// Only one snapshot is received at a time. A partial one is dropped only after a timeout, because a
     /// replica that has it may still respond. It is never dropped while the host is storing a chunk.
-    fn make_room_for(&mut self, piece: &Piece) -> Result<(), Ignored> {
+    fn make_room_for(&mut self, from: ReplicaId, piece: &Piece) -> Result<(), Ignored> {
         let now = self.now.monotonic;
         let mixed = self.mutated(Mutation::MixSnapshots);
         let is_other = |incoming: &&Incoming| {
@@ -210,8 +209,13 @@ impl Replica {
         };
 
         if let Some(incoming) = self.incoming.as_ref().filter(is_other) {
-            if incoming.is_under_way() || now < incoming.since.after(self.patience(incoming.held()))
-            {
+            // If this piece is from the same sender, its latest segments were not those of the next chunk.
+            let since = if from == incoming.from {
+                incoming.since
+            } else {
+                incoming.since.max(incoming.segment_at)
+            };
+            if incoming.is_under_way() || now < since.after(self.patience(incoming.held())) {
                 return Err(Ignored::OtherSnapshot);
             }
             self.forget_incoming(|_| true);
@@ -233,6 +237,7 @@ impl Replica {
             state: Staging::Through(0),
             from,
             since: now,
+            segment_at: now,
         });
 
         // Chunks are taken in order and one at a time, so a slow disk cannot fill the memory with
@@ -449,7 +454,7 @@ mod tests {
     /// Passes a chunk to the replica as if a transfer had asked for it.
     fn take(replica: &mut Replica, from: u32, piece: &Piece) -> Result<(), Ignored> {
         replica.check_piece(piece)?;
-        replica.make_room_for(piece)?;
+        replica.make_room_for(ReplicaId(from), piece)?;
         replica.take_piece(ReplicaId(from), piece)
     }
 
@@ -533,6 +538,19 @@ mod tests {
         replica.on_staged(first.id, Ok(Staged::Part));
         assert_eq!(take(&mut replica, 1, &whole.piece(start + 2, 100)), Ok(()));
         assert!(part(&mut replica).is_last());
+    }
+
+    /// Each round of a recovery asks the same source again, so its segments never stop for long.
+    #[test]
+    fn the_segments_of_a_newer_snapshot_do_not_keep_their_sources_older_one() {
+        let mut replica = replica();
+        let newer = snapshot(2).piece(0, 1 << 20);
+        assert_eq!(take(&mut replica, 1, &snapshot(1).piece(0, 1 << 20)), Ok(()));
+
+        replica.now.monotonic = replica.now.monotonic.after(replica.transfer_timeout());
+        replica.note_arriving_chunk(ReplicaId(1));
+        assert_eq!(take(&mut replica, 2, &newer), Err(Ignored::OtherSnapshot));
+        assert_eq!(take(&mut replica, 1, &newer), Ok(()));
     }
 
     /// Otherwise a replica with a slow disk would never finish any snapshot.
