@@ -169,8 +169,7 @@ impl<M: StateMachine> Handle<M> {
             }
 
             // A slow link delays the writes in flight, and then the news of the next view.
-            let status = self.status().protocol;
-            if successor == self.id() || status.log_view != view {
+            if self.status().protocol.log_view != view {
                 break;
             }
         }

@@ -249,16 +249,36 @@ async fn the_duration_of_a_forwarded_request_includes_its_retries() {
 
 #[tokio::test(start_paused = true)]
 async fn a_primary_whose_log_the_next_view_needs_leads_until_its_writes_are_committed() {
-    let group = DocumentCluster::of(3, link(5, 2)).await;
-    group.0.crash(FAR).await.unwrap();
-    let _import = group.import();
-    sleep(SECOND).await;
+    for (is_third_recovering, asked) in [(false, PRIMARY), (false, NEAR), (true, PRIMARY)] {
+        let group = DocumentCluster::of(3, link(10_000, 2)).await;
+        group.store(20).await;
+        group.0.set_links(link(5, 2));
+        group.0.crash(FAR).await.unwrap();
+        if is_third_recovering {
+            group.0.lose_log(FAR).unwrap();
+            group.0.restart(FAR).await.unwrap();
+        }
+        let _import = group.import();
+        sleep(SECOND).await;
 
-    let still_leads = async {
-        sleep(4 * SECOND).await;
-        group.0.handle(PRIMARY).unwrap().status().protocol.is_primary
-    };
-    assert_eq!(tokio::join!(group.hand_over(NEAR), still_leads), (Ok(NEAR), true));
+        let asked = group.0.handle(asked).unwrap();
+        let still_leads = async {
+            sleep(4 * SECOND).await;
+            group.0.handle(PRIMARY).unwrap().status().protocol.is_primary
+        };
+        assert_eq!(tokio::join!(asked.hand_over(Some(NEAR)), still_leads), (Ok(NEAR), true));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_successor_that_falls_behind_during_the_handover_does_not_get_the_role() {
+    let group = DocumentCluster::of(3, link(40, 2)).await;
+    group.set_links_of(NEAR, link(5, 2));
+    let _import = group.import();
+    sleep(10 * MILLISECOND).await;
+
+    assert_eq!(group.hand_over(NEAR).await, Err(HandOverError::Behind { id: NEAR }));
+    group.assert_no_failover();
 }
 
 #[tokio::test(start_paused = true)]

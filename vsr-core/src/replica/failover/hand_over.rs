@@ -69,9 +69,9 @@ pub(crate) enum HandOver {
 pub(crate) struct Pending {
     successor: usize,
     until: Time,
-    /// The commit-number at the start. A successor that does not reach it lags by more than a timeout.
-    commit: OpNumber,
-    /// The members that have taken more of the log within this timeout.
+    /// What the successor had acknowledged when this timeout began.
+    acked: OpNumber,
+    /// The backups that have taken more of the log within this timeout.
     advancing: ReplicaSet,
 }
 
@@ -80,7 +80,7 @@ impl HandOver {
         matches!(self, Self::Pending(_))
     }
 
-    /// Records that a member has acknowledged new entries, or has received a part of one.
+    /// Records that a backup of this view has acknowledged new entries, or has received a part of one.
     #[inline]
     pub(crate) fn note_advance(&mut self, member: usize) {
         if let Self::Pending(pending) = self {
@@ -191,9 +191,9 @@ impl Replica {
         // Requests wait during a handover, so it gets only one timeout.
         let until = self.now.monotonic.after(self.config.heartbeat_timeout);
         if let Mode::Primary(primary) = &mut self.mode {
+            let acked = primary.progress[successor].acked;
             let advancing = ReplicaSet::default();
-            primary.hand_over =
-                HandOver::Pending(Pending { successor, until, commit: self.commit, advancing });
+            primary.hand_over = HandOver::Pending(Pending { successor, until, acked, advancing });
         }
         Ok(self.id_of(successor))
     }
@@ -235,12 +235,12 @@ impl Replica {
         primary: &Primary,
         pending: &Pending,
     ) -> Result<usize, HandOverError> {
-        let Pending { successor, commit, advancing, .. } = *pending;
+        let Pending { successor, advancing, .. } = *pending;
         let id = self.id_of(successor);
         if !self.is_heard(successor) {
             return Err(HandOverError::NotHere { id });
         }
-        if primary.progress[successor].acked < commit {
+        if self.is_far_behind(primary.progress[successor].acked, pending.acked) {
             return Err(HandOverError::Behind { id });
         }
 
@@ -260,11 +260,21 @@ impl Replica {
         }
     }
 
+    /// Whether a successor would step aside, because it needs more than half a timeout for the committed entries at
+    /// the rate of the last timeout. Even a fast one may lack the latest entry.
+    fn is_far_behind(&self, acked: OpNumber, acked_before: OpNumber) -> bool {
+        let missing = self.commit.0.saturating_sub(acked.0);
+        let gained = acked.0 - acked_before.0;
+        let next_entry = self.log.entry_with(acked.next());
+        missing > gained / 2 && next_entry.is_none_or(|entry| entry.last() < self.commit)
+    }
+
     fn extend_hand_over(&mut self) {
         if let Mode::Primary(primary) = &mut self.mode
             && let HandOver::Pending(pending) = &mut primary.hand_over
         {
             pending.until = self.now.monotonic.after(self.config.heartbeat_timeout);
+            pending.acked = primary.progress[pending.successor].acked;
             pending.advancing = ReplicaSet::default();
         }
     }

@@ -34,7 +34,10 @@ impl Replica {
         if let Some(member) = member.filter(|_| receipted.has_used_segments) {
             let sign = self.sign_in(member, &receipted);
             self.note_moving_data(member, sign);
-            if let Mode::Primary(primary) = &mut self.mode {
+
+            // A replica that recovers or joins takes segments too, but could not help to start a view.
+            let is_backup = receipt.log_end.is_some_and(|end| end.view == self.view);
+            if is_backup && let Mode::Primary(primary) = &mut self.mode {
                 primary.hand_over.note_advance(member);
             }
         }
