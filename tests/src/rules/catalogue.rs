@@ -131,7 +131,7 @@ pub const RULES: &[Rule] = &[
         "Each seed, restore and force starts a history with a random id. A replica gives up its data only for its own history, or for one that names it as predecessor.",
     ),
     rule("R11", "A reconfiguration is proposed only if a quorum of the next voters has responded within a timeout, is connected, and lags by at most one pipeline of operations and bytes."),
-    rule("R12", "A primary can hand over to a chosen replica without votes. It waits for the writes in flight, but only one timeout if the others are a quorum, and stays if the successor is behind or the log makes no progress."),
+    rule("R12", "A primary can hand over to a chosen replica without votes. After a timeout it drops the writes in flight from its log. It stays if the successor is behind or the log makes no progress."),
     rule("R13", "Replicas do not wait for the first primary of an epoch if they already abandoned that primary in the previous epoch."),
     rule(
         "R14",

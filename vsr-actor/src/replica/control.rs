@@ -61,8 +61,8 @@ pub(crate) enum MembersCommand {
     /// Give the members to the transport again, to replace the address from a refused change.
     RepublishToTransport,
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
-    /// Return why this primary has given up its latest handover.
-    HandOverFailure(oneshot::Sender<Option<HandOverError>>),
+    /// Return why a handover to this replica has failed, if that is known.
+    HandOverFailure(ReplicaId, oneshot::Sender<Option<HandOverError>>),
 }
 
 #[derive(Default)]

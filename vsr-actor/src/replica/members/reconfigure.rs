@@ -133,8 +133,7 @@ impl<M: StateMachine> Handle<M> {
 
     /// Transfers the primary's role to `to`, or with `None` to the backup replica with the longest log.
     /// Returns the new primary once it leads. Requests pause for two message delays and one fsync, and before that
-    /// while the writes in flight commit. If the other voters are a quorum, the handover waits at most a heartbeat
-    /// timeout for that, and clients resend the rest.
+    /// for up to a heartbeat timeout while the writes in flight commit. Clients resend those that take longer.
     /// Cancel-safe: once begun, the handover continues.
     ///
     /// ```
@@ -153,13 +152,13 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// # Errors
     /// Returns an error if this replica is not the primary, no suitable successor is reachable, the
-    /// successor is behind, or it does not take over within twenty heartbeat timeouts.
+    /// successor is behind, or it does not take over in time. That is four heartbeat timeouts, or up to twenty while a
+    /// primary that has left its view has no news of the next.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (sender, receiver) = oneshot::channel();
         self.tell(Control::Members(MembersCommand::HandOver(to, sender))).await;
         let successor = receiver.await.unwrap_or(Err(HandOverError::Nobody))?;
 
-        let view = self.status().protocol.log_view;
         for _ in 0..PATIENCE_TIMEOUTS / HAND_OVER_TIMEOUTS {
             if self.await_primary(successor).await {
                 return Ok(successor);
@@ -168,8 +167,9 @@ impl<M: StateMachine> Handle<M> {
                 return Err(error);
             }
 
-            // A slow link delays the writes in flight, and then the news of the next view.
-            if self.status().protocol.log_view != view {
+            // A slow link delays the news of the next view.
+            let status = self.status().protocol;
+            if status.status != vsr_core::StatusName::ViewChange || status.primary != successor {
                 break;
             }
         }
@@ -201,7 +201,7 @@ impl<M: StateMachine> Handle<M> {
         }
 
         let (sender, receiver) = oneshot::channel();
-        self.tell(Control::Members(MembersCommand::HandOverFailure(sender))).await;
+        self.tell(Control::Members(MembersCommand::HandOverFailure(successor, sender))).await;
         receiver.await.ok().flatten()
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     },
     util::panics::called,
 };
-use vsr_core::{Change, ChangeError, Now};
+use vsr_core::{Change, ChangeError, HandOverError, Now, Replica, ReplicaId, StatusName};
 
 impl ReplicaTask {
     /// Carries out one command. A caller that no longer waits for the answer is not an error.
@@ -77,8 +77,8 @@ impl ReplicaTask {
             MembersCommand::HandOver(to, result) => {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
-            MembersCommand::HandOverFailure(result) => {
-                drop(result.send(self.core.hand_over_failure()))
+            MembersCommand::HandOverFailure(successor, result) => {
+                drop(result.send(hand_over_failure(&self.core, successor)));
             }
         }
 
@@ -117,4 +117,19 @@ impl ReplicaTask {
             callbacks: self.user.host.as_deref().map(Host::dump),
         }
     }
+}
+
+/// The core's latest failure may be that of another caller's handover.
+fn hand_over_failure(core: &Replica, successor: ReplicaId) -> Option<HandOverError> {
+    let status = core.status();
+    let is_missed = successor != status.replica
+        && status.status == StatusName::Normal
+        && !core.is_up(successor);
+    if is_missed {
+        return Some(HandOverError::NotHere { id: successor });
+    }
+
+    core.hand_over_failure().filter(|error| {
+        matches!(error, HandOverError::NotHere { id } | HandOverError::Behind { id } | HandOverError::TimedOut { id } if *id == successor)
+    })
 }

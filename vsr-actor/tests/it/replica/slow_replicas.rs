@@ -248,26 +248,40 @@ async fn the_duration_of_a_forwarded_request_includes_its_retries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_primary_whose_log_the_next_view_needs_leads_until_its_writes_are_committed() {
-    for (is_third_recovering, asked) in [(false, PRIMARY), (false, NEAR), (true, PRIMARY)] {
+async fn a_handover_does_not_wait_for_the_writes_in_flight_whatever_happens_to_the_third_replica() {
+    for third in ["is down", "recovers", "crashes meanwhile"] {
         let group = DocumentCluster::of(3, link(10_000, 2)).await;
         group.store(20).await;
         group.0.set_links(link(5, 2));
-        group.0.crash(FAR).await.unwrap();
-        if is_third_recovering {
+        if third != "crashes meanwhile" {
+            group.0.crash(FAR).await.unwrap();
+        }
+        if third == "recovers" {
             group.0.lose_log(FAR).unwrap();
             group.0.restart(FAR).await.unwrap();
         }
         let _import = group.import();
         sleep(SECOND).await;
 
-        let asked = group.0.handle(asked).unwrap();
-        let still_leads = async {
-            sleep(4 * SECOND).await;
-            group.0.handle(PRIMARY).unwrap().status().protocol.is_primary
+        let start = Instant::now();
+        let crash = async {
+            sleep(300 * MILLISECOND).await;
+            if third == "crashes meanwhile" {
+                group.0.crash(FAR).await.unwrap();
+            }
         };
-        assert_eq!(tokio::join!(asked.hand_over(Some(NEAR)), still_leads), (Ok(NEAR), true));
+        assert_eq!(tokio::join!(group.hand_over(NEAR), crash).0, Ok(NEAR), "{third}");
+        assert!(start.elapsed() <= FIVE_TIMEOUTS, "{third}: {:?}", start.elapsed());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_to_a_replica_that_has_just_crashed_calls_it_unreachable() {
+    let group = DocumentCluster::of(3, link(1000, 2)).await;
+    sleep(SECOND).await;
+    group.0.crash(NEAR).await.unwrap();
+
+    assert_eq!(group.hand_over(NEAR).await, Err(HandOverError::NotHere { id: NEAR }));
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,9 +6,10 @@
 //! its holder has left.
 //!
 //! On a slow link, committing what is in flight can take minutes, and the primary's own link may be the reason for
-//! the handover. So after one timeout it goes ahead without that, if the other voters can start the view
-//! without its log. As in a failover, that view may drop uncommitted proposals, and their clients resend them. If the
-//! view needs this replica's log, the handover keeps waiting while the log makes progress.
+//! the handover. So after one timeout it goes ahead, and drops its uncommitted entries as it leaves the view.
+//! The new view thus never waits for them, whichever other replicas take part. That is safe because only this primary
+//! could have committed them in this view, and a later view that keeps them outranks its log. Their clients resend the
+//! requests, as after a failover.
 
 use crate::{
     effect::Effect,
@@ -69,9 +70,9 @@ pub(crate) enum HandOver {
 pub(crate) struct Pending {
     successor: usize,
     until: Time,
-    /// What the successor had acknowledged when this timeout began.
+    /// What the successor had acknowledged at the start.
     acked: OpNumber,
-    /// The backups that have taken more of the log within this timeout.
+    /// The backups that have taken more of the log since the start.
     advancing: ReplicaSet,
 }
 
@@ -102,10 +103,9 @@ impl Replica {
     /// Starts a handover of the primary's role to `to`, or to the most up-to-date voter if `to` is `None`.
     /// Returns the chosen successor.
     ///
-    /// The handover happens once all proposals are committed, or after a heartbeat timeout if the other voters
-    /// are a quorum. It fails if the
-    /// successor is behind or the log makes no progress, which [`hand_over_failure`](Self::hand_over_failure)
-    /// then reports. A backup that names itself asks its primary to hand over.
+    /// The handover happens once all proposals are committed, or else after a heartbeat timeout. It fails if the
+    /// successor is behind or the log makes no progress, which [`hand_over_failure`](Self::hand_over_failure) then
+    /// reports. A backup that names itself asks its primary to hand over.
     ///
     /// # Errors
     /// Returns an error if this replica is not the primary, or if no suitable successor is reachable.
@@ -188,7 +188,7 @@ impl Replica {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));
         };
 
-        // Requests wait during a handover, so it gets only one timeout.
+        // Requests wait during a handover, so the writes in flight get only one timeout.
         let until = self.now.monotonic.after(self.config.heartbeat_timeout);
         if let Mode::Primary(primary) = &mut self.mode {
             let acked = primary.progress[successor].acked;
@@ -207,40 +207,42 @@ impl Replica {
         // With everything committed and the whole log at the successor, the new view has nothing to
         // fetch and drops no proposal.
         let op = self.log.op();
-        let is_settled = self.commit == op
-            && self.durability.op() == op
-            && primary.progress[successor].acked >= op
-            && !primary.abdicated;
+        let all_is_committed = self.commit == op && self.durability.op() == op;
+        let is_settled =
+            all_is_committed && primary.progress[successor].acked >= op && !primary.abdicated;
 
-        if self.now.monotonic < pending.until {
+        let now = self.now.monotonic;
+        if now < pending.until {
             if is_settled {
                 self.pass_role_to(successor);
             }
             return;
         }
 
-        // A primary cannot return to the view that it has left. So it leaves early only if the next view need not
-        // wait for its log, which would take as long as committing.
-        match self.count_voters_that_keep_up(primary, pending) {
-            Ok(others) if is_settled || others >= self.quorum() => self.pass_role_to(successor),
-            Ok(others) if others + 1 == self.quorum() && !self.leaving => self.extend_hand_over(),
-            Ok(_) => self.give_up_hand_over(HandOverError::TimedOut { id: self.id_of(successor) }),
+        // While writes are in flight, an obstacle may be only a slow flush or an acknowledgement on its way.
+        let may_wait = !all_is_committed
+            && !self.leaving
+            && now < pending.until.after(self.config.heartbeat_timeout);
+        match self.check_hand_over(primary, pending) {
+            Ok(()) => self.pass_role_to(successor),
+            Err(_) if may_wait => {}
             Err(error) => self.give_up_hand_over(error),
         }
     }
 
-    /// Counts the other voters that have the whole log or are getting it. Fails unless the successor is one of them.
-    fn count_voters_that_keep_up(
-        &self,
-        primary: &Primary,
-        pending: &Pending,
-    ) -> Result<usize, HandOverError> {
+    /// Checks that the successor's view can start, because a primary cannot return to the view that it has left.
+    fn check_hand_over(&self, primary: &Primary, pending: &Pending) -> Result<(), HandOverError> {
         let Pending { successor, advancing, .. } = *pending;
         let id = self.id_of(successor);
         if !self.is_heard(successor) {
             return Err(HandOverError::NotHere { id });
         }
-        if self.is_far_behind(primary.progress[successor].acked, pending.acked) {
+
+        // A successor steps aside if it needs more than half a timeout for the committed entries.
+        let acked = primary.progress[successor].acked;
+        let missing = self.commit.0.saturating_sub(acked.0);
+        let gained = acked.0 - pending.acked.0;
+        if missing > gained / 2 {
             return Err(HandOverError::Behind { id });
         }
 
@@ -249,34 +251,16 @@ impl Replica {
             self.is_heard(*voter)
                 && (advancing.contains(*voter) || primary.progress[*voter].acked >= op)
         };
-        let can_leave = self.durability.op() == op
+        let has_quorum = keeps_up(&successor)
+            && 1 + self.other_voters().filter(keeps_up).count() >= self.quorum();
+
+        // An earlier view may have committed the entries that this one has inherited, so they must not be dropped.
+        let can_leave = self.commit >= self.start_op
+            && self.durability.op() == op
             && !primary.abdicated
             && !self.switched_off(RuleSwitch::HandOverOnlyWhenCommitted);
 
-        if can_leave && keeps_up(&successor) {
-            Ok(self.other_voters().filter(keeps_up).count())
-        } else {
-            Err(HandOverError::TimedOut { id })
-        }
-    }
-
-    /// Whether a successor would step aside, because it needs more than half a timeout for the committed entries at
-    /// the rate of the last timeout. Even a fast one may lack the latest entry.
-    fn is_far_behind(&self, acked: OpNumber, acked_before: OpNumber) -> bool {
-        let missing = self.commit.0.saturating_sub(acked.0);
-        let gained = acked.0 - acked_before.0;
-        let next_entry = self.log.entry_with(acked.next());
-        missing > gained / 2 && next_entry.is_none_or(|entry| entry.last() < self.commit)
-    }
-
-    fn extend_hand_over(&mut self) {
-        if let Mode::Primary(primary) = &mut self.mode
-            && let HandOver::Pending(pending) = &mut primary.hand_over
-        {
-            pending.until = self.now.monotonic.after(self.config.heartbeat_timeout);
-            pending.acked = primary.progress[pending.successor].acked;
-            pending.advancing = ReplicaSet::default();
-        }
+        if has_quorum && can_leave { Ok(()) } else { Err(HandOverError::TimedOut { id }) }
     }
 
     fn give_up_hand_over(&mut self, error: HandOverError) {
@@ -295,6 +279,7 @@ impl Replica {
             view = view.next();
         }
         self.observe(Event::HandedOver { to: self.id_of(successor), view });
+        self.truncate_above(self.commit);
         self.enter_view(view);
         self.call_all_voters();
     }

@@ -671,11 +671,7 @@ impl Replica {
 
         // The tail goes even if the new log is shorter. Kept entries would count as part of this
         // view in the next view change (rule C8).
-        if common < self.log.op() {
-            self.observe(Event::Truncated { above: common, until: self.log.op() });
-            self.log.truncate_above(common);
-            self.durability.truncated(common);
-        }
+        self.truncate_above(common);
 
         for entry in staged.entries {
             if entry.first() > common {
@@ -683,6 +679,15 @@ impl Replica {
             }
         }
         true
+    }
+
+    /// Drops the entries above `op`, if there are any, from the log and with the next write from the storage.
+    pub(crate) fn truncate_above(&mut self, op: OpNumber) {
+        if op < self.log.op() {
+            self.observe(Event::Truncated { above: op, until: self.log.op() });
+            self.log.truncate_above(op);
+            self.durability.truncated(op);
+        }
     }
 
     /// Replaces the whole log with a snapshot (rule D6). The state, the sessions, the commit-number and the
