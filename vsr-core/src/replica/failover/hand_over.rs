@@ -18,7 +18,7 @@ use crate::{
     message::Body,
     mutation::{Mutation, RuleSwitch},
     quorum::ReplicaSet,
-    replica::{Mode, Replica, nonces::WANTS_TO_LEAD, operation::normal::Primary},
+    replica::{Mode, Replica, nonces::WANTS_TO_LEAD},
 };
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -223,7 +223,7 @@ impl Replica {
         let may_wait = !all_is_committed
             && !self.leaving
             && now < pending.until.after(self.config.heartbeat_timeout);
-        match self.check_hand_over(primary, pending) {
+        match self.check_hand_over(pending) {
             Ok(()) => self.pass_role_to(successor),
             Err(_) if may_wait => {}
             Err(error) => self.give_up_hand_over(error),
@@ -231,7 +231,8 @@ impl Replica {
     }
 
     /// Checks that the successor's view can start, because a primary cannot return to the view that it has left.
-    fn check_hand_over(&self, primary: &Primary, pending: &Pending) -> Result<(), HandOverError> {
+    fn check_hand_over(&self, pending: &Pending) -> Result<(), HandOverError> {
+        let Mode::Primary(primary) = &self.mode else { return Err(HandOverError::Nobody) };
         let Pending { successor, advancing, .. } = *pending;
         let id = self.id_of(successor);
         if !self.is_heard(successor) {
