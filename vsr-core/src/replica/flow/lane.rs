@@ -4,7 +4,6 @@ use super::supply::{Next, PeerLog, Supply};
 use crate::{
     flow::{receiver::Receiver, sender::Sender, window::Window},
     id::{Nonce, OpNumber, ReplicaId, Time, ViewNumber},
-    message::Message,
     replica::Replica,
 };
 use alloc::vec::Vec;
@@ -39,7 +38,7 @@ pub(crate) struct Lanes {
     pub(super) feeder: Option<(ReplicaId, Time)>,
     /// See [`Replica::take_streamed`].
     #[cfg(feature = "inject")]
-    pub(crate) streamed: Option<Vec<Message>>,
+    pub(crate) streamed: Option<Vec<crate::message::Message>>,
 }
 
 #[derive(Clone, Debug)]
