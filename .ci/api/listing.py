@@ -1,5 +1,7 @@
 """Turns the JSON output of rustdoc into a list of facts that a user's program may rely on."""
 
+import copy
+import re
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
@@ -7,6 +9,9 @@ Json = Any
 
 # Stable Rust cannot name these traits, so no program depends on them.
 UNSTABLE_TRAITS = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
+
+# Crates that were split off a released one, which re-exports them. Their types keep the name that they were released with.
+SPLIT_OFF = {"vsr_replica": "vsr_actor"}
 
 
 class Fact(NamedTuple):
@@ -41,6 +46,12 @@ def is_hidden(item: Json) -> bool:
     return {"other": "#[doc(hidden)]"} in item["attrs"]
 
 
+def bounds_of(parameter: Json) -> list[Json]:
+    """Returns the paths of the traits that are written beside a generic parameter."""
+    bounds = parameter["kind"].get("type", {}).get("bounds", [])
+    return [bound["trait_bound"]["trait"] for bound in bounds if "trait_bound" in bound]
+
+
 def angled(parts: list[str]) -> str:
     return f"<{', '.join(parts)}>" if parts else ""
 
@@ -50,10 +61,22 @@ class Crate:
 
     def __init__(self, document: Json) -> None:
         self.document = document
+        self.root = self.item(document["root"])
+        # The crates that were split off this one, by name.
+        self.parts: dict[str, Crate] = {}
+        # The crate that this one was split off, while it is listed as a part of that one.
+        self.whole: Crate | None = None
+        # The types that stand for a generic parameter and its associated types.
+        self.substitutes: dict[str, str] = {}
+
+    def follow(self, document: Json) -> None:
+        """Lists what this crate re-exports from another one as if it were defined here."""
+        part = Crate(document)
+        part.whole = self
+        self.parts[part.root["name"]] = part
 
     def facts(self) -> set[Fact]:
-        root = self.item(self.document["root"])
-        return set(self.describe(root["name"], root))
+        return set(self.describe(self.root["name"], self.root))
 
     def item(self, number: int) -> Json:
         return self.document["index"][str(number)]
@@ -61,7 +84,9 @@ class Crate:
     def name(self, number: int, written: str) -> str:
         """Names a type without its module, so that it can move between private modules."""
         path: list[str] = self.document["paths"].get(str(number), {"path": written.split("::")})["path"]
-        return path[-1] if len(path) == 1 or path[0] in ("core", "alloc", "std") else f"{path[0]}::{path[-1]}"
+        if len(path) == 1 or path[0] in ("core", "alloc", "std"):
+            return path[-1]
+        return f"{SPLIT_OFF.get(path[0], path[0])}::{path[-1]}"
 
     def path(self, path: Json) -> str:
         return self.name(path["id"], path["path"]) + self.arguments(path["args"])
@@ -99,7 +124,7 @@ class Crate:
         kind, inner = variant_of(value)
         match kind:
             case "generic" | "primitive":
-                return str(inner)
+                return self.substitutes.get(inner, str(inner))
             case "resolved_path":
                 return self.path(inner)
             case "tuple":
@@ -120,7 +145,8 @@ class Crate:
             case "function_pointer":
                 return "fn" + self.call([it for _, it in inner["sig"]["inputs"]], inner["sig"]["output"])
             case "qualified_path":
-                return f"{self.type(inner['self_type'])}::{inner['name']}{self.arguments(inner['args'])}"
+                written = f"{self.type(inner['self_type'])}::{inner['name']}{self.arguments(inner['args'])}"
+                return self.substitutes.get(written, written)
         raise ValueError(f"unknown kind of type: {kind}")
 
     def generics(self, generics: Json) -> tuple[list[str], frozenset[str]]:
@@ -195,6 +221,9 @@ class Crate:
             case _:
                 raise ValueError(f"unknown kind of item: {kind}")
 
+        if self.whole and kind in ("struct", "enum", "trait"):
+            yield from self.whole.impls(path, self.whole.impls_naming(self.name(item["id"], item["name"])))
+
     def module(self, path: str, module: Json) -> Iterator[Fact]:
         for item in map(self.item, module["items"]):
             use = item["inner"].get("use")
@@ -202,13 +231,76 @@ class Crate:
                 yield from self.describe(f"{path}::{item['name']}", item)
             elif is_hidden(item):
                 continue
-            elif str(use["id"]) not in self.document["index"]:
+            elif (definition := self.definition(use["id"])) is None:
                 name = "*" if use["is_glob"] else use["name"]
                 yield Fact(f"{path}::{name} re-exports {self.name(use['id'], use['source'])}")
             elif use["is_glob"]:
-                yield from self.module(path, self.item(use["id"])["inner"]["module"])
+                crate, target = definition
+                yield from crate.module(path, target["inner"]["module"])
             else:
-                yield from self.describe(f"{path}::{use['name']}", self.item(use["id"]))
+                crate, target = definition
+                yield from crate.describe(f"{path}::{use['name']}", target)
+
+    def definition(self, number: int) -> "tuple[Crate, Json] | None":
+        """Finds an item in this crate or in one of its parts."""
+        if str(number) in self.document["index"]:
+            return self, self.item(number)
+
+        wanted = self.document["paths"].get(str(number))
+        part = self.parts.get(wanted["path"][0]) if wanted else None
+        if part is None:
+            return None
+
+        # Each document has its own numbers, but the path of the definition is the same.
+        for own_number, known in part.document["paths"].items():
+            if (known["path"], known["kind"]) == (wanted["path"], wanted["kind"]):
+                return part, part.item(own_number)
+        raise ValueError(f"{'::'.join(wanted['path'])} is missing from the document of its crate")
+
+    def impls_naming(self, name: str) -> list[int]:
+        """Returns this crate's impls of a trait of another crate, or with a type of another crate in their head."""
+        numbers = []
+        for item in self.document["index"].values():
+            impl = item["inner"].get("impl")
+            if impl and impl["trait"] and not impl["blanket_impl"] and item["crate_id"] == 0:
+                head = f"{self.path(impl['trait'])} {self.type(impl['for'])}"
+                if name in re.findall(r"[\w:]+", head):
+                    numbers.append(item["id"])
+        return numbers
+
+    def instances(self, impl: Json) -> Iterator[tuple[dict[str, str], frozenset[str]]]:
+        """Yields the substitutes and the bounds with which an inherent impl is listed.
+
+        A crate cannot add methods to a type of its part. So the part has them in `impl<M: HiddenTrait> Type<M>`, which
+        stands for one impl for each type that implements the hidden trait.
+        """
+        parameters, needs = self.generics(impl["generics"])
+        bounds = [bound for parameter in impl["generics"]["params"] for bound in bounds_of(parameter)]
+        hidden = [bound for bound in bounds if is_hidden(self.document["index"].get(str(bound["id"]), {"attrs": []}))]
+        if not self.whole or len(parameters) != 1 or len(bounds) != 1 or not hidden:
+            yield {}, needs
+            return
+
+        whole = self.whole
+        for number in whole.impls_naming(self.path(hidden[0])):
+            instance = whole.item(number)["inner"]["impl"]
+            own_type = whole.type(instance["for"])
+            substitutes = {parameters[0]: own_type}
+            for item in map(whole.item, instance["items"]):
+                if associated := item["inner"].get("assoc_type"):
+                    substitutes[f"{own_type}::{item['name']}"] = whole.type(associated["type"])
+
+            # Any further bound of the impl is something that the user must supply.
+            replaced = {f"{parameters[0]}: Sized", f"{parameters[0]}: {self.path(hidden[0])}"}
+            yield substitutes, whole.generics(instance["generics"])[1] | (needs - replaced)
+
+    def methods(self, path: str, impl: Json) -> Iterator[Fact]:
+        for substitutes, needs in list(self.instances(impl)):
+            instance = copy.copy(self)
+            instance.substitutes = substitutes
+            owner = path + instance.arguments(impl["for"].get("resolved_path", {}).get("args"))
+            for item in map(self.item, impl["items"]):
+                yield from instance.describe(f"{owner}::{item['name']}", item, needs)
 
     def fields(self, path: str, owner: Json, shape: Json) -> Iterator[Fact]:
         kind, inner = variant_of(shape)
@@ -245,9 +337,7 @@ class Crate:
             _, needs = self.generics(impl["generics"])
             items = [self.item(number) for number in impl["items"]]
             if impl["trait"] is None:
-                owner = path + self.arguments(impl["for"].get("resolved_path", {}).get("args"))
-                for item in items:
-                    yield from self.describe(f"{owner}::{item['name']}", item, needs)
+                yield from self.methods(path, impl)
             elif self.path(impl["trait"]) not in UNSTABLE_TRAITS:
                 head = f"{path}: impl {self.path(impl['trait'])} for {self.type(impl['for'])}"
                 yield Fact(head, needs)

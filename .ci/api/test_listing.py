@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 from check import HERE, RUSTDOC_FLAGS
-from listing import Crate, Fact, broken
+from listing import Crate, Fact, Json, broken
 
 RELEASED = """
 mod inner { #[derive(Clone)] pub struct Handle { count: u8 } }
@@ -74,14 +74,75 @@ COMPATIBLE = [
 ]
 
 
+# One crate, and the same API after a part was split off.
+UNSPLIT = """
+pub trait Machine { type Reply; }
+pub struct Builder<M: Machine>(M);
+impl<M: Machine> Builder<M> { pub fn start(self) -> Result<M::Reply, Error> { loop {} } }
+#[non_exhaustive] pub enum Error { Closed }
+pub mod observe { pub struct Event; }
+#[macro_export] macro_rules! delegate { () => {} }
+
+pub struct Actors<T>(T);
+pub struct Effects;
+impl<T: Send> Machine for Actors<T> { type Reply = u8; }
+impl From<Error> for Effects { fn from(_: Error) -> Self { Self } }
+impl<T: Send> Builder<Actors<T>> { pub fn effects(self, effects: Effects) -> Self { self } }
+"""
+PART = (
+    UNSPLIT.split("\n\n")[0]
+    + """
+#[doc(hidden)] pub trait HasEffects: Machine { type Effects; }
+impl<M: HasEffects> Builder<M> { pub fn effects(self, effects: M::Effects) -> Self { self } }
+"""
+)
+WHOLE = """
+pub use vsr_replica::{Builder, Error, Machine, delegate, observe};
+pub struct Actors<T>(T);
+pub struct Effects;
+impl<T: Send> Machine for Actors<T> { type Reply = u8; }
+impl From<Error> for Effects { fn from(_: Error) -> Self { Self } }
+impl<T: Send> vsr_replica::HasEffects for Actors<T> { type Effects = Effects; }
+"""
+
+# As in BREAKING. The text is replaced in both crates.
+BREAKING_AFTER_SPLIT = [
+    (", observe}", "}", "observe::Event is a struct"),
+    ("delegate, ", "", "delegate is a macro"),
+    ("pub fn start", "pub fn begin", "::start"),
+    ("pub struct Event", "#[doc(hidden)] pub struct Event", "observe::Event is a struct"),
+    ("From<Error> for Effects { fn from(_: Error)", "From<u8> for Effects { fn from(_: u8)", "Error: impl From"),
+    ("type Effects = Effects", "type Effects = u8", "::effects"),
+    ("impl<T: Send> vsr_replica::Has", "impl<T: Send + Sync> vsr_replica::Has", "::effects"),
+    ("impl<M: HasEffects> Builder<M>", "impl<M: HasEffects> Builder<M> where M: Sync", "::effects"),
+]
+
+
+def document(name: str, source: str, directory: str, *flags: str) -> Json:
+    command = [str(HERE / "rustdoc"), "-", f"--crate-name={name}", "--edition=2024", "--cap-lints=allow", *flags]
+    subprocess.run([*command, *RUSTDOC_FLAGS, "-o", directory], input=source, text=True, check=True)
+    return json.loads(Path(directory, f"{name}.json").read_text())
+
+
+def breaks_after_split(old: str = "", new: str = "") -> str:
+    part, whole = (source.replace(old, new) for source in (PART, WHOLE))
+    with tempfile.TemporaryDirectory() as directory:
+        released = Crate(document("vsr_actor", UNSPLIT, directory)).facts()
+
+        library = f"{directory}/libvsr_replica.rmeta"
+        command = ["rustc", "-", "--crate-name=vsr_replica", "--crate-type=lib", "--edition=2024", "--cap-lints=allow"]
+        subprocess.run([*command, "--emit=metadata", "-o", library], input=part, text=True, check=True)
+        crate = Crate(document("vsr_actor", whole, directory, f"--extern=vsr_replica={library}"))
+        crate.follow(document("vsr_replica", part, directory))
+    return "\n".join(map(str, broken(released, crate.facts())))
+
+
 def breaks(edits: list[tuple[str, str]]) -> list[str]:
     """Returns what is reported for each edit. Each version is a module of one crate, so that rustdoc runs once."""
     sources = [RELEASED] + [RELEASED.replace(old, new) for old, new in edits]
     source = "".join(f"pub mod v{number} {{ {text} }}" for number, text in enumerate(sources))
     with tempfile.TemporaryDirectory() as directory:
-        command = [str(HERE / "rustdoc"), "-", "--crate-name=sample", "--edition=2024", "--cap-lints=allow"]
-        subprocess.run([*command, *RUSTDOC_FLAGS, "-o", directory], input=source, text=True, check=True)
-        crate = Crate(json.loads(Path(directory, "sample.json").read_text()))
+        crate = Crate(document("sample", source, directory))
     modules = {item["name"]: item for item in crate.document["index"].values() if "module" in item["inner"]}
     versions = [list(crate.describe("sample", modules[f"v{number}"])) for number in range(len(sources))]
     # Through text, as the committed listing is read.
@@ -101,3 +162,11 @@ class Comparison(unittest.TestCase):
             with self.subTest(old=old, new=new):
                 self.assertIn(old, RELEASED)
                 self.assertEqual(report, "")
+
+    def test_splitting_off_a_crate_passes(self) -> None:
+        self.assertEqual(breaks_after_split(), "")
+
+    def test_breaking_changes_behind_reexports_are_reported(self) -> None:
+        for old, new, expected in BREAKING_AFTER_SPLIT:
+            with self.subTest(old=old, new=new):
+                self.assertIn(expected, breaks_after_split(old, new))
