@@ -1,5 +1,5 @@
 //! A counter that survives the loss of its primary: `cargo run -p vsr-examples --example counter`.
-use vsr_actor::prelude::*;
+use vsr_replica::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Counter {

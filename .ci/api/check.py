@@ -8,11 +8,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from listing import Crate, Fact, broken
+from listing import SPLIT_OFF, Crate, Fact, Json, broken
 
 HERE = Path(__file__).resolve().parent
 RELEASED = HERE / "released.txt"
-PACKAGES = ["vsr-core", "vsr-actor", "vsr-gateway", "vsr-server", "vsr-test"]
+PACKAGES = ["vsr-core", "vsr-replica", "vsr-actor", "vsr-gateway", "vsr-server", "vsr-test"]
 # Hidden items are no promise, but a hidden variant or a hidden required method still breaks users.
 RUSTDOC_FLAGS = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "-Dwarnings"]
 # Every new rule needs a switch that turns it off in tests, so these two enums grow.
@@ -29,13 +29,22 @@ def facts_of(workspace: Path) -> set[Fact]:
     # The same selection as the lints of CI, so that no dependency is checked again.
     cargo("doc", "--workspace", "--lib")
     metadata = json.loads(cargo("metadata", "--format-version=1"))
+
+    def document_of(name: str) -> Json:
+        return json.loads(Path(metadata["target_directory"], "doc", f"{name}.json").read_text())
+
+    names = {package["name"].replace("-", "_") for package in metadata["packages"]}
     facts: set[Fact] = set()
     for package in metadata["packages"]:
         if package["name"] in PACKAGES:
             name = package["name"].replace("-", "_")
-            document = json.loads(Path(metadata["target_directory"], "doc", f"{name}.json").read_text())
+            document = document_of(name)
             try:
-                facts |= Crate(document).facts()
+                crate = Crate(document)
+                # The workspace of an earlier release may not have the part yet.
+                for part in names & {part for part, whole in SPLIT_OFF.items() if whole == name}:
+                    crate.follow(document_of(part))
+                facts |= crate.facts()
             except (KeyError, TypeError, ValueError) as error:
                 version = document["format_version"]
                 sys.exit(f"cannot read rustdoc's JSON format {version} for {name}: {error!r}. Update listing.py")

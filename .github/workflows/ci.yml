@@ -62,4 +62,4 @@ jobs:
       # Not the whole workspace, because some tests need Linux.
       - run: >-
           cargo check --all-features --locked
-          -p vsr-core -p vsr-disk -p vsr-actor -p vsr-gateway -p vsr-server -p vsr-test -p vsr-kv -p orders
+          -p vsr-core -p vsr-disk -p vsr-replica -p vsr-actor -p vsr-gateway -p vsr-server -p vsr-test -p vsr-kv -p orders

@@ -155,7 +155,7 @@ fn bare_lines(code: &str) -> Vec<&str> {
 #[test]
 fn every_example_of_the_manual_is_an_excerpt_of_compiled_code() {
     // The examples of the TCP transport are in its rustdoc, where they are tests.
-    let sources: Vec<_> = ["examples", "vsr-actor/src/transport/tcp"]
+    let sources: Vec<_> = ["examples", "vsr-actor/replica/src/transport/tcp"]
         .iter()
         .flat_map(|directory| files(&root().join(directory), ".rs"))
         .map(read)
@@ -221,10 +221,14 @@ fn the_book_lists_every_page() {
 
 #[test]
 fn the_readmes_show_the_examples_as_they_are() {
-    for (page, example) in
-        [("README.md", "accounts"), ("README.md", "counter"), ("vsr-actor/README.md", "counter")]
-    {
+    for (page, example, library) in [
+        ("README.md", "accounts", "vsr_server"),
+        ("README.md", "counter", "vsr_replica"),
+        ("vsr-actor/replica/README.md", "counter", "vsr_replica"),
+        ("vsr-actor/README.md", "counter", "vsr_actor"),
+    ] {
         let source = read(root().join(format!("examples/{example}.rs")));
+        let source = source.replace("vsr_replica", library);
         let code = &source[source.find("use vsr_").expect("the first line of code")..];
         assert!(read(root().join(page)).contains(code), "{page} and examples/{example}.rs differ");
     }

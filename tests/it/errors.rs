@@ -32,10 +32,16 @@ fn an_error_says_what_caused_it_in_its_text() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files = Vec::new();
     let kv = ["vsr-kv/src", "vsr-kv/store/src", "vsr-kv/maelstrom/src"];
-    for directory in
-        ["vsr-core/src", "vsr-actor/src", "vsr-actor/server/src", "tests/src", "examples"]
-            .into_iter()
-            .chain(kv)
+    for directory in [
+        "vsr-core/src",
+        "vsr-actor/src",
+        "vsr-actor/replica/src",
+        "vsr-actor/server/src",
+        "tests/src",
+        "examples",
+    ]
+    .into_iter()
+    .chain(kv)
     {
         sources(&root.join(directory), &mut files);
     }

@@ -38,6 +38,9 @@
 //! # }
 //! ```
 //!
+//! Everything but [`actors`] and its two attributes is re-exported from the crate `vsr-replica`, which builds sooner
+//! on its own. Where an example imports from `vsr_replica`, you can write `vsr_actor`.
+//!
 //! # How it runs
 //!
 //! Your code runs on a *group* of replicas. Each replica is a tokio task that owns its state. One of them, the
@@ -71,7 +74,7 @@
 //!
 //! | Feature | Default | Enables |
 //! |---|---|---|
-//! | `disk` | yes | The storage engine that keeps actors on disk. A program without actors can leave it out. |
+//! | `disk` | yes | The storage engine that keeps actors on disk. |
 //! | `tls` | no | Authentication and encryption: `PeerSecurity` between replicas, and secrets and certificates in [`ClientSecurity`]. |
 //! | `prometheus-text` | no | `observe::prometheus`, which renders the metrics as text for your own HTTP server. |
 //! | `prometheus` | no | The same, and an HTTP endpoint that serves them. |
@@ -81,85 +84,43 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod actors;
-mod callbacks;
-mod client;
-mod codec;
-mod config;
-mod cow_map;
-mod error;
-mod guard;
-mod hosting;
-pub mod linearizability;
-pub mod observe;
-mod remote;
-mod replica;
-mod state_machine;
-mod storage;
-mod transport;
-mod util;
 
-pub use callbacks::{
-    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef,
-    Stop, Timer, VsrServer,
-};
-pub use client::read_job::{Stale, Token};
-pub use client::{Client, PrimaryChanges, PrimaryHint, Query, RequestId, Ticket};
-pub use codec::PayloadError;
-pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
-pub use cow_map::{CowMap, CowMapIter, MapKey};
-pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
-pub use hosting::cluster::{Cluster, ClusterBuilder};
-pub use hosting::node::{
-    Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Reopened, Routed,
-    StoredGroup,
-};
-pub use hosting::supervisor::{
-    Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
-};
-pub use observe::{Observer, Record};
-pub use remote::{
-    ClientListener, ClientPort, ClientSecurity, ConnectError, PortConfig, Queries, RemoteClient,
-    RemoteClientBuilder,
-};
-pub use replica::backup::{Backup, BackupError};
-#[expect(deprecated, reason = "programs that use the previous name must keep compiling")]
-pub use replica::builder::Builder;
-pub use replica::builder::ReplicaBuilder;
-pub use replica::dump::{Callbacks, Depths, Dump};
-pub use replica::handle::Handle;
-pub use replica::members::{Members, WatchMembers};
-pub use replica::status::{Health, NotReady, Status, StatusStream, WatchStatus};
-#[doc(hidden)]
-pub use state_machine::encoding;
-pub use state_machine::machine::{Commit, StateMachine};
-pub use state_machine::payload::{Payload, Raw};
-pub use state_machine::replies::{InProcessReplies, Replies, ReplyTo, Waiting};
-pub use state_machine::snapshot::{Frozen, Snapshot};
-pub use storage::{
-    Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted,
-    Stage, StorageError, remove_large_file,
-};
-#[cfg(feature = "tls")]
-#[doc(hidden)]
-pub use transport::pki;
-#[cfg(feature = "tls")]
-pub use transport::security::{CertificateFiles, PeerProof, PeerSecurity, Secured, SecurityError};
-pub use transport::{
-    Transport,
-    in_process::{InProcessNetwork, Rule, Verdict},
-    link::LinkSpeed,
-    tcp::{
-        AddressBook, AddressError, ConnectionError, Deliver, Delivery, DnsAddresses, FrameError,
-        HandshakeError, PeerRefusal, Probe, Side, StaticAddresses, Tcp, TcpConfig, TcpConfigError,
-        TcpConnection, TcpError, TcpPeer, TcpTransport, identify, identify_for, probe,
-    },
-};
-pub use util::background_drop::free_aside;
 pub use vsr_core;
 pub use vsr_core::{
     Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber,
     PeerFlow, Place, ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
+#[doc(inline)]
+pub use vsr_replica::{
+    AddressBook, AddressError, AlreadyRunning, Appended, Backup, BackupError, CallError, Callbacks,
+    Child, Client, ClientConfig, ClientListener, ClientPort, ClientSecurity, Cluster,
+    ClusterBuilder, ClusterError, Commit, Config, ConfigError, ConnectError, ConnectionError,
+    Context, CowMap, CowMapIter, Deliver, Delivery, Depths, DnsAddresses, Dump, Durability,
+    ErrorChain, FileLog, FrameError, Frozen, Handle, HandleCall, HandleCast, HandleInfo, Handles,
+    HandshakeError, Health, InProcessNetwork, InProcessReplies, Inspection, LinkSpeed, LogStorage,
+    Mailboxes, MapKey, Members, MemoryStage, MemoryStorage, Next, Node, NodeError, NodeNetwork,
+    NodeTransport, NotReady, Observer, Outcome, Payload, PayloadError, PeerRefusal, PeerState,
+    Persisted, PortConfig, PrimaryChanges, PrimaryHint, Probe, Queries, Query, Raw, Record,
+    Registry, RegistryError, RemoteClient, RemoteClientBuilder, Reopened, ReplicaBuilder,
+    ReplicaError, Replies, ReplyTo, ReplyToken, RequestError, RequestId, Restart, Routed, Rule,
+    ServerRef, Side, Snapshot, Stage, Stale, StateMachine, StaticAddresses, Status, StatusStream,
+    Stop, StorageError, StoredGroup, Supervisor, SupervisorBuilder, SupervisorConfig,
+    SupervisorError, Tcp, TcpConfig, TcpConfigError, TcpConnection, TcpError, TcpPeer,
+    TcpTransport, Ticket, Timer, Token, Transport, Verdict, VsrServer, Waiting, WatchMembers,
+    WatchStatus, delegate_snapshot, free_aside, identify, identify_for, linearizability, observe,
+    prelude, probe, remove_large_file,
+};
+#[cfg(feature = "tls")]
+#[doc(inline)]
+pub use vsr_replica::{CertificateFiles, PeerProof, PeerSecurity, Secured, SecurityError};
+
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub use vsr_replica::pki;
+#[doc(hidden)]
+pub use vsr_replica::{doc_example, encoding};
+
+use vsr_replica::internal::{codec, guard, telemetry, util};
 
 /// Makes the marked methods of an `impl` block an [actor](actors::Actor).
 ///
@@ -233,6 +194,10 @@ pub use vsr_macros::actor;
 /// `signal_introduced_in` and `reads` belong to the trait [`Workflow`](actors::workflows::Workflow).
 pub use vsr_macros::workflow;
 
+/// The former name of [`ReplicaBuilder`].
+#[deprecated(note = "renamed to `ReplicaBuilder`")]
+pub type Builder<M> = ReplicaBuilder<M>;
+
 /// Spawns `future` on `runtime` and blocks until it has finished.
 ///
 /// # Panics
@@ -247,45 +212,8 @@ where
         .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
-/// The items that most programs need.
-///
-/// The prelude re-exports `tokio`, so `#[tokio::main]` works without a direct dependency on tokio. The derive
-/// macros of serde still need a dependency on serde.
-pub mod prelude {
-    pub use crate::{
-        Client, Cluster, Commit, Context, HandleCall, HandleCast, HandleInfo, Next, Record,
-        ReplyToken, Snapshot, StateMachine, Stop, VsrServer, delegate_snapshot,
-    };
-    pub use serde::{Deserialize, Serialize};
-    pub use tokio;
-}
-
 #[doc(hidden)]
 #[deprecated(note = "renamed to `encoding`")]
 pub mod forms {
     pub use crate::encoding::*;
-}
-
-/// The state machine of the examples in this documentation.
-#[doc(hidden)]
-pub mod doc_example {
-    use crate::{Commit, StateMachine, VsrServer};
-    use serde::{Deserialize, Serialize};
-
-    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-    pub struct Counter {
-        pub total: i64,
-    }
-
-    impl StateMachine for Counter {
-        type Operation = i64;
-        type Reply = i64;
-
-        fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 {
-            self.total += add;
-            self.total
-        }
-    }
-
-    impl VsrServer for Counter {}
 }

@@ -4,7 +4,7 @@ mod rules;
 mod source;
 
 use crate::{read, root};
-use rules::{CRATES, EXCEPTIONS, Exception, INFERENCE, LAYERS, USERS_OF_INFERENCE};
+use rules::{ACTORS, CRATES, Exception, INFERENCE, Layered, REPLICA, USERS_OF_INFERENCE};
 use source::Import;
 use std::collections::BTreeSet;
 
@@ -24,22 +24,40 @@ fn is_within(file: &str, module: &str) -> bool {
     std::path::Path::new(file).starts_with(module)
 }
 
-/// Returns the position of a file's layer, from the top.
-fn layer_of(file: &str) -> Option<usize> {
-    let name = file.strip_prefix("actors/")?;
-    let position = LAYERS.iter().position(|layer| is_within(name, layer));
-    Some(
-        position.unwrap_or_else(|| panic!("{file} is in no layer: move it, or add it to `LAYERS`")),
-    )
-}
+impl Layered {
+    /// Returns the position of a file's layer, from the top, or `None` outside the layers.
+    fn layer_of(&self, file: &str) -> Option<usize> {
+        let name = file.strip_prefix(self.root).filter(|name| !name.is_empty())?;
+        let position = self.layers.iter().position(|layer| is_within(name, layer));
+        Some(position.unwrap_or_else(|| panic!("{file} is in no layer: move it, or add a layer")))
+    }
 
-/// Returns the imports in `vsr-actor` that lead to a higher layer, or from the runtime into `actors`.
-fn upward_imports(imports: &BTreeSet<Import>) -> Vec<String> {
-    let points_up = |Import { from, to }: &&Import| match (layer_of(from), layer_of(to)) {
-        (Some(importer), Some(imported)) => imported < importer,
-        _ => is_within(to, "actors") && !is_within(from, "actors") && !from.is_empty(),
-    };
-    imports.iter().filter(points_up).map(|Import { from, to }| format!("{from} -> {to}")).collect()
+    /// Returns the imports that lead to a higher layer, or into the layers from outside.
+    fn upward_imports(&self, imports: &BTreeSet<Import>) -> Vec<String> {
+        let points_up =
+            |Import { from, to }: &&Import| match (self.layer_of(from), self.layer_of(to)) {
+                (Some(importer), Some(imported)) => imported < importer,
+                _ => is_within(to, self.root) && !is_within(from, self.root) && !from.is_empty(),
+            };
+        imports
+            .iter()
+            .filter(points_up)
+            .map(|Import { from, to }| format!("{from} -> {to}"))
+            .collect()
+    }
+
+    /// Returns what breaks the order. Only the cyclic exceptions leave `imports`, so that the others stay part of the search
+    /// for cycles.
+    fn check(&self, imports: &mut BTreeSet<Import>) -> Vec<String> {
+        let mut problems = remove_exceptions(imports, self.cyclic);
+
+        let mut ordered = imports.clone();
+        problems.extend(remove_exceptions(&mut ordered, self.upward));
+        for import in self.upward_imports(&ordered) {
+            problems.push(format!("upward import in {}: {import}", self.package));
+        }
+        problems
+    }
 }
 
 /// Returns cycles of files. A module and its children may import each other, so what a file takes from the
@@ -101,11 +119,9 @@ fn imports_point_down_and_form_no_cycle() {
     let mut problems = Vec::new();
     for package in CRATES {
         let mut imports = imports_of(package);
-        if *package == "vsr-actor" {
-            problems.extend(remove_exceptions(&mut imports, EXCEPTIONS));
-            problems.extend(
-                upward_imports(&imports).iter().map(|import| format!("upward import: {import}")),
-            );
+        if let Some(layered) = [ACTORS, REPLICA].iter().find(|layered| layered.package == *package)
+        {
+            problems.extend(layered.check(&mut imports));
         }
         problems
             .extend(cycles(&imports).iter().map(|cycle| format!("cycle in {package}: {cycle}")));
@@ -131,10 +147,14 @@ fn the_frozen_inference_has_no_new_user() {
 #[test]
 fn the_manual_lists_the_layers_in_order() {
     let page = read(root().join("docs/architecture.md"));
-    let (_, table) = page.split_once("| layer |").expect("the page has a table of the layers");
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
-    let listed: Vec<_> = rows.filter_map(|row| row.split(['`', '/', '.']).nth(1)).collect();
-    assert_eq!(listed, LAYERS);
+    for Layered { heading, layers, .. } in [ACTORS, REPLICA] {
+        let (_, table) = page.split_once(heading).expect("the page has a table of the layers");
+        let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+        let names = rows.filter_map(|row| row.split('`').nth(1));
+        let listed: Vec<_> =
+            names.map(|name| name.trim_end_matches(".rs").trim_end_matches('/')).collect();
+        assert_eq!(listed, layers);
+    }
 }
 
 /// Returns the imports of a small crate, in which `actors/model` and `util` have the given code.
@@ -163,7 +183,7 @@ fn a_wrong_import_is_found_however_it_is_written() {
         "mod inner { use super::super::System; }",
     ] {
         let imports = example(code, "");
-        assert_eq!(upward_imports(&imports), ["actors/model -> actors/client"], "{code}");
+        assert_eq!(ACTORS.upward_imports(&imports), ["actors/model -> actors/client"], "{code}");
         assert_eq!(
             cycles(&imports),
             ["actors/client -> actors/state -> actors/model -> actors/client"],
@@ -173,8 +193,11 @@ fn a_wrong_import_is_found_however_it_is_written() {
 }
 
 #[test]
-fn the_runtime_may_not_import_the_actors() {
-    assert_eq!(upward_imports(&example("", "use crate::System;")), ["util -> actors/client"]);
+fn the_rest_of_the_crate_may_not_import_the_actors() {
+    assert_eq!(
+        ACTORS.upward_imports(&example("", "use crate::System;")),
+        ["util -> actors/client"]
+    );
 }
 
 #[test]
@@ -183,8 +206,25 @@ fn parents_tests_and_doc_links_do_not_count() {
         "/// [crate::System]\nstruct Id(super::Shared);",
         "#[cfg(test)] mod tests { use crate::System; }",
     );
-    assert!(upward_imports(&imports).is_empty());
+    assert!(ACTORS.upward_imports(&imports).is_empty());
     assert!(cycles(&imports).is_empty());
+}
+
+#[test]
+fn an_import_that_may_point_up_may_not_close_a_cycle() {
+    let upward = &[Exception { reason: "", imports: &[("actors/model", "actors/client")] }];
+    let mut imports = example("use super::client::System;", "");
+
+    assert!(Layered { cyclic: &[], upward, ..ACTORS }.check(&mut imports).is_empty());
+    assert_eq!(cycles(&imports).len(), 1);
+}
+
+#[test]
+fn the_replica_is_checked_from_its_root() {
+    let import = |from: &str, to: &str| Import { from: from.into(), to: to.into() };
+    let imports =
+        [import("util/clock", "config"), import("config", "util/clock"), import("", "client")];
+    assert_eq!(REPLICA.upward_imports(&imports.into()), ["util/clock -> config"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use syn::{Item, ItemMod, UseTree};
 type Path = Vec<String>;
 
 /// One file uses an item that another defines. Files are named as in `actors/state`, and the root is empty.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Import {
     pub(super) from: String,
     pub(super) to: String,

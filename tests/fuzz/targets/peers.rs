@@ -4,8 +4,8 @@
 
 mod corpus;
 
-// These modules are private to `vsr-actor`, so they are compiled here from their sources.
-#[path = "../../../vsr-actor/src/transport/tcp"]
+// These modules are private to `vsr-replica`, so they are compiled here from their sources.
+#[path = "../../../vsr-actor/replica/src/transport/tcp"]
 #[expect(
     dead_code,
     unexpected_cfgs,

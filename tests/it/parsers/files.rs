@@ -25,10 +25,11 @@ const DIGEST: Range<usize> = 88..104;
 const STATE_DIGEST: Range<usize> = 104..120;
 const PROTOCOL_SUM: Range<usize> = 120..128;
 
-/// Returns the directories of every format that the tests of `vsr-actor` keep, as names and contents in the
+/// Returns the directories of every format that the tests of `vsr-replica` keep, as names and contents in the
 /// order of the names.
 pub(crate) fn fixtures() -> [Vec<(String, Vec<u8>)>; 3] {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vsr-actor/tests/fixtures");
+    let fixtures =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vsr-actor/replica/tests/fixtures");
     ["file_log_v2", "file_log_v3", "file_log_v4"].map(|name| read_directory(&fixtures.join(name)))
 }
 

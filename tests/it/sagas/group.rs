@@ -5,7 +5,8 @@ use vsr_actor::{
     Config, ReplicaId,
     actors::{ActorTypes, prelude::*},
 };
-use vsr_test_support::{Directory, Group};
+use vsr_test_group::Group;
+use vsr_test_support::Directory;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 

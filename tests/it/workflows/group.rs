@@ -13,7 +13,8 @@ use vsr_actor::{
     Config,
     actors::{ActorLimits, inject::evict_workflows, prelude::*, workflows::*},
 };
-use vsr_test_support::{Group, Random};
+use vsr_test_group::Group;
+use vsr_test_support::Random;
 
 pub(crate) const PROGRAMS: usize = 8;
 pub(crate) const SECOND: Duration = Duration::from_secs(1);

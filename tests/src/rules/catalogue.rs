@@ -44,18 +44,18 @@ pub const RULES: &[Rule] = &[
     later("C12", "A candidate for primary that is far behind lets another replica lead.", "this optimisation is not implemented"),
     rule("C13", "Backups vote to leave the view as soon as they learn that its primary has lost its log."),
     rule("C14", "Clients are given the latest view that has started, not the view that a replica is trying to start.")
-        .also(&["vsr-actor/tests/it/client/primaries.rs: the_primary_hint_ignores_a_view_that_does_not_start"]),
+        .also(&["vsr-actor/replica/tests/it/client/primaries.rs: the_primary_hint_ignores_a_view_that_does_not_start"]),
     rule("C15", "From any state, a quorum of replicas that can communicate converges on one view and serves requests.")
         .also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties", "tests/it/seeds.rs: five_replicas_hold_all_properties"]),
     rule("C16", "A backup suspects its primary after exactly one timeout. Jitter is added only while a replica waits for a view to start or recovers a lost log.")
-        .also(&["tests/it/timers.rs: no_seed_delays_a_failover", "vsr-actor/tests/it/replica/failover.rs: a_request_survives_the_crash_of_the_primary"]),
+        .also(&["tests/it/timers.rs: no_seed_delays_a_failover", "vsr-actor/replica/tests/it/replica/failover.rs: a_request_survives_the_crash_of_the_primary"]),
     rule("C17", "If one replica has two-way links to a quorum, a view that it leads starts and remains stable, whatever the state of the other links.")
         .also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties"]),
     rule("C18", "A replica that cannot write a new view to its storage stays in the current view. While all storages are full, the last primary remains and reads are still served.")
         .also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties"]),
     // State transfer.
     rule("C19", "A quorum with the whole log does not wait for a next primary that is behind, is recovering, or has a slow link.")
-        .also(&["tests/it/capacity.rs: outages_end_after_two_overlapping_faults", "vsr-actor/tests/it/replica/slow_replicas.rs: a_view_starts_within_five_timeouts_whichever_backups_catch_up"]),
+        .also(&["tests/it/capacity.rs: outages_end_after_two_overlapping_faults", "vsr-actor/replica/tests/it/replica/slow_replicas.rs: a_view_starts_within_five_timeouts_whichever_backups_catch_up"]),
     rule("D1", "State transfer within the current view only appends to the log."),
     rule("D2", "Requesting the log of a newer view does not change the requester's state. A late response from an earlier view is dropped."),
     rule("D3", "A replica does not vote or acknowledge on the basis of an incomplete transfer. It may still take part in a view change with its unchanged log.")
@@ -81,9 +81,9 @@ pub const RULES: &[Rule] = &[
     rule("F4", "The numbers that a replica has made durable never decrease.").also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties"]),
     rule("F5", "A log that may have lost acknowledged entries is treated as lost."),
     rule("F6", "A storage failure stops the replica.")
-        .also(&["vsr-actor/tests/it/replica/handle.rs: a_storage_that_fails_stops_the_replica_with_its_error"]),
+        .also(&["vsr-actor/replica/tests/it/replica/handle.rs: a_storage_that_fails_stops_the_replica_with_its_error"]),
     rule("F7", "A replica with a known id and an empty storage is rejected, with an error that gives the next step.")
-        .also(&["vsr-actor/tests/it/replica/failover.rs: a_wiped_replica_is_rejected_by_its_group"]),
+        .also(&["vsr-actor/replica/tests/it/replica/failover.rs: a_wiped_replica_is_rejected_by_its_group"]),
     rule("F8", "A replica that lost its log starts recovery with a fresh nonce, and fetches the log from the primary of the highest view in the responses."),
     rule("F9", "A replica that loses its log still remembers which views it has left."),
     rule("F10", "In VIEW-DURABLE mode the view is durable but the log is not. A replica never recovers into a lower view."),
@@ -92,10 +92,10 @@ pub const RULES: &[Rule] = &[
     later("F12", "A log whose tail may be lost is trusted up to its durable commit-number.", "this mode is not implemented"),
     // Reads.
     rule("G1", "A read that is submitted as an operation in the log sees the current state.")
-        .also(&["vsr-actor/tests/it/client/linearizability.rs: the_history_of_a_stormy_hour_is_linearizable"]),
+        .also(&["vsr-actor/replica/tests/it/client/linearizability.rs: the_history_of_a_stormy_hour_is_linearizable"]),
     rule("G2", "The primary confirms its view with a quorum before it serves a read from its state."),
     rule("G3", "A lease expires at the primary before any replica that granted it sends its log to a later view.")
-        .also(&["vsr-actor/src/util/clock.rs: the_time_that_a_machine_sleeps_counts"]),
+        .also(&["vsr-actor/replica/src/util/clock.rs: the_time_that_a_machine_sleeps_counts"]),
     rule("G4", "A backup serves a read once it has applied the op-number that the primary returned for that read."),
     rule("G5", "A read that waits for an unknown op-number does not displace other reads."),
     rule("G6", "A read does not expire while its replica is in touch with the group, unless it waits for an unknown op-number.")
@@ -111,8 +111,8 @@ pub const RULES: &[Rule] = &[
     rule("H7", "An evicted session stays invalid, even after another session has taken its slot."),
     rule("H8", "A timeout means that the outcome of the request is unknown.")
         .also(&[
-            "vsr-actor/tests/it/client/outcomes.rs: an_unknown_request_is_executed_once_when_the_network_heals",
-            "vsr-actor/tests/it/client/resolve.rs: an_unknown_outcome_can_be_resolved_after_the_partition_heals",
+            "vsr-actor/replica/tests/it/client/outcomes.rs: an_unknown_request_is_executed_once_when_the_network_heals",
+            "vsr-actor/replica/tests/it/client/resolve.rs: an_unknown_outcome_can_be_resolved_after_the_partition_heals",
         ]),
     rule("H9", "The caller's trace context is stored in the log with the request, whichever replica received it, and has no other effect."),
     // Reconfiguration.
@@ -165,7 +165,7 @@ pub const RULES: &[Rule] = &[
     rule("P6", "A session is an ordered window of requests. A request after a gap waits without keeping the missing one out, a request beyond the window is rejected, and reusing a number for another operation is a conflict."),
     rule("P7", "A replica reports a session as evicted only if it has applied the session's registration and the session is no longer in the table."),
     rule("P8", "A replica that has forwarded a request never reports that the request was not executed.")
-        .also(&["vsr-actor/src/client/tests.rs: a_request_that_another_replica_may_have_accepted_has_an_unknown_outcome"]),
+        .also(&["vsr-actor/replica/src/client/tests.rs: a_request_that_another_replica_may_have_accepted_has_an_unknown_outcome"]),
     rule("P9", "The session table changes at commit. The reply is pending until the host supplies it.")
         .also(&["vsr-core/src/session.rs: a_reply_is_pending_until_it_is_handed_in"]),
     rule("P10", "Limits that affect the replicated state belong to the group. Replicas configured with different limits do not form a group, and one that joins adopts those of the group."),
@@ -174,7 +174,7 @@ pub const RULES: &[Rule] = &[
     rule("P13", "A received message that breaks the hash chain is ignored. A replica stops only if the chain is broken in its own storage."),
     rule("P14", "Replicas compare digests of their state machines' replies. A replica that disagrees with a quorum stops, also if it has computed its digests only after a restart."),
     rule("P15", "A panic in the state machine poisons every replica at the same operation, and the error identifies the panic.")
-        .also(&["vsr-actor/tests/it/replica/panics.rs: a_panic_poisons_every_replica_at_the_same_operation"]),
+        .also(&["vsr-actor/replica/tests/it/replica/panics.rs: a_panic_poisons_every_replica_at_the_same_operation"]),
     rule("P16", "The state machine's time advances only through the log. A tick that the state machine requested is delivered once."),
     rule("P17", "Each replica replies to its own clients. Forwarding is limited by credits, takes one hop, and does not wait for heartbeats."),
     rule("P18", "Requests that are waiting at the same time form one entry, which is stored, acknowledged and committed atomically."),

@@ -2,7 +2,7 @@
 
 use std::{future::pending, sync::Arc};
 use tokio::sync::watch;
-use vsr_actor::{
+use vsr_replica::{
     Appended, LogStorage, MemoryStorage, Persisted, StorageError,
     vsr_core::{Restored, Write},
 };

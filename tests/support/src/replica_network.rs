@@ -1,13 +1,13 @@
 //! Replicas in the test's process that are started one by one.
 
 use tokio::task::JoinSet;
-use vsr_actor::{
+use vsr_replica::{
     Handle, InProcessNetwork, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, Transport,
 };
 
 /// Connects replicas that the test builds itself, and delivers their messages until it is dropped.
 ///
-/// Use it where a [`Cluster`](vsr_actor::Cluster) is too uniform: each replica can have its own storage,
+/// Use it where a [`Cluster`](vsr_replica::Cluster) is too uniform: each replica can have its own storage,
 /// configuration and type of state machine. Starting an id again replaces its connection.
 #[derive(Default)]
 pub struct ReplicaNetwork {

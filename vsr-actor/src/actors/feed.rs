@@ -265,7 +265,7 @@ impl<A: Publish> EventFeed<A> {
 
         self.page = None;
         let first = page_after(&self.system, None).await?;
-        crate::observe::count_watch_reset();
+        crate::telemetry::count_watch_reset();
         Ok(with_page(vec![FeedItem::Reset], first))
     }
 }

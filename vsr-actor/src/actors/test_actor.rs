@@ -17,10 +17,7 @@ use super::{
     },
     state::{record::ActorRecord, resident::shortened, sagas::SagaTable, versions::Versions},
 };
-use crate::{
-    Commit,
-    util::{panics::caught, random::mix},
-};
+use crate::util::{caught, mix};
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{
@@ -30,7 +27,8 @@ use std::{
     marker::PhantomData,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use vsr_core::{OpNumber, ViewNumber};
+use vsr_core::OpNumber;
+use vsr_replica::internal::test_commit;
 
 /// 2030-01-01, 00:00 UTC.
 const START: Duration = Duration::from_secs(1_893_456_000);
@@ -441,14 +439,7 @@ impl<A: Actor> TestActor<A> {
         self.op += 1;
         let version = self.version;
         let seed = mix(self.id.stable_hash() ^ mix(self.op));
-        let commit = Commit {
-            op: OpNumber(self.op),
-            view: ViewNumber(0),
-            timestamp: self.now,
-            request: None,
-            seed,
-            version,
-        };
+        let commit = test_commit(OpNumber(self.op), self.now, seed, version);
         let position = Position { op: self.op, index: 0, era: self.id.stable_hash() };
 
         let old = self.record.clone();

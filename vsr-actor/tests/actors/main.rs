@@ -1,12 +1,10 @@
 //! Durable actors. Most tests use one actor type whose message is a script.
-//!
-//! They are a binary of their own, so that they compile in parallel with the other tests.
 
 mod asks;
 mod backpressure;
 mod calls;
-#[path = "../common/mod.rs"]
-#[allow(dead_code, reason = "the binary `it` uses the rest")]
+#[path = "../../replica/tests/common/mod.rs"]
+#[allow(dead_code, reason = "the tests of vsr-replica use the rest")]
 mod common;
 mod defaults;
 mod deploys;
@@ -22,6 +20,8 @@ mod disk_recovery;
 mod disk_reserve;
 #[cfg(feature = "disk")]
 mod disk_space;
+#[cfg(feature = "disk")]
+mod disk_transfer;
 mod effect_batches;
 mod effect_commands;
 mod effect_fields;
@@ -37,8 +37,10 @@ mod feeds;
 mod fields;
 mod format;
 mod format_1;
+mod former_names;
 #[cfg(all(feature = "disk", target_os = "linux"))]
 mod full_volume;
+mod gauges;
 mod handler_time;
 mod indexes;
 mod isolation;
@@ -51,6 +53,8 @@ mod released;
 #[cfg(all(feature = "disk", unix))]
 mod released_format_7;
 mod restores;
+#[cfg(feature = "tls")]
+mod settings;
 mod slow;
 #[cfg(all(feature = "disk", target_os = "linux"))]
 mod small_volumes;
@@ -71,7 +75,8 @@ use vsr_actor::{
     Config,
     actors::{ActorLimits, ActorRef, Failure, Stats, Watch, prelude::*},
 };
-use vsr_test_support::{Group, Wait};
+use vsr_test_group::Group;
+use vsr_test_support::Wait;
 
 const SECOND: Duration = Duration::from_secs(1);
 

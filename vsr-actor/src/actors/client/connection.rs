@@ -17,6 +17,7 @@ use bytes::Bytes;
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
+use vsr_replica::internal::ClientInternals;
 
 #[async_trait]
 pub(in crate::actors) trait GroupClient: Send + Sync {
@@ -43,7 +44,7 @@ pub(in crate::actors) trait GroupClient: Send + Sync {
 }
 
 macro_rules! connection {
-    ($client:ident, $query:ident, $may_be_older:literal) => {
+    ($client:ident, $may_be_older:literal) => {
         #[async_trait]
         impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
             async fn execute(
@@ -75,7 +76,7 @@ macro_rules! connection {
             }
 
             async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError> {
-                Ok(self.$query(read).await?.0?)
+                Ok(self.query_off_task(read).await?.0?)
             }
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
@@ -97,14 +98,14 @@ macro_rules! connection {
             }
 
             fn runtime(&self) -> &Runtime {
-                Self::runtime(self)
+                ClientInternals::runtime(self)
             }
         }
     };
 }
 
-connection!(Client, query_off_task, false);
-connection!(RemoteClient, query, true);
+connection!(Client, false);
+connection!(RemoteClient, true);
 
 /// Returns whether trying again later can succeed.
 pub(in crate::actors) fn is_temporary(error: &ActorError) -> bool {

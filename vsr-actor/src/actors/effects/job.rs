@@ -18,8 +18,8 @@ use crate::{
         wire::operation::CheckedCommand,
     },
     guard::{Code, Fault, Guard, Site, Stopped},
-    observe::effect_span,
-    util::tasks::Boxed,
+    telemetry::effect_span,
+    util::Boxed,
 };
 use bytes::Bytes;
 use std::{sync::Arc, time::Duration};

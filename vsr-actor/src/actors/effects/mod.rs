@@ -22,7 +22,7 @@ use super::{
     workflow_data::error::WorkflowError,
     workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowFunction},
 };
-use crate::{Cluster, Handle, ReplicaBuilder, Status, TraceContext, util::timers::after};
+use crate::{Cluster, Handle, Status, TraceContext, util::after};
 use function::{Function, Typed};
 use runner::Runner;
 use shape::EffectFunction;
@@ -31,6 +31,8 @@ use std::{
     time::Duration,
 };
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+use vsr_replica::internal::HasEffects;
 
 /// The error of an attempt at an effect. Any error converts into it with `?`, and a [`Retry`] decides when the
 /// next attempt follows.
@@ -240,7 +242,7 @@ impl Effects {
     }
 
     /// Runs effects whenever `replica` is the primary, until the replica stops. Every replica needs
-    /// this, or [`ReplicaBuilder::effects`]. It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
+    /// this, or [`ReplicaBuilder::effects`](crate::ReplicaBuilder::effects). It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
     pub async fn run<T: ActorTypes, const VERSION: u32>(self, replica: Handle<Actors<T, VERSION>>) {
         self.run_until(replica, pending()).await;
     }
@@ -298,17 +300,15 @@ impl Effects {
     }
 }
 
-impl<T: ActorTypes, const VERSION: u32> ReplicaBuilder<Actors<T, VERSION>> {
-    /// Runs these effects and workflows whenever the replica is the primary. They start and stop with it, so a
-    /// [`Supervisor`](crate::Supervisor) restarts both. A second call replaces the first.
-    ///
-    /// [`Handle::shutdown`] first lets the attempts in flight [finish](Effects::shutdown_timeout). A supervisor's
-    /// [own timeout](crate::SupervisorConfig::shutdown_timeout) should leave time for that.
-    pub fn effects(mut self, effects: Effects) -> Self {
-        self.companion = Some(Box::new(move |replica, stop| {
-            Box::pin(effects.run_until(replica, stop.cancelled_owned()))
-        }));
-        self
+impl<T: ActorTypes, const VERSION: u32> HasEffects for Actors<T, VERSION> {
+    type Effects = Effects;
+
+    fn run_effects(
+        effects: Effects,
+        replica: Handle<Self>,
+        stop: CancellationToken,
+    ) -> impl Future<Output = ()> + Send + 'static {
+        effects.run_until(replica, stop.cancelled_owned())
     }
 }
 

@@ -18,8 +18,8 @@ use crate::{
         state::effects::Kind,
     },
     guard::Guard,
-    observe::AttemptCounters,
-    util::timers::after,
+    telemetry::AttemptCounters,
+    util::after,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -114,7 +114,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             are_turns_held: false.into(),
             has_format_7: false.into(),
             restored_op: 0.into(),
-            counters: AttemptCounters::new(),
+            counters: AttemptCounters::register(),
             find: Actors::<T, VERSION>::BINARY.find,
         });
 

@@ -17,7 +17,7 @@ use crate::{
             pauses::{PausedCode, Pauses},
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use foldhash::HashMap;
 use std::{

@@ -3,7 +3,7 @@
 use super::clock::ReplicatedClock;
 use crate::{
     actors::{client::connection::GroupClient, handler::types::Find, workflows::Replays},
-    observe::AttemptCounters,
+    telemetry::AttemptCounters,
 };
 use std::sync::{
     Arc,

@@ -1,7 +1,7 @@
 //! The runtimes for the timers, sockets and spawned tasks of attempts. A task that blocks then stalls neither a replica
 //! nor effects of other types. The attempts themselves run on the threads of the [guard](crate::guard).
 
-use crate::{actors::state::effects::Kind, guard::STACK_BYTES, util::clock::is_paused};
+use crate::{actors::state::effects::Kind, guard::STACK_BYTES, util::is_paused};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     io,

@@ -22,7 +22,7 @@ use crate::{
         workflow_data::maintenance,
     },
     guard::{self, Code},
-    observe::commit_span,
+    telemetry::commit_span,
 };
 use std::collections::BTreeSet;
 use vsr_disk::ReadError;

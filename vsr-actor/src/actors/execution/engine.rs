@@ -9,7 +9,7 @@ use crate::{
         state::{ResidentState, record::ActorRecord},
     },
     encoding::results::ExecutionBudget,
-    util::random::mix,
+    util::mix,
 };
 use std::time::Duration;
 use vsr_disk::ReadError;

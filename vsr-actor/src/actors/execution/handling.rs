@@ -24,7 +24,7 @@ use crate::{
         state::{record::ActorRecord, waiting::Cause},
     },
     guard,
-    util::random::mix,
+    util::mix,
 };
 
 /// A message for a handler.

@@ -22,7 +22,7 @@ use crate::{
     },
     encoding::results::ExecutionBudget,
     guard,
-    observe::commit_span,
+    telemetry::commit_span,
 };
 use vsr_disk::ReadError;
 

@@ -28,7 +28,7 @@ use crate::{
         },
         wire::operation::{CheckedCommand, CommandResult},
     },
-    util::random::mix,
+    util::mix,
 };
 use std::sync::Arc;
 

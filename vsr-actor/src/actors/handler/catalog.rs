@@ -12,7 +12,7 @@ use crate::{
             indexes::{Definitions, Migration, TypeDefinition},
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use std::{
     collections::BTreeMap,

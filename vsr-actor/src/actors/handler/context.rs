@@ -372,7 +372,7 @@ fn timestamp(time: SystemTime) -> u64 {
 impl Call<'_> {
     pub(in crate::actors) fn random(&self) -> u64 {
         self.seed.set(self.seed.get().wrapping_add(0x9e37_79b9_7f4a_7c15));
-        crate::util::random::mix(self.seed.get())
+        crate::util::mix(self.seed.get())
     }
 
     /// Adds an output. The first failure is kept, and fails the message once the handler returns.

@@ -8,7 +8,7 @@ use crate::{
         outputs::{Output, Outputs},
     },
     guard::Fault,
-    util::random::mix,
+    util::mix,
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;

@@ -9,7 +9,7 @@ use crate::{
         summary::{Names, Rules, Summary},
         value::{decode, encode},
     },
-    util::random::mix,
+    util::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 

@@ -6,7 +6,7 @@ use crate::{
         state::{effects::PendingEffect, record::ActorRecord},
     },
     guard::{self, Class, Code, Site},
-    util::random::mix,
+    util::mix,
 };
 use vsr_core::checksum;
 

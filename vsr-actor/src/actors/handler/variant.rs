@@ -1,6 +1,6 @@
 //! Names the variant of an encoded message without decoding it, because that may be what hangs.
 
-use crate::{actors::model::value::encode, util::panics::caught};
+use crate::{actors::model::value::encode, util::caught};
 use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor, value::Error};
 
 /// Starts a variant with data, which MessagePack has as a map with one entry.

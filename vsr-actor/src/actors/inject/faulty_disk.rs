@@ -1,6 +1,6 @@
 //! Engines in memory whose reads and commits fail as the simulation draws.
 
-use crate::util::random::mix;
+use crate::util::mix;
 use std::{
     io,
     path::Path,

@@ -2,7 +2,7 @@
 //!
 //! Its JSON would not do: that has no fixed order for a set, cannot tell `Some(None)` from `None`, and fails for many maps.
 
-use crate::util::random::mix;
+use crate::util::mix;
 use foldhash::{HashMap, HashSet};
 use serde::{Serialize, Serializer, ser};
 use smol_str::{SmolStr, ToSmolStr};

@@ -19,7 +19,7 @@ use super::model::{
     Actor, Encoded,
     value::{decode, encode, encoded_checked},
 };
-use crate::util::panics::caught;
+use crate::util::caught;
 use contents::Contents;
 use paths::refusal;
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,7 +1,7 @@
 //! Finds out what a type does with a field, by parsing a changed text.
 
 use super::{contents::Contents, node::Field};
-use crate::util::panics::caught;
+use crate::util::caught;
 use serde_json::Value;
 
 /// No list, tuple or struct of an ordinary type reads this.

@@ -12,6 +12,7 @@ use crate::{
 };
 use std::{io::Read, path::Path};
 use vsr_disk::Stream;
+use vsr_replica::internal::stream_backup;
 
 type VisitWorkflow<'a> = &'a mut dyn FnMut(&ActorId, &Encoded);
 
@@ -35,7 +36,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         visit: VisitWorkflow<'_>,
     ) -> Result<(Backup, u128), ReplicaError> {
         let mut actors = Self::default();
-        let backup = Backup::stream::<Self>(file, progress, &mut |from| {
+        let backup = stream_backup::<Self>(file, progress, &mut |from| {
             actors.visit_state(from, tries_migration, visit)
         })?;
         Ok((backup, actors.state.digest.into()))

@@ -8,7 +8,7 @@ use crate::{
     },
     encoding::on_disk::{Answering, ReadError, Reading},
     guard::{Code, Guard, Stopped},
-    util::clock::is_paused,
+    util::is_paused,
 };
 use smol_str::SmolStr;
 use std::{panic::resume_unwind, sync::Arc};

@@ -212,7 +212,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     fn refuses_new_work(&self) -> bool {
         // The releases that report no shortage cannot run format 7.
         let has_format_7 = self.state.head.sagas.is_some();
-        self.disk_status.refuses_new_work(has_format_7)
+        crate::encoding::on_disk::refuses_new_work(&self.disk_status, has_format_7)
     }
 }
 

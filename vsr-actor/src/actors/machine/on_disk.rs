@@ -4,7 +4,7 @@ use super::Actors;
 use crate::{
     actors::{handler::type_list::ActorTypes, state::State},
     encoding::on_disk::{DiskStatus, Failed, OnDisk, Plan, Unsaved},
-    util::random::entropy,
+    util::entropy,
 };
 use std::{io::Read, sync::Arc};
 use vsr_core::OpNumber;

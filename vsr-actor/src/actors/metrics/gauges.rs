@@ -1,6 +1,6 @@
 //! Sets the gauges of one replica's actors.
 
-use crate::{actors::wire::stats::Stats, observe::StateMeters};
+use crate::{actors::wire::stats::Stats, telemetry::StateMeters};
 use std::{collections::BTreeMap, time::Duration};
 use vsr_core::{GroupId, ReplicaId};
 

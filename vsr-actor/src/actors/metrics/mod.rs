@@ -21,6 +21,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
+use vsr_replica::internal::HandleInternals;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 

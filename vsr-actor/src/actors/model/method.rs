@@ -55,7 +55,9 @@ impl MethodReply {
 
     fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
         let mut bytes = Vec::new();
-        self.0.encode(&mut bytes).map_err(|failure| PayloadError::of::<T>(failure.to_string()))?;
+        self.0
+            .encode(&mut bytes)
+            .map_err(|failure| crate::codec::payload_error::<T>(failure.to_string()))?;
         decode(&bytes)
     }
 }

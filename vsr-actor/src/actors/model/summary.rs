@@ -5,7 +5,7 @@
 //! summary must never change, because replicas of format 1 compare it.
 
 use super::error::Failure;
-use crate::util::random::mix;
+use crate::util::mix;
 use serde::{Serialize, Serializer, de::value::Error, ser};
 use std::{any::type_name, cell::RefCell, collections::BTreeSet};
 use vsr_core::checksum;

@@ -4,7 +4,7 @@ use super::{error::Failure, summary::Names};
 use crate::{
     PayloadError,
     codec::{self, Ignored, Marker, Rewrite},
-    util::panics::caught,
+    util::caught,
 };
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,

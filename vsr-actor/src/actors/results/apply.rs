@@ -12,7 +12,7 @@ use crate::{
         wire::operation::CommandResult,
     },
     encoding::results::{Applied, PREFETCH_RESULTS},
-    util::random::mix,
+    util::mix,
 };
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -192,7 +192,11 @@ impl State {
         // The handlers have run with the op-number, time and seed of the first part.
         let (op, timestamp, seed) = parts.first;
         let whole = parts.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat();
-        self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole)
+        let mut first = *commit;
+        first.op = OpNumber(op);
+        first.timestamp = timestamp;
+        first.seed = seed;
+        self.apply_whole(&first, &whole)
     }
 
     fn apply_whole(

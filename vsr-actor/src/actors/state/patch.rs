@@ -152,7 +152,7 @@ fn pieces(mut patch: &[u8]) -> impl Iterator<Item = Piece<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::random::mix;
+    use crate::util::mix;
 
     fn noise(seed: u64, length: u64) -> Vec<u8> {
         (0..length).map(|at| mix(seed << 32 | at) as u8).collect()

@@ -231,7 +231,7 @@ impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> Deseri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::random::mix;
+    use crate::util::mix;
     use std::collections::BTreeMap;
 
     #[test]

@@ -11,19 +11,12 @@ use super::{
     sorted::SortedMap,
 };
 use crate::{
-    CowMap, MapKey,
+    CowMap,
     actors::model::{ActorId, Encoded, bugs::Bug},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{collections::BTreeMap, hint::black_box, sync::Arc};
-
-#[doc(hidden)]
-impl MapKey for SmolStr {
-    fn stable_hash(&self) -> u64 {
-        self.as_str().stable_hash()
-    }
-}
 
 /// The memory of an entry apart from its key and its record.
 const ENTRY_BYTES: u64 = 96;

@@ -24,11 +24,12 @@ use crate::{
         state::fields::Fields,
     },
     guard::Code,
-    util::random::mix,
+    util::mix,
 };
 use bytes::Bytes;
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, ops::Range};
+use vsr_replica::internal::HandleInternals;
 
 /// The first byte of operations and replies.
 const FORMAT: u8 = 1;

@@ -19,11 +19,12 @@ impl Payload for ReadResult {
 
     fn encode_checked(&self, into: &mut Vec<u8>) -> Result<(), PayloadError> {
         into.extend_from_slice(&MARK);
-        encode_unmarked(&self.0, into).map_err(PayloadError::of::<Self>)
+        encode_unmarked(&self.0, into).map_err(crate::codec::payload_error::<Self>)
     }
 
     fn decode(from: Bytes) -> Result<Self, PayloadError> {
-        let unnamed = || PayloadError::of::<Self>("it is not in the named format".into());
+        let unnamed =
+            || crate::codec::payload_error::<Self>("it is not in the named format".into());
         decode(from.strip_prefix(&MARK).ok_or_else(unnamed)?).map(Self)
     }
 }

@@ -16,7 +16,7 @@ use crate::{
         value::{append, as_bytes},
         workflow::{Retention, WorkflowStatus},
     },
-    util::random::mix,
+    util::mix,
 };
 use bincode::error::DecodeError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};

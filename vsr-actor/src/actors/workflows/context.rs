@@ -26,7 +26,7 @@ use crate::{
             state_change::StoredState,
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;

@@ -14,7 +14,7 @@ use crate::{
             stored::seed_of,
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::{SmolStr, format_smolstr};

@@ -151,7 +151,7 @@ impl<E: DeserializeOwned> Watch<E> {
             }
             Item::Progress(position) => Ok(Watched::Progress(position)),
             Item::Reset => {
-                crate::observe::count_watch_reset();
+                crate::telemetry::count_watch_reset();
                 Ok(Watched::Reset)
             }
         }

@@ -16,7 +16,7 @@ use crate::{
         model::{Actor, limits::at_most, summary::Summary},
         state::record::ActorRecord,
     },
-    util::panics::caught,
+    util::caught,
 };
 use encoding::{check_size, encode, encode_checked};
 

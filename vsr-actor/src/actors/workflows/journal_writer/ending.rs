@@ -13,7 +13,7 @@ use crate::{
         },
         workflows::{WorkflowError, replay::inferred::FOLLOWED},
     },
-    observe::count_unread_signals,
+    telemetry::count_unread_signals,
 };
 use std::mem::take;
 

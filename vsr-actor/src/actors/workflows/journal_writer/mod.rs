@@ -33,7 +33,7 @@ use crate::{
             stored::{PendingOperation, Progress, Safeguards, Stored, seed_of},
         },
     },
-    util::random::mix,
+    util::mix,
 };
 
 /// An actor's answer to a call.

@@ -39,7 +39,7 @@ use crate::{
             terms::Terms,
         },
     },
-    util::panics::caught,
+    util::caught,
 };
 use compare::ChangedMessages;
 use operations::Boxed;

@@ -18,7 +18,7 @@ use crate::{
         workflows::WorkflowError,
     },
     guard,
-    util::panics::caught,
+    util::caught,
 };
 use std::{
     collections::BTreeMap,

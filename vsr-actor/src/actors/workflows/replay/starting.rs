@@ -15,7 +15,7 @@ use crate::{
         },
         workflows::WorkflowError,
     },
-    util::random::mix,
+    util::mix,
 };
 use std::mem;
 

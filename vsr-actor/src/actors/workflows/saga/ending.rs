@@ -17,7 +17,7 @@ use crate::{
             stated_value::check_value,
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use std::{
     fmt, mem,

@@ -18,7 +18,7 @@ use crate::{
             stated_value::{CheckValue, check_value},
         },
     },
-    util::random::mix,
+    util::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use crate::{
         },
         workflows::{Workflow, WorkflowContext, WorkflowError, WorkflowMessage, replay::Code},
     },
-    util::panics::caught,
+    util::caught,
 };
 
 #[derive(Clone, Copy, PartialEq)]

@@ -11,7 +11,7 @@ use crate::{
             saga::{Aborted, OperatorAnswer, Question, Saga},
         },
     },
-    util::panics::caught,
+    util::caught,
 };
 use std::collections::VecDeque;
 

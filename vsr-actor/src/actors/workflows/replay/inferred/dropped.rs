@@ -18,7 +18,7 @@ use crate::{
             operations::{LoadedWorkflow, Operations},
         },
     },
-    util::panics::caught,
+    util::caught,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

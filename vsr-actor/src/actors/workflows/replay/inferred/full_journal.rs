@@ -32,7 +32,7 @@ impl Replay {
     fn reaction_to(&self, error: WorkflowError) -> Option<Reaction> {
         let mut trial = Self::trial(&self.origin, u64::MAX);
         let copy = trial.play_all().ok()?;
-        crate::util::panics::caught(|| trial.refuse_all(&copy, error.clone())).ok()?.ok()?;
+        crate::util::caught(|| trial.refuse_all(&copy, error.clone())).ok()?.ok()?;
 
         let operations = copy.lock();
         let own_words = |returned: WorkflowError| {

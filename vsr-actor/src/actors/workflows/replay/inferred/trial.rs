@@ -6,7 +6,7 @@ use crate::{
         workflow_data::{journal::Outcome, state_change::StateChange},
         workflows::replay::{LoadedWorkflow, Moment, Origin, Replay},
     },
-    util::panics::caught,
+    util::caught,
 };
 use std::{mem, sync::Arc};
 

@@ -1,0 +1,79 @@
+//! What the actors need from a client, beyond its public methods.
+
+use super::{Client, read_job::ReadJob, version};
+use crate::{Payload, Query, RequestError, StateMachine};
+use std::{sync::Arc, time::Duration};
+use tokio::runtime::Handle as Runtime;
+use vsr_core::{OpNumber, ReadKind};
+
+/// The private methods of [`Client`] and [`RemoteClient`](crate::RemoteClient).
+#[doc(hidden)]
+pub trait ClientInternals<M: StateMachine> {
+    /// Returns the deadline of this clone of the client.
+    fn own_deadline(&self) -> Duration;
+
+    /// Returns the runtime on which the client's own tasks run.
+    fn runtime(&self) -> &Runtime;
+
+    /// Returns the group's active version, if the client knows it.
+    fn active_version(&self) -> Option<u32>;
+
+    /// Like [`Client::query`], for a query that may read the disk.
+    fn query_off_task<Q>(
+        &self,
+        query: Q,
+    ) -> impl Future<Output = Result<M::Answer, RequestError>> + Send
+    where
+        M: Query<Q>,
+        Q: Payload + Clone + Sync;
+
+    /// Runs a query at the first replica that has applied `op`, and returns that replica's last operation.
+    /// Unlike `query_after`, it costs an idle group no messages, however long it waits.
+    fn query_once_applied<Q>(
+        &self,
+        op: OpNumber,
+        query: Q,
+    ) -> impl Future<Output = Result<OpNumber, RequestError>> + Send
+    where
+        M: Query<Q>,
+        Q: Payload + Clone + Sync;
+}
+
+impl<M: StateMachine> ClientInternals<M> for Client<M> {
+    fn own_deadline(&self) -> Duration {
+        self.deadline
+    }
+
+    fn runtime(&self) -> &Runtime {
+        &self.owner.timers.0
+    }
+
+    fn active_version(&self) -> Option<u32> {
+        version(&self.route.endpoints.borrow())
+    }
+
+    async fn query_off_task<Q>(&self, query: Q) -> Result<M::Answer, RequestError>
+    where
+        M: Query<Q>,
+        Q: Payload + Clone + Sync,
+    {
+        let read = Arc::new(move |machine: &M| machine.start_query(query.clone()));
+        self.reader()
+            .run(&|| ReadJob::off_task(Some(ReadKind::Linearizable), read.clone()))
+            .await
+            .map(|(answer, _)| answer)
+    }
+
+    async fn query_once_applied<Q>(&self, op: OpNumber, query: Q) -> Result<OpNumber, RequestError>
+    where
+        M: Query<Q>,
+        Q: Payload + Clone + Sync,
+    {
+        let read = Arc::new(move |machine: &M| drop(machine.query(query.clone())));
+        let new_job = || {
+            let (job, outcome) = ReadJob::new(None, read.clone());
+            (ReadJob { waits_for: op, ..job }, outcome)
+        };
+        self.reader().run(&new_job).await.map(|((), op)| op)
+    }
+}

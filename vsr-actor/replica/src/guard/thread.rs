@@ -1,0 +1,258 @@
+//! One thread of a pool: shows the watchdog and the next process which site it runs.
+
+use super::{
+    Class, Culprits, Fault, Site,
+    culprits::{Admission, Refusal},
+    lock,
+    task::Task,
+};
+use crate::util::panics::caught;
+use std::{
+    cell::RefCell,
+    mem,
+    sync::{Arc, Mutex, atomic::Ordering::SeqCst},
+    time::Duration,
+};
+
+/// A suspect waits for another at most this many milliseconds, because that one may hang.
+const SUSPECT_WAIT_MILLIS: u32 = 1000;
+
+/// What the watchdog sees of a thread. It counts time in its own rounds, which stop while the process is suspended.
+#[derive(Default)]
+pub(super) struct Activity {
+    pub(super) task: Option<Arc<Task>>,
+    pub(super) rounds_in_task: u32,
+    /// The site with its timeout, or `None` in the library's code.
+    pub(super) site: Option<(Site, Duration)>,
+    pub(super) rounds_at_site: u32,
+    /// The site at which the thread was given up.
+    pub(super) lost_at: Option<Site>,
+}
+
+struct Current {
+    activity: Arc<Mutex<Activity>>,
+    culprits: Arc<Culprits>,
+    always_records: bool,
+    /// Its slot in the file, and the site that is written there.
+    slot: Option<usize>,
+    recorded: Option<Site>,
+    /// The recorded sites of this poll.
+    returned: Vec<Site>,
+    runs_suspect: bool,
+    has_refused: bool,
+    first_refusal: Option<Refusal>,
+}
+
+thread_local!(static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) });
+
+/// Returns `None` unless this is a thread of a pool.
+#[inline]
+fn with_current<T>(action: impl FnOnce(&mut Current) -> T) -> Option<T> {
+    CURRENT.with_borrow_mut(|current| current.as_mut().map(action))
+}
+
+pub(super) fn attach(
+    activity: Arc<Mutex<Activity>>,
+    culprits: Arc<Culprits>,
+    always_records: bool,
+) {
+    let returned = Vec::new();
+    let current = Current {
+        activity,
+        culprits,
+        always_records,
+        slot: None,
+        recorded: None,
+        returned,
+        runs_suspect: false,
+        has_refused: false,
+        first_refusal: None,
+    };
+    CURRENT.set(Some(current));
+}
+
+pub(super) fn detach() {
+    CURRENT.set(None);
+}
+
+/// A site counts as returned only with its whole task, because a later crash would make it run again.
+pub(super) fn end_poll(has_task_ended: bool) {
+    with_current(|current| {
+        let returned = mem::take(&mut current.returned);
+        if has_task_ended && !returned.is_empty() {
+            current.culprits.have_returned(returned);
+        }
+    });
+}
+
+/// Runs the application's code, unless it is a known culprit. If calls are nested, the innermost site is blamed.
+#[inline]
+pub fn run<T>(site: Site, code: impl FnOnce() -> T) -> Result<T, Fault> {
+    run_within(site, None, code)
+}
+
+#[inline]
+pub(super) fn run_within<T>(
+    site: Site,
+    timeout: Option<Duration>,
+    code: impl FnOnce() -> T,
+) -> Result<T, Fault> {
+    let _entered = enter(site, timeout)?;
+    caught(code).map_err(Fault::Panicked)
+}
+
+fn enter(site: Site, timeout: Option<Duration>) -> Result<Option<Entered>, Fault> {
+    with_current(|current| current.enter(site, timeout)).transpose()
+}
+
+/// Restarts the timeout of the running site, which consists of many short calls.
+pub fn note_progress() {
+    with_current(|current| lock(&current.activity).rounds_at_site = 0);
+}
+
+/// Returns whether this thread has refused a culprit since the last call.
+pub fn take_refusal() -> bool {
+    with_current(|current| mem::take(&mut current.has_refused)).unwrap_or(false)
+}
+
+/// Returns a culprit that this thread has refused since the last call, and that was not refused before.
+pub fn take_new_culprit() -> Option<Refusal> {
+    with_current(|current| current.first_refusal.take()).flatten()
+}
+
+/// Identifies the executable of a replica with a data directory.
+pub fn program() -> [u8; 3] {
+    with_current(|current| current.culprits.program()).unwrap_or_default()
+}
+
+/// Returns how many threads still hang at this site.
+pub fn threads_lost_at(site: Site) -> usize {
+    with_current(|current| current.culprits.threads_lost_at(site)).unwrap_or(0)
+}
+
+/// Lets the handlers that were refused run again.
+pub fn pardon_handlers() {
+    with_current(|current| current.culprits.pardon(&current.culprits.refused_handlers()));
+}
+
+/// Returns for how many subjects a function hangs or ends the process.
+pub fn culprits_of(class: Class) -> usize {
+    with_current(|current| current.culprits.count(|site| site.class == class)).unwrap_or(0)
+}
+
+/// Returns whether the site's function hangs or ends the process for its subject.
+pub fn is_culprit(site: Site) -> bool {
+    with_current(|current| current.culprits.count(|culprit| *culprit == site.culprit()) > 0)
+        .unwrap_or(false)
+}
+
+/// Whether a function has ended processes with this input, for any subject.
+pub fn has_crashed_with(class: Class, input: u64) -> bool {
+    with_current(|current| current.culprits.has_crashed_with(class, input)).unwrap_or(false)
+}
+
+/// Lets culprits run again, because an operator asks for that.
+pub fn pardon(sites: impl IntoIterator<Item = Site>) {
+    with_current(|current| {
+        current
+            .culprits
+            .is_alert()
+            .then(|| current.culprits.pardon(&sites.into_iter().map(Site::culprit).collect()))
+    });
+}
+
+/// Restores the outer site when it is dropped.
+struct Entered {
+    outer: Option<(Site, Duration)>,
+    /// `None` unless the site was recorded.
+    recording: Option<Box<Recording>>,
+}
+
+struct Recording {
+    outer: Option<Site>,
+    has_taken_turn: bool,
+}
+
+impl Current {
+    #[inline]
+    fn enter(&mut self, site: Site, timeout: Option<Duration>) -> Result<Entered, Fault> {
+        let is_checked = self.always_records || self.culprits.is_alert();
+        let recording = if is_checked { self.admit(site)? } else { None };
+        let outer = self.show(Some((site, timeout.unwrap_or(self.culprits.timeout))));
+        Ok(Entered { outer, recording })
+    }
+
+    #[inline]
+    fn show(&self, site: Option<(Site, Duration)>) -> Option<(Site, Duration)> {
+        let mut activity = lock(&self.activity);
+        activity.rounds_at_site = 0;
+        mem::replace(&mut activity.site, site)
+    }
+
+    /// Waits for the disk or for another thread, which must not count against the running site.
+    fn unwatched<T>(&mut self, wait: impl FnOnce(&mut Self) -> T) -> T {
+        let site = self.show(None);
+        let result = wait(self);
+        self.show(site);
+        result
+    }
+
+    /// Records a site if that is needed.
+    #[cold]
+    fn admit(&mut self, site: Site) -> Result<Option<Box<Recording>>, Fault> {
+        self.unwatched(|current| {
+            let admission = current.culprits.admit(site, current.always_records);
+            let admission = admission.map_err(|refusal| current.note_refusal(refusal))?;
+            if admission == Admission::Free {
+                return Ok(None);
+            }
+
+            let has_taken_turn = admission == Admission::Suspect && !current.runs_suspect;
+            if has_taken_turn {
+                current.take_turn();
+            }
+            current.culprits.record(&mut current.slot, Some(site));
+            Ok(Some(Box::new(Recording { outer: current.recorded.replace(site), has_taken_turn })))
+        })
+    }
+
+    fn note_refusal(&mut self, refusal: Refusal) -> Fault {
+        let fault = refusal.fault.clone();
+        self.has_refused = true;
+        if refusal.is_first {
+            self.first_refusal = Some(refusal);
+        }
+        fault
+    }
+
+    fn take_turn(&mut self) {
+        for _ in 0..SUSPECT_WAIT_MILLIS {
+            if !self.culprits.is_suspect_running.swap(true, SeqCst) {
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        self.runs_suspect = true;
+    }
+
+    #[cold]
+    fn restore_record(&mut self, Recording { outer, has_taken_turn }: Recording) {
+        self.returned.extend(mem::replace(&mut self.recorded, outer));
+        self.unwatched(|current| current.culprits.record(&mut current.slot, outer));
+        if has_taken_turn {
+            self.runs_suspect = false;
+            self.culprits.is_suspect_running.store(false, SeqCst);
+        }
+    }
+}
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        with_current(|current| {
+            current.show(self.outer);
+            if let Some(recording) = self.recording.take() {
+                current.restore_record(*recording);
+            }
+        });
+    }
+}

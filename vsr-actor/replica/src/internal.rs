@@ -1,0 +1,75 @@
+//! What `vsr-actor` needs to build actors on a replica. **This is not a public API**: it may change in any release,
+//! which is why `vsr-actor` requires exactly this crate's version.
+//!
+//! Actors are one [`StateMachine`](crate::StateMachine), which sets four hidden items of that trait:
+//!
+//! | Item | Effect |
+//! |---|---|
+//! | `RESULT_HOOKS` | Only the primary executes a request, and the log carries its [result](crate::encoding::results). |
+//! | `ON_DISK` | The state lives [on disk](crate::encoding::on_disk), and checkpoints replace snapshots. |
+//! | `PORT_NAME` | Replaces the type's name at a client port, so that it does not depend on the list of actors. |
+//! | `port_queries` | The queries that every client port answers, without being registered. |
+//!
+//! The private methods of public types are in traits here, so that they cannot hide a method of an application's own
+//! extension trait.
+
+pub use crate::client::internals::ClientInternals;
+pub use crate::replica::{backup::stream_backup, companion::HasEffects, handle::HandleInternals};
+
+use crate::Commit;
+use vsr_core::{OpNumber, ViewNumber};
+
+/// Returns the context of an operation that runs without a group, for a test.
+#[must_use]
+pub fn test_commit(op: OpNumber, timestamp: u64, seed: u64, version: u32) -> Commit {
+    Commit { op, view: ViewNumber(0), timestamp, request: None, seed, version }
+}
+
+pub mod codec {
+    //! Encodes stored values, and compares their types between releases.
+
+    pub use crate::codec::{
+        Difference, Ignored, MARK, Marker, Rewrite, are_permutations, changed_field,
+        decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
+        encode_unmarked_leniently, lost_field, lost_field_except, lost_variant, lost_zero,
+        map_entries, sample, unknown_field, unread_field, with_unknown_fields,
+        without_unknown_defaults, write_bincode,
+    };
+
+    /// Returns the error for bytes that are not a `T`.
+    #[must_use]
+    pub fn payload_error<T>(why: String) -> crate::PayloadError {
+        crate::PayloadError::of::<T>(why)
+    }
+}
+
+pub mod guard {
+    //! Runs the application's code, and finds what is to blame for a hang or a crash.
+
+    pub use crate::guard::{
+        Class, Code, Fault, Guard, REFUSAL_TIME, STACK_BYTES, Site, Stopped, culprits_of,
+        has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers, program, run,
+        take_new_culprit, take_refusal, threads_lost_at,
+    };
+}
+
+pub mod telemetry {
+    //! The metrics and spans of actors. Their tables are public in [`observe`](crate::observe).
+
+    pub use crate::observe::actors::{
+        AttemptCounters, StateMeters, count_unread_signals, count_watch_reset,
+    };
+    pub use crate::observe::spans::{commit_span, effect_span};
+}
+
+pub mod util {
+    //! Small tools that both crates use.
+
+    pub use crate::util::{
+        clock::is_paused,
+        panics::caught,
+        random::{entropy, mix},
+        tasks::Boxed,
+        timers::after,
+    };
+}

@@ -1,0 +1,184 @@
+//! The interface of a state machine whose log carries results instead of requests.
+//!
+//! Only `Actors` and its simulation use it, and it may change in any release.
+#![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
+
+use super::on_disk::{ReadError, Reading};
+use crate::{Commit, StateMachine, guard::Guard};
+use smol_str::SmolStr;
+use std::{
+    any::Any,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+use vsr_core::Work;
+
+pub struct ResultHooks<M: StateMachine> {
+    /// Starts executing on top of the committed state, which must reflect the whole log.
+    pub fork: fn(&M) -> Box<dyn Executor>,
+    /// Shares the committed state with the executor for one work.
+    pub lend: fn(&M) -> Lent,
+    /// Loads the memory that the first `PREFETCH_RESULTS` of these results will write.
+    pub prefetch: fn(&M, &mut dyn Iterator<Item = &[u8]>),
+    pub apply: Apply<M>,
+    /// `None` in the simulation.
+    pub guarded: Option<fn(&mut M) -> &mut dyn Guarded>,
+    /// Reports the active version, for reads that come before the next operation.
+    pub enter_version: fn(&mut M, u32),
+}
+
+/// Applies a committed result.
+pub type Apply<M> =
+    fn(&mut M, &Commit, &[u8]) -> Result<Applied<<M as StateMachine>::Reply>, String>;
+
+pub const PREFETCH_RESULTS: usize = 16;
+
+pub type Lent = Box<dyn Any + Send>;
+
+/// Turns requests into results, on the state that its earlier results lead to.
+pub trait Executor: Send {
+    /// Adds the results of at least the first request. After an error, neither the work nor this executor may be used.
+    fn execute(
+        &mut self,
+        work: &mut Work,
+        committed: Lent,
+        budget: &ExecutionBudget,
+    ) -> Result<(), ReadError>;
+}
+
+/// A state machine that runs the application's code only through a guard. None of its methods blocks.
+pub trait Guarded {
+    /// Comes before the first restore.
+    fn set_guard(&mut self, guard: Arc<Guard>);
+    /// Whether the stored values are being brought into the shape of the active version.
+    fn is_migrating(&self) -> bool;
+    /// Returns a job that decodes some values of each type.
+    fn sample(&self) -> Inspection;
+    /// Returns a job that decodes the next values.
+    fn survey(&self, so_far: Findings) -> Inspection;
+    /// Takes the findings of a whole survey.
+    fn set_findings(&mut self, findings: Findings);
+}
+
+pub type Inspection = Box<dyn FnOnce() -> Result<Findings, ReadError> + Send>;
+
+/// What this binary makes of the stored values.
+#[derive(Clone, Default)]
+pub struct Findings {
+    /// The type and the key behind which a survey continues. `None` at its start and at its end.
+    pub place: Option<(SmolStr, Option<SmolStr>)>,
+    pub unreadable: u64,
+    /// Those of the current type that hang or crash.
+    pub culprits: usize,
+    /// Names the first unreadable values, and says what to do.
+    pub reasons: Vec<String>,
+    /// Whether it could migrate a value that a pass has left behind.
+    pub has_outdated: bool,
+    /// Whether an index lists a value under other keys than this binary would.
+    pub has_stale_keys: bool,
+}
+
+/// The outcome of applying one logged operation.
+pub enum Applied<R> {
+    Result(R),
+    /// A leading part of a result.
+    Part,
+    /// A result that does not follow the previous one. It has changed nothing, and the primary must start
+    /// over.
+    Ignored(R),
+}
+
+impl<R> Applied<R> {
+    pub fn map<S>(self, change: impl FnOnce(R) -> S) -> Applied<S> {
+        match self {
+            Self::Result(reply) => Applied::Result(change(reply)),
+            Self::Part => Applied::Part,
+            Self::Ignored(reply) => Applied::Ignored(change(reply)),
+        }
+    }
+}
+
+/// The conditions under which one work is executed. By default there are no limits in time.
+#[derive(Default)]
+pub struct ExecutionBudget {
+    pub holds_deliveries: bool,
+    /// `None` where behaviour must not depend on the speed of the machine.
+    pub(crate) began: Option<Instant>,
+    /// See `Culprits::is_stepwise`.
+    pub is_stepwise: bool,
+    /// Whether the guard may refuse any code.
+    pub has_culprits: bool,
+    pub(crate) progress: Arc<Progress>,
+}
+
+/// Shows the replica's task whether the handlers wait for the disk.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// Counts the starts and the ends of reads, so it is odd during one.
+    pub(crate) read_edges: AtomicU64,
+    /// The moving average of the latest reads of single records, in nanoseconds.
+    read_nanos: AtomicU64,
+}
+
+impl ExecutionBudget {
+    /// A work should end after this long, because replies and reads wait for that.
+    pub const LENGTH: Duration = Duration::from_millis(1);
+
+    pub fn is_over(&self) -> bool {
+        self.began.is_some_and(|began| began.elapsed() >= Self::LENGTH)
+    }
+
+    /// Returns a function that says whether `time` has passed since this call.
+    pub fn timer(&self, time: Duration) -> impl Fn() -> bool + use<> {
+        let began = self.began.map(|_| Instant::now());
+        move || began.is_some_and(|began| began.elapsed() >= time)
+    }
+
+    /// Runs code, and adds its nanoseconds to `total`.
+    #[inline]
+    pub fn timing<T>(&self, total: &AtomicU64, code: impl FnOnce() -> T) -> T {
+        let began = self.began.map(|_| Instant::now());
+        let value = code();
+        if let Some(began) = began {
+            total.fetch_add(began.elapsed().as_nanos() as u64, Relaxed);
+        }
+        value
+    }
+
+    /// Runs code that may wait for the disk.
+    pub fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
+        self.progress.read_edges.fetch_add(1, Relaxed);
+        let value = read();
+        self.progress.read_edges.fetch_add(1, Relaxed);
+        value
+    }
+
+    #[inline]
+    pub fn wait_for<T>(&self, reading: Reading<T>) -> Result<T, ReadError> {
+        match reading {
+            Reading::Now(value) => Ok(value),
+            Reading::Later(read) => {
+                let (began, value, mean) = (
+                    self.began.map(|_| Instant::now()),
+                    self.reading(read),
+                    &self.progress.read_nanos,
+                );
+                let took = began.map_or(0, |began| began.elapsed().as_nanos() as u64);
+                mean.store(mean.load(Relaxed) / 64 * 63 + took / 64, Relaxed);
+                value
+            }
+        }
+    }
+
+    pub fn mean_read(&self) -> Duration {
+        Duration::from_nanos(self.progress.read_nanos.load(Relaxed))
+    }
+}
+
+/// The timeout that a handler has exceeded.
+#[derive(Debug)]
+#[deprecated(note = "use `Failure::TimedOut`")]
+pub struct TimedOut(pub Duration);
