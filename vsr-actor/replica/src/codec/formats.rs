@@ -3,9 +3,11 @@
 use super::{
     bulk::Bulk,
     deserializer::Guarded,
+    ignored::IgnoredParts,
     in_place::Decoder,
     nesting::{DepthLimit, READ_MAX},
     read_observer::ReadObserver,
+    read_trace::ReadTrace,
     strings::{Borrowed, Forwarded, Stream, TRUNCATED, describe_io},
 };
 use bincode::{
@@ -139,15 +141,21 @@ impl Named {
     }
 
     /// Like [`Format::read`], but without copying each name and string into a buffer first.
+    ///
+    /// A round trip passes a `trace`. That is a value and not another observer, because each type of observer compiles
+    /// `T`'s `Deserialize` again.
     pub(super) fn read_in_place<T: DeserializeOwned>(
         from: &[u8],
         depth: DepthLimit<'_>,
-        observer: impl ReadObserver,
+        parts: &IgnoredParts,
+        trace: Option<&ReadTrace>,
     ) -> Result<T, String> {
-        let mut decoder = Decoder::new(from);
-        let seed = Guarded::seed(depth, Forwarded, observer);
-        let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
-        if decoder.rest.is_empty() { Ok(value) } else { Err("bytes are left over".into()) }
+        let mut decoder = Decoder::new(from, trace);
+        match Guarded::seed(depth, Forwarded, parts).deserialize(&mut decoder) {
+            Ok(value) if decoder.rest.is_empty() => Ok(value),
+            Ok(_) => Err("bytes are left over".into()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     fn read_from<T: DeserializeOwned>(

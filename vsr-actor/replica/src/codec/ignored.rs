@@ -19,7 +19,15 @@ pub enum Ignored {
 #[derive(Default)]
 pub(super) struct IgnoredParts {
     pub(super) ignored: Cell<Ignored>,
+    /// Whether a part was read [untyped](ReadObserver::untyped).
+    pub(super) has_untyped: Cell<bool>,
     variants: Cell<&'static [&'static str]>,
+}
+
+impl IgnoredParts {
+    fn raise_to(&self, ignored: Ignored) {
+        self.ignored.set(self.ignored.get().max(ignored));
+    }
 }
 
 impl ReadObserver for &IgnoredParts {
@@ -36,17 +44,22 @@ impl ReadObserver for &IgnoredParts {
     /// `#[serde(other)]` accepts any name.
     #[inline]
     fn variant(self, name: &str) {
-        if !self.variants.get().contains(&name) {
-            self.untyped();
+        // The decoder usually passes the declared name itself, and addresses are faster to compare.
+        let variants = self.variants.get();
+        let is_declared = variants.iter().any(|declared| std::ptr::eq(*declared, name));
+        if !is_declared && !variants.contains(&name) {
+            self.raise_to(Ignored::Unknown);
         }
     }
 
     fn untyped(self) {
-        self.ignored.set(self.ignored.get().max(Ignored::Unknown));
+        self.has_untyped.set(true);
+        self.raise_to(Ignored::Unknown);
     }
 
     fn ignored(self) {
-        self.ignored.set(Ignored::Something);
+        self.has_untyped.set(true);
+        self.raise_to(Ignored::Something);
     }
 }
 
@@ -74,6 +87,11 @@ impl<'de, S: DeserializeSeed<'de>, O: ReadObserver> Visitor<'de> for VariantName
     fn visit_borrowed_str<E: Error>(self, name: &'de str) -> Result<S::Value, E> {
         self.observer.variant(name);
         self.seed.deserialize(serde::de::value::BorrowedStrDeserializer::new(name))
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<S::Value, E> {
+        self.observer.variant(name);
+        self.seed.deserialize(name.into_deserializer())
     }
 
     fn visit_u64<E: Error>(self, index: u64) -> Result<S::Value, E> {

@@ -9,7 +9,8 @@ use super::{
     ignored::{Ignored, IgnoredParts},
     layout::{Kind, probe::samples},
     nesting::{DepthLimit, NAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
-    round_trip::{Decodes, check_named},
+    read_trace::ReadTrace,
+    round_trip::check_named,
     serializer::{Observed, WriteObserver},
     unnamed::{WrittenState, decode, restore},
     verified::Unverified,
@@ -151,17 +152,36 @@ pub fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
 ) -> Result<(), String> {
     let before = into.len();
     let unverified = write_unverified(value, into)?;
-    let decodes: Decodes =
-        |bytes, depth| Named::read_in_place::<T>(bytes, depth, &IgnoredParts::default()).is_ok();
     unverified.verify(|_| {
-        check_named::<T>(&into[before..], decodes).map_err(|why| with_remedy(&why, REMEDY))
+        check_named::<T>(&into[before..], trace_in_place).map_err(|why| with_remedy(&why, REMEDY))
     })
+}
+
+/// The [`TracedRead`](super::round_trip::TracedRead) of values without the mark.
+pub(super) fn trace_in_place<T: DeserializeOwned>(
+    from: &[u8],
+    depth: DepthLimit<'_>,
+    trace: &ReadTrace,
+) -> Result<T, String> {
+    let parts = IgnoredParts::default();
+    let value = Named::read_in_place(from, depth, &parts, Some(trace));
+    trace.has_untyped.set(parts.has_untyped.get());
+    value
+}
+
+/// The same for values with the mark.
+pub(super) fn trace_copying<T: DeserializeOwned>(
+    from: &[u8],
+    depth: DepthLimit<'_>,
+    trace: &ReadTrace,
+) -> Result<T, String> {
+    Named::read(from, depth, trace.recorder())
 }
 
 /// Decodes plain MessagePack.
 pub fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, Ignored), PayloadError> {
     let parts = IgnoredParts::default();
-    let value = read_nested(|depth| Named::read_in_place(from, depth, &parts));
+    let value = read_nested(|depth| Named::read_in_place(from, depth, &parts, None));
     Ok((value.map_err(PayloadError::of::<T>)?, parts.ignored.get()))
 }
 
@@ -169,8 +189,7 @@ fn verify<T: Serialize + DeserializeOwned>(
     unverified: Unverified,
     bytes: &[u8],
 ) -> Result<(), String> {
-    let decodes: Decodes = |bytes, depth| Named::read::<T>(bytes, depth, ()).is_ok();
-    unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..], decodes))
+    unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..], trace_copying))
 }
 
 /// Appends an operation or a reply if it can be decoded again.

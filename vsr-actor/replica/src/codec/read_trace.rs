@@ -33,7 +33,7 @@ pub(super) struct ReadTrace {
     pub(super) counts: KindCounts,
     pub(super) has_untyped: Cell<bool>,
     /// The field names, by the name of their struct or enum.
-    fields: RefCell<BTreeSet<(&'static str, Names)>>,
+    pub(super) fields: RefCell<BTreeSet<(&'static str, Names)>>,
     /// The variant names, by the name of their enum.
     variants: RefCell<BTreeSet<(&'static str, Names)>>,
     /// If present, it is filled in instead of the names.
@@ -57,6 +57,12 @@ impl ReadTrace {
         let read = read(trace.recorder());
         *layout = trace.layout.map(RefCell::into_inner).unwrap_or_default();
         read
+    }
+
+    /// Records that a struct, or a variant of an enum, reads these fields.
+    #[cold]
+    pub(super) fn add_fields(&self, of: &'static str, fields: Names) {
+        self.fields.borrow_mut().insert((of, fields));
     }
 
     /// Returns how many of the `written` fields of a struct are read at the right position. serde lists

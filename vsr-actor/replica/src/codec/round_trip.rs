@@ -24,7 +24,7 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     skipped: Option<&'static str>,
 ) -> Result<bool, String> {
-    let decodes: Decodes = |bytes, depth| F::read::<T>(bytes, depth, ()).is_ok();
+    let decodes: Decodes<'_> = &|bytes, depth| F::read::<T>(bytes, depth, ()).is_ok();
     isolated(bytes, decodes, &|| {
         let first = round_trip::<F, T>(bytes);
         if let Some(field) = skipped {
@@ -58,53 +58,69 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
     })
 }
 
+/// Decodes a named value, and records what its type reads. It must refuse a type that borrows a string, which cannot be
+/// restored from a stream. It should use the decoder that the type needs anyway, because each other one compiles its
+/// `Deserialize` again.
+pub(super) type TracedRead<T> = fn(&[u8], DepthLimit<'_>, &ReadTrace) -> Result<T, String>;
+
 /// Like [`check_unnamed`], for a named value: fields may have any order, and be missing if the type allows
 /// it.
-pub(super) fn check_named<T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-    decodes: Decodes,
-) -> Result<bool, String> {
-    let round_trip = |bytes: &[u8]| {
-        let trace = ReadTrace::default();
-        // `read_in_place` would accept types that borrow a string, which cannot be restored from a stream.
-        let value: T = Named::read(bytes, DepthLimit::LARGE_STACK, trace.recorder())?;
-        let unread = UnreadField { trace: &trace, field: Cell::new(None) };
-        let written = write::<Named>(&Observed::new(&value, &unread))?;
-        match unread.field.get() {
-            Some(field) => Err(format!("its field `{field}` is encoded but never decoded")),
-            None => Ok((value, written, trace.has_untyped.get())),
-        }
+pub(super) fn check_named<T: Serialize>(bytes: &[u8], read: TracedRead<T>) -> Result<bool, String> {
+    let decodes =
+        |bytes: &[u8], depth: DepthLimit<'_>| read(bytes, depth, &ReadTrace::default()).is_ok();
+    let decode = |bytes: &[u8], trace: &ReadTrace| -> Result<Decoded<'_>, String> {
+        let value = read(bytes, DepthLimit::LARGE_STACK, trace)?;
+        Ok(Box::new(move |unread| write::<Named>(&Observed::new(&value, unread))))
     };
-    isolated(bytes, decodes, &|| {
-        // serde decodes tagged, untagged and flattened values from a buffer. Neither their cases nor their
-        // fields are seen, so the result holds for this value alone.
-        let (value, first, has_untyped) = round_trip(bytes)?;
-        if are_permutations(bytes, &first) {
-            return Ok(!has_untyped);
-        }
-        if let Some(field) =
-            has_untyped.then(|| lost_field(bytes, &first, Ignored::Unknown)).flatten()
-        {
-            return Err(format!("its field `{field}` is encoded but never decoded"));
-        }
-        let (_, second, _) = round_trip(&first)?;
-        if are_permutations(&first, &second) {
-            return Ok(!has_untyped);
-        }
-        let varies = !are_permutations(&first, &write::<Named>(&value)?);
-        if varies { Ok(false) } else { Err(MISREAD.into()) }
-    })
+    isolated(bytes, &decodes, &|| compare_named(bytes, &decode))
 }
 
-/// Returns whether the checked type can be decoded within a depth. It should use the decoder that the type needs
-/// anyway, because each other decoder or observer compiles its `Deserialize` again.
-pub(super) type Decodes = fn(&[u8], DepthLimit<'_>) -> bool;
+/// A decoded value without its type, as the function that encodes it.
+type Decoded<'a> = Box<dyn Fn(&UnreadField<'_>) -> Result<Vec<u8>, String> + 'a>;
+
+/// The part of [`check_named`] that does not depend on the type.
+fn compare_named<'a>(
+    bytes: &[u8],
+    decode: &dyn Fn(&[u8], &ReadTrace) -> Result<Decoded<'a>, String>,
+) -> Result<bool, String> {
+    let never_decoded = |field: &str| format!("its field `{field}` is encoded but never decoded");
+    let round_trip = |bytes: &[u8], trace: &ReadTrace| {
+        let value = decode(bytes, trace)?;
+        let unread = UnreadField { trace, field: Cell::new(None) };
+        let written = value(&unread)?;
+        unread.field.get().map_or(Ok((value, written)), |field| Err(never_decoded(field)))
+    };
+
+    // serde decodes tagged, untagged and flattened values from a buffer. Neither their cases nor their
+    // fields are seen, so the result holds for this value alone.
+    let trace = ReadTrace::default();
+    let (value, first) = round_trip(bytes, &trace)?;
+    let has_untyped = trace.has_untyped.get();
+    if are_permutations(bytes, &first) {
+        return Ok(!has_untyped);
+    }
+    if has_untyped && let Some(field) = lost_field(bytes, &first, Ignored::Unknown) {
+        return Err(never_decoded(&field));
+    }
+
+    let (_, second) = round_trip(&first, &ReadTrace::default())?;
+    if are_permutations(&first, &second) {
+        return Ok(!has_untyped);
+    }
+
+    // The bytes prove nothing if the type encodes the same value differently each time.
+    let again = value(&UnreadField { trace: &trace, field: Cell::new(None) })?;
+    if are_permutations(&first, &again) { Err(MISREAD.into()) } else { Ok(false) }
+}
+
+/// Returns whether the checked type can be decoded within a depth.
+type Decodes<'a> = &'a dyn Fn(&[u8], DepthLimit<'_>) -> bool;
 
 /// Runs the check of `bytes` on a stack that is large enough. Catches panics of the user's code, which would
 /// otherwise stop the replica.
 fn isolated(
     bytes: &[u8],
-    decodes: Decodes,
+    decodes: Decodes<'_>,
     check: &dyn Fn() -> Result<bool, String>,
 ) -> Result<bool, String> {
     // Mapping a large stack costs far more than checking a small value, and every resent reply is checked.

@@ -45,40 +45,46 @@ pub trait VisitActor {
 impl<A: Actor> ActorTypes for A {
     #[inline]
     fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType> {
-        let this = const {
-            &ActorType {
-                name: A::NAME,
-                since: A::SINCE,
-                is_workflow: A::IS_WORKFLOW,
-                retention: A::WORKFLOW_RETENTION,
-                decode_message: decode_message::<A>,
-                variant_of: variant_of::<A::Message>,
-                mark_message: mark_message::<A::Message>,
-                check_reply: |reply| decode::<A::Reply>(reply).map(drop),
-                check_state: |state| decode::<A>(state).map(drop),
-                current_state: current_state::<A>,
-                load: |record, versions, to| {
-                    Ok(Box::new(upgraded(read::<A>(record, versions)?, versions.active, to)))
-                },
-                migrate: migrate::<A>,
-                check_jump: check_jump::<A>,
-                try_migration: trial::of_actor::<A>,
-                try_message: trial::check_losses::<A, A::Message>,
-                reads: || A::reads().0,
-                handle: run::handle::<A>,
-                compare: match A::COMPARE_MESSAGES {
-                    Some(own) => own,
-                    None => repeats::compare::<A::Message>,
-                },
-                handle_format_1: format_1::handle::<A>,
-                reply_schema: <A::Reply as Payload>::named_schema,
-            }
-        };
+        let this = type_of::<A>();
         is_wanted(this).then_some(this)
     }
 
     fn visit(visitor: &mut impl VisitActor) {
         visitor.visit::<A>();
+    }
+}
+
+/// Separate from `find_by`, because its closures would be compiled again for each of that one's predicates.
+#[inline]
+fn type_of<A: Actor>() -> &'static ActorType {
+    const {
+        &ActorType {
+            name: A::NAME,
+            since: A::SINCE,
+            is_workflow: A::IS_WORKFLOW,
+            retention: A::WORKFLOW_RETENTION,
+            decode_message: decode_message::<A>,
+            variant_of: variant_of::<A::Message>,
+            mark_message: mark_message::<A::Message>,
+            check_reply: |reply| decode::<A::Reply>(reply).map(drop),
+            check_state: |state| decode::<A>(state).map(drop),
+            current_state: current_state::<A>,
+            load: |record, versions, to| {
+                Ok(Box::new(upgraded(read::<A>(record, versions)?, versions.active, to)))
+            },
+            migrate: migrate::<A>,
+            check_jump: check_jump::<A>,
+            try_migration: trial::of_actor::<A>,
+            try_message: trial::check_losses::<A, A::Message>,
+            reads: || A::reads().0,
+            handle: run::handle::<A>,
+            compare: match A::COMPARE_MESSAGES {
+                Some(own) => own,
+                None => repeats::compare::<A::Message>,
+            },
+            handle_format_1: format_1::handle::<A>,
+            reply_schema: <A::Reply as Payload>::named_schema,
+        }
     }
 }
 

@@ -2,17 +2,22 @@
 //!
 //! That library checks every name for UTF-8, which is most of the work for a structured actor, and has no way to skip that.
 //! This decoder first compares a name with those that the type has declared.
+//!
+//! The generic functions here are compiled for every visitor of every stored type, so they leave all that they can to
+//! [`tokens`]. They also avoid `?`, which costs an unoptimised build two more functions for each type of result.
 
 mod parts;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
-use super::{nesting::READ_MAX, read_observer::Names};
+use super::{nesting::READ_MAX, read_observer::Names, read_trace::ReadTrace};
 use parts::{Extension, Parts, Variant};
 use rmp::Marker;
 use rmp_serde::decode::Error as Reason;
 use serde::de::{self, Deserializer, Visitor, value::SeqDeserializer};
-use std::{fmt::Display, io::ErrorKind::UnexpectedEof};
+use std::fmt::Display;
+use tokens::{EMPTY_LIST, NIL, Scalar, Token};
 
 /// It is boxed, because every field passes a result up.
 #[derive(Debug, thiserror::Error)]
@@ -38,186 +43,116 @@ fn mismatch(marker: u8) -> Error {
 
 type Result<T> = std::result::Result<T, Error>;
 
-const NIL: u8 = 0xc0;
-const EMPTY_LIST: u8 = 0x90;
-/// A text of up to 31 bytes adds its length to this marker.
-const SHORT_TEXT: u8 = 0xa0;
-
-/// The start of a value that is no scalar.
-enum Opening<'de> {
-    Text(&'de [u8]),
-    Bytes(&'de [u8]),
-    List(u32),
-    Map(u32),
-    Extension(i8, &'de [u8]),
-}
-
 pub(super) struct Decoder<'de> {
     pub(super) rest: &'de [u8],
     levels_left: u32,
+    /// Present in a round trip.
+    trace: Option<&'de ReadTrace>,
 }
 
 impl<'de> Decoder<'de> {
+    /// With a `trace`, the decoder records the fields that each struct reads. It then also lends no text or bytes, so
+    /// that a type which borrows them fails, as it would when it is restored from a stream.
     #[inline]
-    pub(super) fn new(bytes: &'de [u8]) -> Self {
-        Self { rest: bytes, levels_left: READ_MAX }
-    }
-
-    #[inline]
-    fn marker(&mut self) -> Result<u8> {
-        self.rest
-            .split_off_first()
-            .copied()
-            .ok_or_else(|| error(Reason::InvalidMarkerRead(UnexpectedEof.into())))
+    pub(super) fn new(bytes: &'de [u8], trace: Option<&'de ReadTrace>) -> Self {
+        Self { rest: bytes, levels_left: READ_MAX, trace }
     }
 
     #[inline]
-    fn skips(&mut self, marker: u8) -> bool {
-        self.rest.first() == Some(&marker) && self.rest.split_off_first().is_some()
+    fn lends(&self) -> bool {
+        self.trace.is_none()
     }
 
+    /// Returns the fields to compare with. A name that is found among them is lent, so a round trip has none.
     #[inline]
-    fn bytes(&mut self, count: u32) -> Result<&'de [u8]> {
-        self.rest
-            .split_off(..count as usize)
-            .ok_or_else(|| error(Reason::InvalidDataRead(UnexpectedEof.into())))
-    }
-
-    #[inline]
-    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        Ok(self.bytes(N as u32)?.try_into().expect("it has that length"))
-    }
-
-    /// Reads a length of 1, 2 or 4 bytes, which are the sizes 0, 1 and 2.
-    fn length(&mut self, size: u8) -> Result<u32> {
-        Ok(self.bytes(1 << size)?.iter().fold(0, |length, byte| length << 8 | u32::from(*byte)))
-    }
-
-    /// Moves past the next value if that is one of the names, and returns its index.
-    #[inline]
-    fn declared_name(&mut self, names: Names) -> Option<usize> {
-        let (marker, rest) = self.rest.split_first()?;
-        let length = Some(marker.wrapping_sub(SHORT_TEXT)).filter(|length| *length < 32)?;
-        let (found, rest) = rest.split_at_checked(length.into())?;
-        let index = names.iter().position(|name| is_same(name.as_bytes(), found))?;
-        self.rest = rest;
-        Some(index)
-    }
-
-    /// Returns `None` for a scalar.
-    #[inline(always)]
-    fn opening(&mut self, marker: u8) -> Result<Option<Opening<'de>>> {
-        Ok(Some(match marker {
-            0x80..=0x8f => Opening::Map((marker & 0xf).into()),
-            0x90..=0x9f => Opening::List((marker & 0xf).into()),
-            0xa0..=0xbf => Opening::Text(self.bytes((marker - SHORT_TEXT).into())?),
-            _ => return self.long_opening(marker),
-        }))
-    }
-
-    fn long_opening(&mut self, marker: u8) -> Result<Option<Opening<'de>>> {
-        let length = match marker {
-            0xc4..=0xc6 => self.length(marker - 0xc4)?,
-            0xc7..=0xc9 => self.length(marker - 0xc7)?,
-            0xd4..=0xd8 => 1 << (marker - 0xd4),
-            0xd9..=0xdb => self.length(marker - 0xd9)?,
-            0xdc..=0xdf => self.length(1 + (marker & 1))?,
-            _ => return Ok(None),
-        };
-        Ok(Some(match Marker::from_u8(marker) {
-            Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => Opening::Bytes(self.bytes(length)?),
-            Marker::Str8 | Marker::Str16 | Marker::Str32 => Opening::Text(self.bytes(length)?),
-            Marker::Array16 | Marker::Array32 => Opening::List(length),
-            Marker::Map16 | Marker::Map32 => Opening::Map(length),
-            _ => Opening::Extension(i8::from_be_bytes(self.array()?), self.bytes(length)?),
-        }))
+    fn declare_fields(&self, of: &'static str, fields: Names) -> Names {
+        let Some(trace) = self.trace else { return fields };
+        trace.add_fields(of, fields);
+        &[]
     }
 
     #[inline(never)]
-    fn scalar<V: Visitor<'de>>(&mut self, marker: u8, visitor: V) -> Result<V::Value> {
-        match marker {
-            ..=0x7f => visitor.visit_u8(marker),
-            NIL => visitor.visit_unit(),
-            0xc2 | 0xc3 => visitor.visit_bool(marker == 0xc3),
-            0xca => visitor.visit_f32(f32::from_be_bytes(self.array()?)),
-            0xcb => visitor.visit_f64(f64::from_be_bytes(self.array()?)),
-            0xcc => visitor.visit_u8(u8::from_be_bytes(self.array()?)),
-            0xcd => visitor.visit_u16(u16::from_be_bytes(self.array()?)),
-            0xce => visitor.visit_u32(u32::from_be_bytes(self.array()?)),
-            0xcf => visitor.visit_u64(u64::from_be_bytes(self.array()?)),
-            0xd0 => visitor.visit_i8(i8::from_be_bytes(self.array()?)),
-            0xd1 => visitor.visit_i16(i16::from_be_bytes(self.array()?)),
-            0xd2 => visitor.visit_i32(i32::from_be_bytes(self.array()?)),
-            0xd3 => visitor.visit_i64(i64::from_be_bytes(self.array()?)),
-            0xe0.. => visitor.visit_i8(marker.cast_signed()),
-            _ => Err(mismatch(marker)),
+    fn visit_scalar<V: Visitor<'de>>(&mut self, marker: u8, visitor: V) -> Result<V::Value> {
+        match self.scalar(marker) {
+            Ok(Scalar::Nil) => visitor.visit_unit(),
+            Ok(Scalar::Bool(value)) => visitor.visit_bool(value),
+            Ok(Scalar::U8(number)) => visitor.visit_u8(number),
+            Ok(Scalar::U16(number)) => visitor.visit_u16(number),
+            Ok(Scalar::U32(number)) => visitor.visit_u32(number),
+            Ok(Scalar::U64(number)) => visitor.visit_u64(number),
+            Ok(Scalar::I8(number)) => visitor.visit_i8(number),
+            Ok(Scalar::I16(number)) => visitor.visit_i16(number),
+            Ok(Scalar::I32(number)) => visitor.visit_i32(number),
+            Ok(Scalar::I64(number)) => visitor.visit_i64(number),
+            Ok(Scalar::F32(number)) => visitor.visit_f32(number),
+            Ok(Scalar::F64(number)) => visitor.visit_f64(number),
+            Err(error) => Err(error),
         }
     }
 
     /// `fields` is `Some` for a type that has parts, which then gets bytes one by one.
     #[inline]
-    fn value<V: Visitor<'de>>(&mut self, fields: Option<Names>, visitor: V) -> Result<V::Value> {
-        let marker = self.marker()?;
-        match self.opening(marker)? {
-            None => self.scalar(marker, visitor),
-            Some(Opening::Text(bytes)) => match str::from_utf8(bytes) {
-                Ok(text) => visitor.visit_borrowed_str(text),
-                Err(why) => {
-                    visitor.visit_borrowed_bytes::<Error>(bytes).map_err(|_| error(why.into()))
-                }
+    fn visit_value<V: Visitor<'de>>(
+        &mut self,
+        fields: Option<Names>,
+        visitor: V,
+    ) -> Result<V::Value> {
+        let lends = self.lends();
+        match self.token() {
+            Ok(Token::Scalar(marker)) => self.visit_scalar(marker, visitor),
+            Ok(Token::Text(bytes)) => match str::from_utf8(bytes) {
+                Ok(text) if lends => visitor.visit_borrowed_str(text),
+                Ok(text) => visitor.visit_str(text),
+                Err(why) => match visit_bytes(bytes, lends, visitor) {
+                    Ok(value) => Ok(value),
+                    Err(_) => Err(error(why.into())),
+                },
             },
-            Some(Opening::Bytes(bytes)) if fields.is_none() => visitor.visit_borrowed_bytes(bytes),
-            Some(Opening::Bytes(bytes)) => {
+            Ok(Token::Bytes(bytes)) if fields.is_none() => visit_bytes(bytes, lends, visitor),
+            Ok(Token::Bytes(bytes)) => {
                 visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()))
             }
-            Some(Opening::List(count)) => {
-                let mut parts = Parts::begin(self, count, &[])?;
-                let value = visitor.visit_seq(&mut parts)?;
-                parts.end(count).map(|()| value)
+            Ok(Token::List(count)) => match Parts::begin(self, count, &[]) {
+                Ok(mut parts) => {
+                    let value = visitor.visit_seq(&mut parts);
+                    parts.end(count, value)
+                }
+                Err(error) => Err(error),
+            },
+            Ok(Token::Map(count)) => match Parts::begin(self, count, fields.unwrap_or_default()) {
+                Ok(mut parts) => {
+                    let value = visitor.visit_map(&mut parts);
+                    parts.end(count, value)
+                }
+                Err(error) => Err(error),
+            },
+            Ok(Token::Extension(tag, data)) => {
+                visitor.visit_newtype_struct(Extension::Whole { tag, data, lends })
             }
-            Some(Opening::Map(count)) => {
-                let mut parts = Parts::begin(self, count, fields.unwrap_or_default())?;
-                let value = visitor.visit_map(&mut parts)?;
-                parts.end(count).map(|()| value)
-            }
-            Some(Opening::Extension(tag, data)) => {
-                visitor.visit_newtype_struct(Extension::Whole(tag, data))
-            }
+            Err(error) => Err(error),
         }
-    }
-
-    fn wide_number(&mut self) -> Result<i128> {
-        de::Deserialize::deserialize(&mut rmp_serde::Deserializer::new(&mut self.rest))
-            .map_err(error)
     }
 }
 
-/// Most names have 4 to 16 bytes. Comparing both of their ends is cheaper than a call to `memcmp`.
 #[inline]
-fn is_same(left: &[u8], right: &[u8]) -> bool {
-    #[inline]
-    fn ends<const N: usize>(bytes: &[u8]) -> (Option<&[u8; N]>, Option<&[u8; N]>) {
-        (bytes.first_chunk(), bytes.last_chunk())
-    }
-
-    left.len() == right.len()
-        && match left.len() {
-            4..8 => ends::<4>(left) == ends(right),
-            8..=16 => ends::<8>(left) == ends(right),
-            _ => left == right,
-        }
+fn visit_bytes<'de, V: Visitor<'de>>(
+    bytes: &'de [u8],
+    lends: bool,
+    visitor: V,
+) -> Result<V::Value> {
+    if lends { visitor.visit_borrowed_bytes(bytes) } else { visitor.visit_bytes(bytes) }
 }
 
 macro_rules! scalars {
     ($($method:ident)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            let marker = self.marker()?;
             // Only this much is inlined into every field.
-            match marker {
-                ..=0x7f => visitor.visit_u8(marker),
-                0xc2 | 0xc3 => visitor.visit_bool(marker == 0xc3),
-                _ => self.scalar(marker, visitor),
+            match self.marker() {
+                Ok(marker @ ..=0x7f) => visitor.visit_u8(marker),
+                Ok(marker @ (0xc2 | 0xc3)) => visitor.visit_bool(marker == 0xc3),
+                Ok(marker) => self.visit_scalar(marker, visitor),
+                Err(error) => Err(error),
             }
         }
     )*};
@@ -236,7 +171,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.value(None, visitor)
+        self.visit_value(None, visitor)
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -253,7 +188,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
-        if self.skips(EMPTY_LIST) { visitor.visit_unit() } else { self.value(None, visitor) }
+        if self.skips(EMPTY_LIST) { visitor.visit_unit() } else { self.visit_value(None, visitor) }
     }
 
     #[inline]
@@ -265,17 +200,15 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         if name != rmp_serde::MSGPACK_EXT_STRUCT_NAME {
             return visitor.visit_newtype_struct(self);
         }
-        let marker = self.marker()?;
-        match self.long_opening(marker)? {
-            Some(Opening::Extension(tag, data)) => {
-                visitor.visit_newtype_struct(Extension::Whole(tag, data))
-            }
-            _ => Err(mismatch(marker)),
+        let lends = self.lends();
+        match self.extension() {
+            Ok((tag, data)) => visitor.visit_newtype_struct(Extension::Whole { tag, data, lends }),
+            Err(error) => Err(error),
         }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.value(Some(&[]), visitor)
+        self.visit_value(Some(&[]), visitor)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
@@ -294,21 +227,25 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     #[inline]
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &'static str,
         fields: Names,
         visitor: V,
     ) -> Result<V::Value> {
-        self.value(Some(fields), visitor)
+        let fields = self.declare_fields(name, fields);
+        self.visit_value(Some(fields), visitor)
     }
 
     #[inline]
     fn deserialize_enum<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &'static str,
         variants: Names,
         visitor: V,
     ) -> Result<V::Value> {
-        visitor.visit_enum(Variant::begin(self, variants)?)
+        match Variant::begin(self, name, variants) {
+            Ok(variant) => visitor.visit_enum(variant),
+            Err(error) => Err(error),
+        }
     }
 
     fn is_human_readable(&self) -> bool {

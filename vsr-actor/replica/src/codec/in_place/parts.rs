@@ -1,6 +1,6 @@
 //! Gives a visitor the parts of a list, a map, a variant or an extension.
 
-use super::{Decoder, Error, NIL, Names, Opening, Reason, Result, error, mismatch};
+use super::{Decoder, Error, NIL, Names, Reason, Result, Token, error, mismatch, visit_bytes};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer, MapAccess, SeqAccess,
     Unexpected, VariantAccess, Visitor,
@@ -22,10 +22,16 @@ impl<'a, 'de> Parts<'a, 'de> {
         Ok(Self { decoder, left: count, fields })
     }
 
+    /// Passes on what the visitor has made of the `count` parts, unless it has left some of them.
     #[inline]
-    pub(super) fn end(self, count: u32) -> Result<()> {
-        self.decoder.levels_left += 1;
-        if self.left == 0 { Ok(()) } else { Err(error(Reason::LengthMismatch(count - self.left))) }
+    pub(super) fn end<T>(self, count: u32, value: Result<T>) -> Result<T> {
+        if value.is_ok() {
+            self.decoder.levels_left += 1;
+            if self.left > 0 {
+                return Err(error(Reason::LengthMismatch(count - self.left)));
+            }
+        }
+        value
     }
 }
 
@@ -106,24 +112,32 @@ impl<'de> Deserializer<'de> for Name {
 /// A variant is its name alone, or a map from its name to its content.
 pub(super) struct Variant<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
+    /// The name of the enum.
+    of: &'static str,
     names: Names,
     has_content: bool,
 }
 
 impl<'a, 'de> Variant<'a, 'de> {
     #[inline]
-    pub(super) fn begin(decoder: &'a mut Decoder<'de>, names: Names) -> Result<Self> {
+    pub(super) fn begin(
+        decoder: &'a mut Decoder<'de>,
+        of: &'static str,
+        names: Names,
+    ) -> Result<Self> {
         let start = decoder.rest;
-        let marker = decoder.marker()?;
-        let has_content = match decoder.opening(marker)? {
-            Some(Opening::Map(1)) => true,
-            Some(Opening::Map(count)) => return Err(error(Reason::LengthMismatch(count))),
+        let has_content = match decoder.token()? {
+            Token::Map(1) => true,
+            Token::Map(count) => return Err(error(Reason::LengthMismatch(count))),
             _ => {
                 decoder.rest = start;
                 false
             }
         };
-        Ok(Self { decoder, names, has_content })
+
+        // A declared name would be lent.
+        let names = if decoder.lends() { names } else { &[] };
+        Ok(Self { decoder, of, names, has_content })
     }
 
     #[inline]
@@ -171,15 +185,19 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {
-        self.content("struct variant")?.value(Some(fields), visitor)
+        let fields = self.decoder.declare_fields(self.of, fields);
+        match self.content("struct variant") {
+            Ok(decoder) => decoder.visit_value(Some(fields), visitor),
+            Err(error) => Err(error),
+        }
     }
 }
 
 /// An extension reads as a pair of its tag and its data.
 pub(super) enum Extension<'de> {
-    Whole(i8, &'de [u8]),
+    Whole { tag: i8, data: &'de [u8], lends: bool },
     Tag(i8),
-    Data(&'de [u8]),
+    Data { data: &'de [u8], lends: bool },
 }
 
 impl<'de> Deserializer<'de> for Extension<'de> {
@@ -192,10 +210,11 @@ impl<'de> Deserializer<'de> for Extension<'de> {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self {
-            Self::Whole(tag, data) => visitor
-                .visit_seq(SeqDeserializer::new([Self::Tag(tag), Self::Data(data)].into_iter())),
+            Self::Whole { tag, data, lends } => visitor.visit_seq(SeqDeserializer::new(
+                [Self::Tag(tag), Self::Data { data, lends }].into_iter(),
+            )),
             Self::Tag(tag) => visitor.visit_i8(tag),
-            Self::Data(data) => visitor.visit_borrowed_bytes(data),
+            Self::Data { data, lends } => visit_bytes(data, lends, visitor),
         }
     }
 }
