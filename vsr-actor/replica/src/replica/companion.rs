@@ -36,11 +36,13 @@ pub(super) fn spawn<M: StateMachine>(
     let replica = replica.without_ownership();
     let work = companion(replica.clone(), stop);
 
-    tokio::spawn(async move {
+    // Boxed, so that tokio's task code is not compiled for each state machine.
+    let task: Work = Box::pin(async move {
         match caught_future(work).await {
             Ok(()) => replica.tell(Control::Shutdown { hand_over: true }).await,
             // A primary without its effects would look healthy, and run nothing.
             Err(_panic) => replica.abort(),
         }
     });
+    tokio::spawn(task);
 }

@@ -55,13 +55,7 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica, or if it is already down.
     pub async fn crash(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        let slot = self.slot_of(id)?;
-        let _changing = slot.changing.lock().await;
-        let handle = slot.state().handle.take().ok_or(ClusterError::NotRunning { id })?;
-        self.network.disconnect(id);
-        handle.crash().await;
-        slot.state().last = Some(handle.status());
-        Ok(())
+        self.any.crash(id).await
     }
 
     /// Erases the storage of a crashed replica, as if its disk were lost. The group does not recognize a
@@ -91,7 +85,7 @@ impl<M: StateMachine> Cluster<M> {
         id: ReplicaId,
         change: impl FnOnce(&ReplicaStorage) -> Result<(), StorageError>,
     ) -> Result<(), ClusterError> {
-        let slot = self.slot_of(id)?;
+        let slot = self.any.slot_of(id)?;
         let Ok(_changing) = slot.changing.try_lock() else {
             return Err(ClusterError::Running { id });
         };
@@ -106,7 +100,7 @@ impl<M: StateMachine> Cluster<M> {
     /// Replicas that are not listed form one more side. This replaces any previous partition. Clients in this
     /// process can still reach every replica.
     pub fn partition(&self, sides: &[&[ReplicaId]]) {
-        self.network.partition(sides);
+        self.any.network.partition(sides);
     }
 
     /// Disconnects one replica from all others.
@@ -114,8 +108,8 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica.
     pub fn isolate(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        self.index_of(id)?;
-        self.network.isolate(id);
+        self.any.index_of(id)?;
+        self.any.network.isolate(id);
         Ok(())
     }
 
@@ -124,19 +118,19 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica.
     pub fn is_isolated(&self, id: ReplicaId) -> Result<bool, ClusterError> {
-        self.index_of(id)?;
-        Ok(self.network.is_isolated(id))
+        self.any.index_of(id)?;
+        Ok(self.any.network.is_isolated(id))
     }
 
     /// Removes all partitions and isolations. It does not remove [rules](Self::rule).
     pub fn heal(&self) {
-        self.network.heal();
+        self.any.network.heal();
     }
 
     /// Sets the rate and the delay of all links between replicas, including those of later members. Each
     /// direction of each link has the whole rate. Clients are not affected, and [`heal`](Self::heal) keeps the speeds.
     pub fn set_links(&self, speed: LinkSpeed) {
-        self.network.set_links(speed);
+        self.any.network.set_links(speed);
     }
 
     /// Sets the rate and the delay of one direction of one link, until the next [`set_links`](Self::set_links).
@@ -149,9 +143,9 @@ impl<M: StateMachine> Cluster<M> {
         to: ReplicaId,
         speed: LinkSpeed,
     ) -> Result<(), ClusterError> {
-        self.index_of(from)?;
-        self.index_of(to)?;
-        self.network.set_link(from, to, speed);
+        self.any.index_of(from)?;
+        self.any.index_of(to)?;
+        self.any.network.set_link(from, to, speed);
         Ok(())
     }
 
@@ -161,7 +155,7 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica, or if it is not running.
     pub fn pause(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        self.handle(id)?.pause().pause();
+        self.any.handle(id)?.pause().pause();
         Ok(())
     }
 
@@ -170,7 +164,7 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica, or if it is not running.
     pub fn resume(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        self.handle(id)?.pause().resume();
+        self.any.handle(id)?.pause().resume();
         Ok(())
     }
 
@@ -179,7 +173,7 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If there is no such replica.
     pub fn is_paused(&self, id: ReplicaId) -> Result<bool, ClusterError> {
-        let slot = self.slot_of(id)?;
+        let slot = self.any.slot_of(id)?;
         Ok(slot.state().handle.as_ref().is_some_and(|handle| handle.pause().is_on()))
     }
 
@@ -192,6 +186,6 @@ impl<M: StateMachine> Cluster<M> {
         &self,
         rule: impl Fn(ReplicaId, ReplicaId, &Message) -> Verdict + Send + Sync + 'static,
     ) -> Rule {
-        Rule::add(&self.network, rule)
+        Rule::add(&self.any.network, rule)
     }
 }

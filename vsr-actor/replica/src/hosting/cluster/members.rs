@@ -1,6 +1,6 @@
 //! Adds, removes and replaces the members of an in-process cluster.
 
-use super::{Cluster, Slot, generation::Generation};
+use super::{Cluster, slot::Slot};
 use crate::{ClusterError, StateMachine, client::endpoints};
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Duration, Instant, sleep};
@@ -34,7 +34,8 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If the replica fails to start, or if the reconfiguration fails.
     pub async fn add(&self) -> Result<ReplicaId, ClusterError> {
-        let id = ReplicaId(self.slots.iter().map(|slot| slot.id.0 + 1).max().unwrap_or_default());
+        let id =
+            ReplicaId(self.any.slots.iter().map(|slot| slot.id.0 + 1).max().unwrap_or_default());
         self.join(id).await?;
         self.change(|now| now.change().learner(id, "")).await?;
         self.change(|now| now.change().voter(id)).await?;
@@ -49,28 +50,16 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// If a replica with this id is running, if its storage cannot be wiped, or if it fails to start.
     pub async fn join(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        if self.index_of(id).is_err() {
+        if self.any.index_of(id).is_err() {
             // Under the watch's lock, so that the slot and the endpoint get the same index.
-            self.endpoints.send_modify(|all| {
-                self.slots.push(Slot::new(self.data_dir.as_deref(), id, true));
+            self.any.endpoints.send_modify(|all| {
+                self.any.slots.push(Slot::new(self.any.data_dir.as_deref(), id, true));
                 all.push(endpoints::closed(id));
             });
         }
         self.wipe(id)?;
-        self.slot_of(id)?.joins.store(true, Relaxed);
-        self.start_again(id).await
-    }
-
-    /// Returns the latest members that any replica knows.
-    pub(super) fn members(&self) -> &Generation {
-        let handles = self.slots.iter().filter_map(|slot| slot.state().handle.clone());
-        let newest = handles.map(|handle| handle.members().now).max_by_key(|now| now.epoch);
-        if let Some(now) = newest.filter(|now| now.epoch > self.generations.last().epoch) {
-            let mut ids: Vec<_> = now.everybody().map(|member| member.id).collect();
-            ids.sort_unstable();
-            self.generations.push(Generation { epoch: now.epoch, ids, voters: now.members.len() });
-        }
-        self.generations.last()
+        self.any.slot_of(id)?.joins.store(true, Relaxed);
+        self.any.start_again(id).await
     }
 
     /// Removes a replica from the group, whether it is running or not. Its storage cannot be used again.
@@ -79,15 +68,15 @@ impl<M: StateMachine> Cluster<M> {
     /// If there is no such replica, or if the reconfiguration fails, for example because the remaining
     /// replicas would have no quorum.
     pub async fn remove(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        let slot = self.slot_of(id)?;
+        let slot = self.any.slot_of(id)?;
         self.change(|now| now.change().without(id)).await?;
         slot.has_left.store(true, Relaxed);
         let handle = slot.state().handle.take();
         if let Some(handle) = handle {
             // The replica would stop by itself once it learned of its removal. Do not wait for that.
-            let _ = handle.end(false).await;
+            let _ = handle.end().await;
         }
-        self.network.disconnect(id);
+        self.any.network.disconnect(id);
         Ok(())
     }
 
@@ -128,7 +117,7 @@ impl<M: StateMachine> Cluster<M> {
             if !may_pass || Instant::now() >= until {
                 return Err(ClusterError::Change(error));
             }
-            sleep(self.config.heartbeat_interval).await;
+            sleep(self.any.config.heartbeat_interval).await;
         }
     }
 }
