@@ -99,11 +99,12 @@ impl TurnClock {
 
 /// Returns whether tokio's clock stands still while the real one moves.
 pub fn is_paused() -> bool {
-    let (before, real) = (Instant::now(), std::time::Instant::now());
-    while real.elapsed().is_zero() {
+    let before = Instant::now();
+    let real = std::time::Instant::now();
+    while std::time::Instant::now() <= real {
         std::hint::spin_loop();
     }
-    before.elapsed().is_zero()
+    Instant::now() <= before
 }
 
 /// Returns the nanoseconds since 1970 at an instant of tokio's clock, and so follows a paused clock. The

@@ -267,8 +267,9 @@ impl EffectTable {
         self.pending.insert(effect.id, Arc::new(effect));
     }
 
-    pub(super) fn remove(&mut self, id: Position) -> Option<Arc<PendingEffect>> {
-        let removed = self.pending.remove(&id)?;
+    /// Removes an effect if an actor of this type has requested it.
+    pub(super) fn remove(&mut self, id: Position, type_name: &str) -> Option<Arc<PendingEffect>> {
+        let removed = self.pending.remove_if(&id, |effect| effect.actor.type_name == type_name)?;
         let load = self.loads.entry(removed.kind()).or_default();
         load.add(&removed, -1);
         load.ended += 1;

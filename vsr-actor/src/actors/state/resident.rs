@@ -305,9 +305,7 @@ impl ResidentState {
     /// Removes an effect, and queues its result. A second result finds no effect, and is dropped.
     fn finish_effect(&mut self, id: Position, type_name: &str, message: &[u8], writer: u32) -> u64 {
         let message = (!message.is_empty()).then(|| Encoded(message.into()));
-        let is_pending =
-            self.effects.pending.get(&id).is_some_and(|effect| effect.actor.type_name == type_name);
-        if !is_pending {
+        let Some(effect) = self.effects.remove(id, type_name) else {
             if Bug::DeliverSecondResult.is_planted()
                 && let Some(message) = message
             {
@@ -315,9 +313,8 @@ impl ResidentState {
                 self.enqueue(Envelope { to, from: None, message, writer, trace: None });
             }
             return 0;
-        }
+        };
 
-        let Some(effect) = self.effects.remove(id) else { return 0 };
         if let Some(message) = message {
             let to = effect.actor.clone();
             let trace = effect.progress.trace;

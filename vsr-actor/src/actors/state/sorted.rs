@@ -142,6 +142,17 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         self.remove_at(chunk, at.ok()?).map(|(_, value)| value)
     }
 
+    /// Removes an entry if its value is `wanted`, with a single search.
+    pub(in crate::actors) fn remove_if(
+        &mut self,
+        key: &K,
+        wanted: impl FnOnce(&V) -> bool,
+    ) -> Option<V> {
+        let (chunk, at) = self.search(key);
+        let at = at.ok().filter(|at| wanted(&self.chunks[chunk][*at].1))?;
+        self.remove_at(chunk, at).map(|(_, value)| value)
+    }
+
     pub(in crate::actors) fn pop_first(&mut self) -> Option<(K, V)> {
         self.remove_at(0, 0)
     }
