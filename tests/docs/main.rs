@@ -1,6 +1,7 @@
 //! Checks that the code in the docs is the code that is compiled, and that all links have a target.
 
 mod imports;
+mod suites;
 
 use std::{
     collections::BTreeMap,

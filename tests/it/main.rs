@@ -1,10 +1,11 @@
-//! The protocol's integration tests, in one binary.
+//! The protocol's integration tests. `slow.rs` has the rest.
 
 mod capacity;
 mod codec;
 mod diagram;
 mod errors;
 mod exploration;
+mod fresh_seeds;
 mod rules;
 mod scenarios;
 mod seeds;
@@ -12,4 +13,3 @@ mod shrink;
 mod simulation;
 mod storages;
 mod timers;
-mod transports;

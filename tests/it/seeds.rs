@@ -1,6 +1,6 @@
 //! Checks that fixed seeds satisfy all properties, cover the marked code paths and are reproducible.
 
-use std::panic::{UnwindSafe, catch_unwind};
+use crate::fresh_seeds::with_fresh_seeds;
 use vsr_core::{Mutation, Mutations};
 use vsr_test::{
     marks,
@@ -167,19 +167,6 @@ fn an_old_binary_seeds_a_group_that_it_can_run() {
 #[test]
 fn kept_entries_do_not_overfill_the_log_of_a_new_view() {
     assert_eq!(run(159, Options::default()).violation, None);
-}
-
-/// Runs a test with the first of the seeds that CI derives from the source tree, and explains a failure.
-pub(crate) fn with_fresh_seeds(test: impl FnOnce(u64) + UnwindSafe) {
-    let first =
-        std::env::var("FRESH_SEED").map_or(1, |seed| seed.parse().expect("FRESH_SEED is a number"));
-
-    assert!(
-        catch_unwind(|| test(first)).is_ok(),
-        "a fresh seed has failed, as reported above. CI derives these seeds from the hash of the source tree, so \
-         an unrelated change can draw a seed that finds an older bug. To repeat the run, on this commit or on its \
-         parent: FRESH_SEED={first} cargo test -p vsr-protocol-tests --test it -- --ignored fresh_seeds"
-    );
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! Sagas on the real engine. `judge` generates programs and faults, and the other modules have single cases.
+//! Sagas on the real engine. These are single cases, and `slow.rs` generates programs and faults.
 
 mod bank;
 mod children;
 mod costs;
 mod deploys;
+#[allow(dead_code, reason = "`slow.rs` uses the rest")]
 mod group;
-mod judge;
 mod mistakes;
 mod plain;
 mod questions;

@@ -137,7 +137,6 @@ macro_rules! machine {
     };
 }
 
-mod actors;
 mod snapshots;
 mod upgrades;
 

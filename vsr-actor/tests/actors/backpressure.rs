@@ -1,9 +1,6 @@
 //! New work is refused before accepted work fails, and one receiver or actor holds up no other.
 
-use super::{
-    effects::{Gateway, until_done},
-    *,
-};
+use super::{effects::until_done, gateway::Gateway, *};
 
 fn overloaded(limit: &str) -> Failure {
     Failure::Overloaded { limit: limit.into() }

@@ -1,7 +1,7 @@
 //! A new field that has its default keeps a rollback free, whatever that default is.
 
 use super::{
-    fields::{Cell, once, started},
+    fields::{Cell, once},
     *,
 };
 use crate::common::Directory;

@@ -3,7 +3,6 @@
 use super::{
     disk::files_in,
     disk_group::{DiskGroup, calm, files_with},
-    fields::started,
     workflows::Flows,
     *,
 };

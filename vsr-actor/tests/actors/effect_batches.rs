@@ -5,15 +5,9 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::SeqCst},
     mpsc,
 };
-use vsr_actor::actors::{ActorTypes, EffectConfig};
+use vsr_actor::actors::EffectConfig;
 
 const ATTEMPT_TIME: Duration = Duration::from_millis(10);
-
-/// Returns the number of committed operations.
-pub(super) async fn committed<T: ActorTypes>(cluster: &Cluster<Actors<T>>) -> u64 {
-    let primary = cluster.primary().await.unwrap();
-    cluster.handle(primary).unwrap().status().protocol.commit.0
-}
 
 /// Its message to the actor has about this many bytes.
 #[derive(Serialize, Deserialize)]

@@ -1,8 +1,9 @@
 //! What operators and actors can do to pending effects, and what they see of them.
 
 use super::{
-    effects::{Gateway, run_beside_each_replica, until_done},
+    effects::{run_beside_each_replica, until_done},
     format_1::founded,
+    gateway::Gateway,
     *,
 };
 use crate::common::network::Network;

@@ -1,7 +1,7 @@
 //! An effect with a field that the binary does not know waits for one that does.
 
 use super::{
-    fields::{Long, Short, Value, long, started},
+    fields::{Long, Short, Value, long},
     *,
 };
 use crate::common::Directory;

@@ -1,7 +1,8 @@
 //! When attempts start: delays, rates, fairness, threads, stops and crashes.
 
 use super::{
-    effects::{Gateway, run_beside_each_replica, until_done},
+    effects::{run_beside_each_replica, until_done},
+    gateway::Gateway,
     *,
 };
 use std::{

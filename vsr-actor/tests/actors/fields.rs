@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, HashSet},
     fmt::Debug,
 };
-use vsr_actor::{Handle, ReplicaBuilder, ReplicaId, StateMachine};
+use vsr_actor::{Handle, ReplicaId};
 
 pub(super) trait Value:
     Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static
@@ -38,19 +38,6 @@ impl<T: Value> Actor for Cell<T> {
 struct Deployed<T: Value, const VERSION: u32> {
     replica: Handle<Actors<Cell<T>, VERSION>>,
     cell: ActorRef<Cell<T>>,
-}
-
-pub(super) async fn started<M: StateMachine + Default>(
-    directory: &Directory,
-    holds: bool,
-) -> Handle<M> {
-    let (id, mut config) = (ReplicaId(0), config());
-    config.hold_version = holds;
-    let builder = ReplicaBuilder::new(id, [id], M::default()).config(config);
-    let replica = builder.data_dir(&directory.0).start().await.unwrap();
-    // Time for the version to become active.
-    sleep(5 * SECOND).await;
-    replica
 }
 
 async fn deploy<T: Value, const VERSION: u32>(

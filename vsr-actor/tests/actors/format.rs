@@ -1,6 +1,6 @@
 //! The formats of the actor layer. A stored directory must keep opening, and its log must keep its meaning.
 
-use super::{effects::Gateway, *};
+use super::{gateway::Gateway, *};
 use crate::common::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, actors::EffectStatus};

@@ -1,6 +1,6 @@
 //! A version becomes active only if a trial of its migration fails nothing and drops nothing.
 
-use super::{fields::started, *};
+use super::*;
 use crate::common::Directory;
 use std::{ops::RangeInclusive, path::Path};
 use vsr_actor::{ErrorChain, actors::MigrationRules};

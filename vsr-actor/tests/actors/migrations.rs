@@ -1,6 +1,6 @@
 //! The pass that stores every actor in the shape of the active version.
 
-use super::{fields::started, *};
+use super::*;
 use crate::common::Directory;
 use std::ops::RangeInclusive;
 use vsr_actor::{ErrorChain, Handle};

@@ -4,7 +4,7 @@
 //! The group has activated version 1. Its deliveries are paused, so that due timers and queued messages are
 //! still there when a test looks for them.
 
-use super::{effects::Gateway, *};
+use super::{gateway::Gateway, *};
 use crate::common::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{

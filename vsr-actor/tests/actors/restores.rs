@@ -1,6 +1,6 @@
 //! Effects and watches in a group that was restored from a backup, or forced.
 
-use super::{effects::Gateway, *};
+use super::{gateway::Gateway, *};
 use crate::common::Directory;
 use std::path::Path;
 use vsr_actor::{Backup, FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};

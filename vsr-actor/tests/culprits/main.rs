@@ -5,7 +5,7 @@
 //! sample of the table. `CELLS` selects cells by a substring of their names, such as `Timer/Hang/8`:
 //!
 //! ```sh
-//! CELLS=/Hang/ cargo test -p vsr-actor --test culprits -- --ignored every_cell
+//! CELLS=/Hang/ cargo test --test slow_culprits -- --ignored every_cell
 //! ```
 #![cfg(unix)]
 

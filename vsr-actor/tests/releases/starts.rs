@@ -1,9 +1,9 @@
 //! An unreadable value may hold back a new version. It stops neither the active version nor a ready replica.
 
 use crate::{
-    SECOND, V1, V2, V3, V4,
+    SECOND, Types3, Types4, V1, V2, V3, V4,
     account::{Account, Message, Route},
-    group::{Exit, FOUNDERS, MixedGroup},
+    group::{Binary, Exit, FOUNDERS, MixedGroup},
     schemas::{v2, v3, v4},
 };
 use futures_util::future::try_join_all;
@@ -164,13 +164,52 @@ async fn an_upgraded_backup_restarts_after_the_old_primary_stores_an_unreadable_
         .expect("a binary that has served starts again");
 }
 
+/// A start decodes 50 000 actors, which the stored types share equally. With nine of these, few accounts are too many.
+#[derive(Default, Serialize, Deserialize)]
+struct Bystander<const INDEX: usize> {
+    is_created: bool,
+}
+
+impl<const INDEX: usize> Actor for Bystander<INDEX> {
+    const NAME: &str = ["b0", "b1", "b2", "b3", "b4", "b5", "b6", "b7", "b8"][INDEX];
+    type Message = ();
+    type Reply = ();
+
+    fn handle_commit(&mut self, _: &mut ActorContext<Self>, (): ()) {
+        self.is_created = true;
+    }
+}
+
+type Bystanders = (
+    (Bystander<0>, Bystander<1>, Bystander<2>),
+    (Bystander<3>, Bystander<4>, Bystander<5>),
+    (Bystander<6>, Bystander<7>, Bystander<8>),
+);
+
+const CROWDED_V3: Binary = Binary::of::<(Types3, Bystanders), 3>();
+const CROWDED_V4: Binary = Binary::of::<(Types4, Bystanders), 4>();
+
 /// Opens more accounts than a start decodes, and returns the key that is stored last.
 async fn open_many_accounts(group: &MixedGroup) -> String {
     let system = group.system();
+    tokio::try_join!(
+        create_bystander::<0>(&system),
+        create_bystander::<1>(&system),
+        create_bystander::<2>(&system),
+        create_bystander::<3>(&system),
+        create_bystander::<4>(&system),
+        create_bystander::<5>(&system),
+        create_bystander::<6>(&system),
+        create_bystander::<7>(&system),
+        create_bystander::<8>(&system),
+    )
+    .unwrap();
+    assert_eq!(system.stats().await.unwrap().actors.len(), 9);
+
     let open = async |number: u32| {
         system.actor::<Account<v3::State>>(number.to_string()).request(Message::Deposit(1)).await
     };
-    for first in (0..51_000).step_by(200) {
+    for first in (0..5_200).step_by(200) {
         try_join_all((first..first + 200).map(&open)).await.unwrap();
     }
 
@@ -181,15 +220,19 @@ async fn open_many_accounts(group: &MixedGroup) -> String {
     last.expect("there are accounts")
 }
 
+async fn create_bystander<const INDEX: usize>(system: &ActorSystem) -> Result<(), ActorError> {
+    system.actor::<Bystander<INDEX>>("only").request(()).await
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_unreadable_actor_that_only_the_background_scan_finds_holds_back_the_version() {
-    let mut group = MixedGroup::founded_by(V3).await;
+    let mut group = MixedGroup::founded_by(CROWDED_V3).await;
     let last = open_many_accounts(&group).await;
     store_fax_shipping(&group, &last).await;
 
     // In virtual time the scan can end before the replica is ready, so no stop counts as a refusal here.
     for id in group.voters {
-        group.restart(id, V4, Exit::Graceful).await.expect("the scan stops no replica");
+        group.restart(id, CROWDED_V4, Exit::Graceful).await.expect("the scan stops no replica");
     }
     sleep(60 * SECOND).await;
     group.until_ready().await.unwrap();
@@ -198,7 +241,7 @@ async fn an_unreadable_actor_that_only_the_background_scan_finds_holds_back_the_
     group.actor::<Account<v4::State>>("ada").request(Message::Deposit(1)).await.unwrap();
     group.actor::<Account<v4::State>>(&last).request(Message::Deposit(1)).await.unwrap_err();
 
-    group.deploy(V3).await.expect("the active version starts");
+    group.deploy(CROWDED_V3).await.expect("the active version starts");
     let Account(account) = group.state::<Account<v3::State>>(&last).await;
     assert_eq!(account.entries[&0].as_ref().unwrap().shipping, Some(v3::Shipping::Fax));
 }

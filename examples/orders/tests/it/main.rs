@@ -1,4 +1,4 @@
-//! Tests of the order service: alone, in the simulation, and as real processes.
+//! Tests of the order service: alone, and as real processes. `slow.rs` simulates it.
 
 #[cfg(unix)]
 mod browser;
@@ -28,9 +28,9 @@ mod questions;
 mod recovery;
 #[cfg(unix)]
 mod released;
+mod samples;
 #[cfg(unix)]
 mod shop;
-mod simulation;
 #[cfg(unix)]
 mod tracking;
 mod unit;
@@ -38,17 +38,5 @@ mod unit;
 mod upgrade;
 
 use orders::{domain::*, provider::Provider};
+use samples::*;
 use vsr_actor::actors::workflows::*;
-
-fn of(product: &str, count: u32) -> Order {
-    Order { customer: "ada".into(), product: product.into(), count }
-}
-
-/// The order's code for tests that replace its steps, so that the provider is never called.
-fn mocked(
-    input: Order,
-    cx: WorkflowContext<Order>,
-) -> impl Future<Output = Result<Receipt, WorkflowError>> {
-    static UNUSED: std::sync::LazyLock<Provider> = std::sync::LazyLock::new(|| Provider::new(""));
-    order(input, cx, UNUSED.clone())
-}

@@ -135,7 +135,7 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
     use vsr_actor::{Config, actors::prelude::*};
 
     let mut config = Config::default();
-    config.idle_heartbeat_interval = Some(Duration::from_secs(100));
+    config.idle_heartbeat_interval = Some(Duration::from_secs(2000));
     let cluster =
         Cluster::builder(1, Actors::<Types>::default).config(config).start().await.unwrap();
     let ship = async |Order { product, count, .. }: Order, _: WorkflowContext<Order>| {

@@ -133,7 +133,7 @@ fn many_seeds_pass_with_a_switch_from_format_1() {
 #[test]
 #[ignore = "its seeds change: see .ci/run"]
 fn fresh_seeds_pass() {
-    crate::seeds::with_fresh_seeds(|first| {
+    crate::fresh_seeds::with_fresh_seeds(|first| {
         simulation(first).invariant(is_sound).seeds(12).run().unwrap();
         simulation(first + 12)
             .upgraded_from(OldBank::default)

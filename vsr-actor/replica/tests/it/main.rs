@@ -1,13 +1,12 @@
 //! Integration tests of the replica through its public API. Most run on tokio's paused clock; those with
-//! sockets or threads use real time.
+//! sockets or threads use real time. `slow.rs` has the rest.
 
 mod callbacks;
 mod client;
-mod codec;
 #[path = "../common/mod.rs"]
+#[allow(dead_code, reason = "`slow.rs` uses the rest")]
 mod common;
 mod hosting;
-mod remote;
 mod replica;
 mod state_machine;
 mod storage;

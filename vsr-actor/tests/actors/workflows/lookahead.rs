@@ -1,7 +1,7 @@
 //! A step's job takes the next turn itself. That turn counts only if nothing has overtaken it.
 
 use super::{parcel::*, *};
-use crate::effect_batches::committed;
+use crate::committed;
 use std::sync::mpsc;
 use vsr_actor::Verdict;
 

@@ -13,8 +13,6 @@ mod reconfiguration;
 mod recovery;
 mod replays;
 mod seeded_groups;
-mod slow_links;
-mod slow_replicas;
 mod statuses;
 mod threads;
 mod traces;
