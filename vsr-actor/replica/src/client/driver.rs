@@ -1,4 +1,4 @@
-//! The background task of a session. It opens the session, chooses a replica, resends requests and enforces
+//! The background task of a session. It opens the session, sends to the chosen replica, resends requests and enforces
 //! deadlines.
 //!
 //! A local client resends on a timer, because its replica drops a copy of what is still on its way.
@@ -7,13 +7,14 @@
 //! [patience](ClientConfig::patience) has run out.
 
 use super::{
+    choice::{Choice, Chosen, Preference},
+    endpoints::EndpointsView,
     queue::{Released, earlier},
     session::{Notifications, Notified, Session},
     source::{FailedRequests, SessionReady},
 };
 use crate::{
-    ClientConfig, PrimaryHint, ReplyTo,
-    client::endpoints::{EndpointsView, failure, latest, next_open, primary_hint},
+    ClientConfig, ReplyTo,
     util::{backoff::Backoff, tasks::Work, timers::after},
 };
 use std::{future::pending, sync::Arc, time::Duration};
@@ -21,48 +22,16 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use vsr_core::{ReplicaId, ViewNumber};
-
-/// The replica that a client prefers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Preference {
-    /// The primary, which saves one network hop.
-    Primary,
-    /// The replica at this index, as long as it answers.
-    Replica(usize),
-    /// The replica at this index, and no other.
-    Only(usize),
-}
-
-impl Preference {
-    pub(super) fn only(self) -> Option<usize> {
-        match self {
-            Self::Only(index) => Some(index),
-            Self::Primary | Self::Replica(_) => None,
-        }
-    }
-}
+use vsr_core::ViewNumber;
 
 /// Delivers errors for the requests that the user's `Replies` answers.
 pub(crate) type CustomErrors = Box<dyn Fn(FailedRequests) -> Work + Send + Sync>;
 
 pub(super) struct Driver<R> {
     session: Arc<Session<R>>,
-    endpoints: EndpointsView,
-    preference: Preference,
-    /// The index of the replica that requests go to.
-    current: usize,
-    /// The index of the preferred replica, if it is known.
-    best: Option<usize>,
-    /// The preferred replica's view when its endpoint was last read. `None` while it was down or starting.
-    best_seen: Option<ViewNumber>,
-    /// When to retry the preferred replica, while another one is the current replica.
-    return_at: Option<Instant>,
-    return_after: Duration,
+    choice: Choice,
     /// The current replica's view when all requests were last sent to it. A later view triggers a resend.
     current_view: Option<ViewNumber>,
-    /// The latest view and its primary, after the session's count of group changes.
-    followed: Option<(u32, ViewNumber, ReplicaId)>,
     backoff: Backoff,
     /// `None` for a local client.
     patience: Option<Duration>,
@@ -77,11 +46,6 @@ pub(super) struct Driver<R> {
 
 /// The number of unanswered attempts after which the next replica is tried.
 const ATTEMPTS_PER_REPLICA: u32 = 2;
-
-/// No endpoint reports that a partition has healed, so the preferred replica is retried after this many
-/// `retry_max`. If it is still unreachable, in-flight requests lose one attempt, or two if another replica
-/// answered an earlier request meanwhile.
-const RETURN_AFTER: u32 = 10;
 
 /// The session is closed with its driver, because nothing else would enforce its deadlines.
 impl<R> Drop for Driver<R> {
@@ -100,21 +64,10 @@ impl<R: Send + 'static> Driver<R> {
         config: ClientConfig,
         custom: Option<CustomErrors>,
     ) -> Self {
-        let best = match preference {
-            Preference::Replica(index) | Preference::Only(index) => Some(index),
-            Preference::Primary => None,
-        };
         let mut driver = Self {
             session,
-            endpoints,
-            preference,
-            current: best.unwrap_or(0),
-            best,
-            best_seen: None,
-            return_at: None,
-            return_after: config.retry_max.saturating_mul(RETURN_AFTER),
+            choice: Choice::new(endpoints, preference, &config),
             current_view: None,
-            followed: None,
             backoff: config.backoff(),
             patience: config.patience(),
             fruitless: 0,
@@ -144,7 +97,7 @@ impl<R: Send + 'static> Driver<R> {
             };
             tokio::select! {
                 biased;
-                changed = self.endpoints.changed() => {
+                changed = self.choice.endpoints.changed() => {
                     if changed.is_err() {
                         return self.deliver_errors(self.session.close()).await;
                     }
@@ -154,7 +107,7 @@ impl<R: Send + 'static> Driver<R> {
                 reserved = reserve(queue) => permit = reserved,
                 // `return_at` is kept out of `wake_at`, which callers use to check that the driver will wake
                 // in time for their request.
-                () = sleep(earlier(wake_at, self.return_at)) => {}
+                () = sleep(earlier(wake_at, self.choice.return_at)) => {}
             }
         }
     }
@@ -168,7 +121,7 @@ impl<R: Send + 'static> Driver<R> {
         let now = Instant::now();
         let dead = session.state().notifications().is_none_or(mpsc::Sender::is_closed);
         if dead {
-            self.rotate();
+            self.settle(self.choice.next());
         }
         let mut state = session.state();
         if std::mem::take(&mut state.progress) {
@@ -176,14 +129,14 @@ impl<R: Send + 'static> Driver<R> {
             self.backoff.reset();
             self.last_sign = now;
         }
-        if self.return_at.is_some_and(|at| at <= now) {
+        if self.choice.return_at.is_some_and(|at| at <= now) {
             drop(state);
             self.go_back(now);
             state = session.state();
         }
         let mut released = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
             drop(state);
-            let (hint, failure) = (self.hint(), self.failure());
+            let (hint, failure) = (self.choice.hint(), self.choice.failure());
             state = session.state();
             state.expire(now, hint, failure, self.fruitless < ATTEMPTS_PER_REPLICA)
         } else {
@@ -221,7 +174,7 @@ impl<R: Send + 'static> Driver<R> {
         let (mut is_returned, mut is_moving) = (false, false);
         if let Some(patience) = self.patience {
             let waits_since = self.last_sign.max(oldest);
-            let activity = self.endpoints.borrow()[self.current].activity.clone();
+            let activity = self.choice.endpoints.borrow()[self.choice.current].activity.clone();
             self.moved_at =
                 self.moved_at.max(activity.and_then(|it| it.moved_for_requests(waits_since)));
             let quiet_since = self.moved_at.map_or(waits_since, |moved| moved.max(waits_since));
@@ -250,7 +203,7 @@ impl<R: Send + 'static> Driver<R> {
         self.last_sign = now;
         if self.fruitless >= ATTEMPTS_PER_REPLICA && !is_moving {
             self.session.stalled.notify_one();
-            self.rotate();
+            self.settle(self.choice.next());
         }
         if is_returned {
             return Released::default();
@@ -260,94 +213,23 @@ impl<R: Send + 'static> Driver<R> {
         state.leave_blocked_session()
     }
 
-    fn hint(&self) -> Option<PrimaryHint> {
-        primary_hint(&self.endpoints.borrow(), self.preference.only())
-    }
-
-    /// Returns a failed replica that this client may have used, and the reason for its failure.
-    fn failure(&self) -> Option<(ReplicaId, Arc<str>)> {
-        let endpoints = self.endpoints.borrow();
-        failure(self.preference.only().map_or(&endpoints[..], |index| &endpoints[index..=index]))
-    }
-
-    /// Handles a change of an endpoint: a replica started, stopped, or saw a view start.
     fn read_endpoints(&mut self) {
-        let group = self.session.state().group_changes;
-        let (index, queue, view) = {
-            let endpoints = self.endpoints.borrow_and_update();
-            let open = |index: usize| endpoints[index].queue.is_some();
-            let mut index = self.current;
-            let mut news = false;
-            if self.preference == Preference::Primary {
-                let newest = latest(&endpoints).map(|(view, primary)| (group, view, primary));
-                news = self.followed < newest;
-                self.followed = self.followed.max(newest);
-                // A remote client may connect to the primary only after it has learned of the view.
-                let primary = self.followed.map(|(.., primary)| primary);
-                let best = endpoints.iter().position(|endpoint| Some(endpoint.id) == primary);
-                news |= std::mem::replace(&mut self.best, best) != best;
-            }
-            if let Some(best) = self.best {
-                let seen = endpoints[best].started.map(|(view, _)| view);
-                // A replica that sees a view start can reach the others, so it is tried immediately.
-                news |= seen > self.best_seen;
-                self.best_seen = seen;
-                if news && open(best) {
-                    index = best;
-                }
-            }
-            if !open(index) && !matches!(self.preference, Preference::Only(_)) {
-                index = next_open(index, endpoints.len(), open).unwrap_or(index);
-            }
-            (index, endpoints[index].queue.clone(), endpoints[index].started.map(|(view, _)| view))
-        };
-        self.settle(index, queue, view);
-    }
-
-    /// Tries the next replica that is open.
-    fn rotate(&mut self) {
-        let (index, queue, view) = {
-            let endpoints = self.endpoints.borrow();
-            let other = match self.preference {
-                Preference::Only(_) => None,
-                _ => next_open(self.current, endpoints.len(), |index| {
-                    endpoints[index].queue.is_some()
-                }),
-            };
-            let index = other.unwrap_or(self.current);
-            (index, endpoints[index].queue.clone(), endpoints[index].started.map(|(view, _)| view))
-        };
-        self.settle(index, queue, view);
+        let group_changes = self.session.state().group_changes;
+        let chosen = self.choice.after_change(group_changes);
+        self.settle(chosen);
     }
 
     /// Retries the preferred replica, unless it is known to lag behind.
     fn go_back(&mut self, now: Instant) {
-        self.return_at = None;
-        let found = {
-            let endpoints = self.endpoints.borrow();
-            let up_to_date = |index: &usize| {
-                let endpoint = &endpoints[*index];
-                endpoint.queue.is_some()
-                    && endpoint.started.is_some()
-                    && endpoint.started == latest(&endpoints)
-            };
-            let view = |index: usize| endpoints[index].started.map(|(view, _)| view);
-            self.best
-                .filter(up_to_date)
-                .map(|index| (index, endpoints[index].queue.clone(), view(index)))
-        };
-        let Some((index, queue, view)) = found else {
-            self.return_at = Some(after(now, self.return_after));
-            return;
-        };
-        self.settle(index, queue, view);
+        let Some(chosen) = self.choice.go_back(now) else { return };
+        self.settle(chosen);
         self.last_sign = now;
         // One attempt is enough to see that nothing has changed.
         self.fruitless = ATTEMPTS_PER_REPLICA - 1;
     }
 
     /// Sets the current replica. Resends all requests if the replica or its view has changed.
-    fn settle(&mut self, index: usize, queue: Option<Notifications>, view: Option<ViewNumber>) {
+    fn settle(&mut self, Chosen { index, queue, view }: Chosen) {
         let _old = {
             let mut state = self.session.state();
             let same_queue = match (state.notifications(), &queue) {
@@ -363,14 +245,9 @@ impl<R: Send + 'static> Driver<R> {
             }
             if same_queue { None } else { state.set_notifications(queue) }
         };
-        self.current = index;
         self.session.set_replica(index);
         self.current_view = view;
-        if self.best.is_none_or(|best| best == index) {
-            self.return_at = None;
-        } else if self.return_at.is_none() {
-            self.return_at = Some(after(Instant::now(), self.return_after));
-        }
+        self.choice.settle(index);
     }
 
     async fn deliver_errors(&self, released: Released<R>) {

@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 mod backlog;
+mod choice;
 mod driver;
 pub(crate) mod endpoints;
 pub(crate) mod internals;
@@ -23,12 +24,14 @@ pub(crate) mod source;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticket;
+mod versions;
 
 pub use primary::PrimaryChanges;
 pub use query::Query;
 pub use ticket::Ticket;
 
-pub(crate) use driver::{CustomErrors, Preference};
+pub(crate) use choice::Preference;
+pub(crate) use driver::CustomErrors;
 pub(crate) use source::{SessionReady, SessionRef};
 
 use crate::{
@@ -51,6 +54,7 @@ use scratch::{Scratch, store};
 use session::{Place, Queued, Session};
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::{runtime::Handle as Runtime, time::Instant};
+use versions::Needs;
 use vsr_core::TraceContext;
 
 /// Sends requests to a replicated state machine. It is cheap to clone, and can be shared between tasks.
@@ -318,14 +322,9 @@ impl<M: StateMachine> Client<M> {
 
     /// Waits until a version is active. It takes no reference to the operation, which need not be `Sync`.
     async fn await_version(&self, needed: u32, since: Instant) -> Result<(), RequestError> {
-        let mut endpoints = self.route.endpoints.clone();
-        let is_active = async {
-            endpoints
-                .wait_for(|endpoints| Self::usable(needed, version(endpoints)).is_ok())
-                .await
-                .is_ok()
-        };
-        match self.owner.timers.timeout_at(after(since, self.deadline), is_active).await {
+        let endpoints = self.route.endpoints.clone();
+        let deadline = after(since, self.deadline);
+        match Self::needs(needed).wait(endpoints, &self.owner.timers, deadline).await {
             Some(true) => Ok(()),
             Some(false) => Err(RequestError::Stopped { outcome: Outcome::NotExecuted }),
             None if self.route.config.is_remote
@@ -341,22 +340,12 @@ impl<M: StateMachine> Client<M> {
 
     /// Returns the active version, if an operation that was introduced in `needed` can be encoded now.
     fn usable_version(&self, needed: u32) -> Result<u32, RequestError> {
-        Self::usable(
-            needed,
-            if M::VERSION > 0 { version(&self.route.endpoints.borrow()) } else { Some(0) },
-        )
+        let known = if M::VERSION > 0 { version(&self.route.endpoints.borrow()) } else { Some(0) };
+        Self::needs(needed).check(known)
     }
 
-    fn usable(needed: u32, known: Option<u32>) -> Result<u32, RequestError> {
-        // The group may already use names and changed types, so nothing may be encoded without names
-        // until its version is known.
-        let needed = if known.is_none() { needed.max(M::NAMED_SINCE.unwrap_or(0)) } else { needed };
-        let in_force = known.unwrap_or(0);
-        if needed > in_force {
-            Err(RequestError::NotInForce { needed, in_force })
-        } else {
-            Ok(in_force)
-        }
+    fn needs(introduced_in: u32) -> Needs {
+        Needs { introduced_in, named_since: M::NAMED_SINCE }
     }
 }
 
