@@ -135,6 +135,9 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
     use vsr_actor::{Config, actors::prelude::*};
 
     let mut config = Config::default();
+    // Each heartbeat of these two months takes real time.
+    config.heartbeat_interval = Duration::from_secs(2);
+    config.heartbeat_timeout = Duration::from_secs(10);
     config.idle_heartbeat_interval = Some(Duration::from_secs(2000));
     let cluster =
         Cluster::builder(1, Actors::<Types>::default).config(config).start().await.unwrap();

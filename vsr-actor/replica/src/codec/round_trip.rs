@@ -78,11 +78,10 @@ pub(super) fn check_named<T: Serialize>(bytes: &[u8], read: TracedRead<T>) -> Re
 /// A decoded value without its type, as the function that encodes it.
 type Decoded<'a> = Box<dyn Fn(&UnreadField<'_>) -> Result<Vec<u8>, String> + 'a>;
 
+type Decode<'a> = dyn Fn(&[u8], &ReadTrace) -> Result<Decoded<'a>, String> + 'a;
+
 /// The part of [`check_named`] that does not depend on the type.
-fn compare_named<'a>(
-    bytes: &[u8],
-    decode: &dyn Fn(&[u8], &ReadTrace) -> Result<Decoded<'a>, String>,
-) -> Result<bool, String> {
+fn compare_named(bytes: &[u8], decode: &Decode<'_>) -> Result<bool, String> {
     let never_decoded = |field: &str| format!("its field `{field}` is encoded but never decoded");
     let round_trip = |bytes: &[u8], trace: &ReadTrace| {
         let value = decode(bytes, trace)?;
