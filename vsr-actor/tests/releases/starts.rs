@@ -204,7 +204,7 @@ async fn open_many_accounts(group: &MixedGroup) -> String {
         create_bystander::<8>(&system),
     )
     .unwrap();
-    assert_eq!(system.stats().await.unwrap().actors.len(), 9);
+    assert_eq!(system.stats().await.unwrap().actors.values().sum::<u64>(), 9);
 
     let open = async |number: u32| {
         system.actor::<Account<v3::State>>(number.to_string()).request(Message::Deposit(1)).await
