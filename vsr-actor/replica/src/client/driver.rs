@@ -136,7 +136,8 @@ impl<R: Send + 'static> Driver<R> {
         }
         let mut released = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
             drop(state);
-            let (hint, failure) = (self.choice.hint(), self.choice.failure());
+            let hint = self.choice.hint();
+            let failure = self.choice.failure();
             state = session.state();
             state.expire(now, hint, failure, self.fruitless < ATTEMPTS_PER_REPLICA)
         } else {

@@ -157,7 +157,7 @@ pub fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
     })
 }
 
-/// The [`TracedRead`](super::round_trip::TracedRead) of values without the mark.
+/// Decodes a value of an actor for a round trip, and records in `trace` what its type reads.
 pub(super) fn trace_in_place<T: DeserializeOwned>(
     from: &[u8],
     depth: DepthLimit<'_>,
@@ -169,7 +169,7 @@ pub(super) fn trace_in_place<T: DeserializeOwned>(
     value
 }
 
-/// The same for values with the mark.
+/// Like [`trace_in_place`], for a value of a state machine, which `rmp_serde` decodes.
 pub(super) fn trace_copying<T: DeserializeOwned>(
     from: &[u8],
     depth: DepthLimit<'_>,

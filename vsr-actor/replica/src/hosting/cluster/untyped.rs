@@ -183,7 +183,8 @@ impl AnyCluster {
     }
 
     pub(super) async fn start_again(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        let (index, slot) = (self.index_of(id)?, self.slot_of(id)?);
+        let index = self.index_of(id)?;
+        let slot = self.slot_of(id)?;
         let _changing = slot.changing.lock().await;
         let start = {
             let mut state = slot.state();
