@@ -42,11 +42,17 @@ pub(crate) struct Sender<N> {
     pub(crate) resent_bytes: u64,
 }
 
+/// What the caller needs to tell whether a message is obsolete.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Subject {
+    pub(crate) name: MessageName,
+    pub(crate) view: ViewNumber,
+}
+
 /// What is left to cut of one message.
 #[derive(Clone, Debug)]
 struct Waiting {
-    name: MessageName,
-    view: ViewNumber,
+    subject: Subject,
     is_begun: bool,
     encoded: Trailing,
     /// A snapshot chunk may be on disk, so it is not encoded with its message.
@@ -56,9 +62,11 @@ struct Waiting {
 #[derive(Clone, Debug)]
 struct Open {
     segment: Segment,
+    subject: Subject,
     /// The mark with which it was last sent.
     stamp: u64,
     is_lost: bool,
+    is_obsolete: bool,
 }
 
 /// The bytes that had arrived at the last receipt, or at the end of the last idle time.
@@ -111,7 +119,7 @@ impl Waiting {
             is_first: !mem::replace(&mut self.is_begun, true),
             is_last: self.len() == 0,
             is_chunk,
-            is_answer: self.name == MessageName::NewState,
+            is_answer: self.subject.name == MessageName::NewState,
             bytes,
         }
     }
@@ -196,8 +204,7 @@ impl<N: Copy + Default> Sender<N> {
     pub(crate) fn push(&mut self, mut message: Message) {
         let chunk = message.body.piece_mut().map(|piece| mem::take(&mut piece.bytes));
         let waiting = Waiting {
-            name: message.body.name(),
-            view: message.view,
+            subject: Subject { name: message.body.name(), view: message.view },
             is_begun: false,
             encoded: message.encode().into(),
             chunk: chunk.unwrap_or_default(),
@@ -208,13 +215,29 @@ impl<N: Copy + Default> Sender<N> {
     }
 
     /// Drops the rest of the messages that are next in line, while they are obsolete.
-    pub(crate) fn skip_while(&mut self, is_obsolete: impl Fn(MessageName, ViewNumber) -> bool) {
-        while let Some(first) =
-            self.waiting.front().filter(|first| is_obsolete(first.name, first.view))
-        {
+    pub(crate) fn skip_while(&mut self, is_obsolete: impl Fn(Subject) -> bool) {
+        while let Some(first) = self.waiting.front().filter(|first| is_obsolete(first.subject)) {
             self.waiting_bytes -= first.len();
             self.waiting.pop_front();
         }
+    }
+
+    /// Never sends the segments of obsolete messages again. Once the receiver waits for a lost one, they are
+    /// dropped. Returns `true` then, because only a mark tells the receiver to go on.
+    pub(crate) fn abandon(&mut self, is_obsolete: impl Fn(Subject) -> bool) -> bool {
+        for open in &mut self.open {
+            open.is_obsolete = is_obsolete(open.subject);
+        }
+        if !self.open.front().is_some_and(|first| first.is_obsolete && first.is_lost) {
+            return false;
+        }
+
+        while let Some(first) = self.open.front().filter(|first| first.is_obsolete) {
+            self.open_bytes -= first.segment.bytes.len();
+            self.floor += 1;
+            self.open.pop_front();
+        }
+        true
     }
 
     /// Gives up all messages. What has left keeps its room in the window, because it still fills the link.
@@ -255,7 +278,8 @@ impl<N: Copy + Default> Sender<N> {
             return None;
         }
 
-        let index = self.open.iter().position(|open| open.is_lost).or_else(|| self.cut(now))?;
+        let lost = self.open.iter().position(|open| open.is_lost && !open.is_obsolete);
+        let index = lost.or_else(|| self.cut(now))?;
         let bytes = self.open[index].segment.bytes.len();
         self.count(now, bytes);
         let mark = self.mark(now, note);
@@ -275,14 +299,22 @@ impl<N: Copy + Default> Sender<N> {
         }
 
         let number = self.end();
-        let segment = self.waiting.front_mut()?.cut(number, self.window.segment_bytes(now));
+        let first = self.waiting.front_mut()?;
+        let subject = first.subject;
+        let segment = first.cut(number, self.window.segment_bytes(now));
         if segment.is_last {
             self.waiting.pop_front();
         }
 
         self.waiting_bytes -= segment.bytes.len();
         self.open_bytes += segment.bytes.len();
-        self.open.push_back(Open { segment, stamp: 0, is_lost: false });
+        self.open.push_back(Open {
+            segment,
+            subject,
+            stamp: 0,
+            is_lost: false,
+            is_obsolete: false,
+        });
         Some(self.open.len() - 1)
     }
 

@@ -1,7 +1,7 @@
 use super::{
     frame::{Frame, Receipt},
     receiver::Receiver,
-    sender::Sender,
+    sender::{Sender, Subject},
     window::Window,
 };
 use crate::{
@@ -55,36 +55,104 @@ fn receive(receiver: &mut Receiver, frame: Frame) -> Vec<Message> {
     iter::from_fn(|| receiver.next_message(usize::MAX)).collect()
 }
 
+/// A stream over a network that loses, copies and reorders frames.
+struct Link {
+    rng: Rng,
+    sender: Sender<()>,
+    receiver: Receiver,
+    network: Vec<Frame>,
+    arrived: Vec<Message>,
+}
+
+impl Link {
+    fn new(seed: u64) -> Self {
+        Self {
+            rng: Rng::new(seed),
+            sender: sender(),
+            receiver: Receiver::default(),
+            network: Vec::new(),
+            arrived: Vec::new(),
+        }
+    }
+
+    /// Moves one frame, or loses or copies it.
+    fn step(&mut self) {
+        if self.network.is_empty() {
+            self.network.push(Frame::Mark(self.sender.mark(NOW, ())));
+        }
+
+        let frame = self.network.remove(self.rng.next() as usize % self.network.len().min(8));
+        match (self.rng.next() % 10, frame) {
+            (0, _) => {}
+            (1, frame) => self.network.extend([frame.clone(), frame]),
+            (_, Frame::Receipt(receipt)) => _ = self.sender.on_receipt(NOW, &receipt),
+            (_, frame) => self.arrived.extend(receive(&mut self.receiver, frame)),
+        }
+        self.network.extend(self.receiver.take_receipt().map(Frame::Receipt));
+    }
+}
+
 #[test]
 fn messages_arrive_once_and_in_order_despite_loss_copies_and_reordering() {
     for seed in 0..200 {
-        let mut rng = Rng::new(seed);
-        let mut sender = sender();
-        let mut receiver = Receiver::default();
-        let sent: Vec<_> = (0..20).map(|_| message(rng.next() % 50)).collect();
-        sent.iter().for_each(|message| sender.push(message.clone()));
+        let mut link = Link::new(seed);
+        let sent: Vec<_> = (0..20).map(|_| message(link.rng.next() % 50)).collect();
+        sent.iter().for_each(|message| link.sender.push(message.clone()));
 
-        let mut network = Vec::new();
-        let mut arrived = Vec::new();
         for _ in 0..100_000 {
-            network.extend(segments(&mut sender));
-            if network.is_empty() {
-                network.push(Frame::Mark(sender.mark(NOW, ())));
-            }
-
-            let frame = network.remove(rng.next() as usize % network.len().min(8));
-            match (rng.next() % 10, frame) {
-                (0, _) => {}
-                (1, frame) => network.extend([frame.clone(), frame]),
-                (_, Frame::Receipt(receipt)) => _ = sender.on_receipt(NOW, &receipt),
-                (_, frame) => arrived.extend(receive(&mut receiver, frame)),
-            }
-            network.extend(receiver.take_receipt().map(Frame::Receipt));
-            if sender.is_drained() {
+            link.network.extend(segments(&mut link.sender));
+            link.step();
+            if link.sender.is_drained() {
                 break;
             }
         }
-        assert_eq!(arrived, sent, "seed {seed}");
+        assert_eq!(link.arrived, sent, "seed {seed}");
+    }
+}
+
+#[test]
+fn obsolete_messages_hold_up_no_others() {
+    const OLD: ViewNumber = ViewNumber(2);
+    let is_obsolete = |subject: Subject| subject.view == OLD;
+    let is_current = |message: &&Message| message.view != OLD;
+
+    for seed in 0..200 {
+        let mut link = Link::new(seed);
+        let mut sent = Vec::new();
+        for _ in 0..20 {
+            let is_old = link.rng.next().is_multiple_of(2);
+            let length = link.rng.next() % 50;
+            let next =
+                if is_old { Message { view: OLD, ..message(length) } } else { message(length) };
+            link.sender.push(next.clone());
+            sent.push(next);
+        }
+
+        for _ in 0..link.rng.next() % 100 {
+            link.network.extend(segments(&mut link.sender));
+            link.step();
+        }
+
+        for _ in 0..100_000 {
+            if link.sender.abandon(is_obsolete) {
+                link.network.push(Frame::Mark(link.sender.mark(NOW, ())));
+            }
+            link.sender.skip_while(is_obsolete);
+            if let Some(frame) = link.sender.next_segment(NOW, ()) {
+                link.network.push(frame);
+            } else if link.sender.is_drained() {
+                break;
+            } else {
+                link.step();
+            }
+        }
+
+        assert!(link.sender.is_drained(), "seed {seed}");
+        assert_eq!(link.sender.open_bytes(), 0, "seed {seed}");
+        assert!(
+            link.arrived.iter().filter(is_current).eq(sent.iter().filter(is_current)),
+            "seed {seed}"
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use super::lane::{Release, Sent};
 use crate::{
     effect::Effect,
     entry::Entry,
-    flow::frame::Frame,
+    flow::{frame::Frame, sender::Subject},
     framing::size_hint,
     id::{OpNumber, ReplicaId},
     message::{Body, Message, MessageName},
@@ -155,21 +155,32 @@ impl Replica {
 
     fn fill_window(&mut self, index: usize) {
         let now = self.now.monotonic;
-        let is_between_views = matches!(self.mode, Mode::ViewChange(_));
+        let is_obsolete = self.obsolete_messages();
+        let lane = &mut self.lanes[index];
+        lane.wants_mark |= lane.sender.abandon(is_obsolete);
+
         loop {
             let sent = self.sent_whole(index);
             let sender = &mut self.lanes[index].sender;
-            sender.skip_while(|name, view| match name {
-                MessageName::Request => view < self.view,
-                MessageName::DoViewChange => view < self.view || !is_between_views,
-                _ => false,
-            });
+            sender.skip_while(is_obsolete);
 
             if let Some(segment) = sender.next_segment(now, sent) {
                 self.send_frame(index, segment);
             } else if !sender.has_room(now) || !self.continue_feed(index) {
                 return;
             }
+        }
+    }
+
+    /// Selects the messages that this replica would no longer send. They would fill the link for nothing, and a
+    /// late log could make a replica with a rolled-back storage lead the same view twice.
+    fn obsolete_messages(&self) -> impl Fn(Subject) -> bool + Copy + use<> {
+        let view = self.view;
+        let is_between_views = matches!(self.mode, Mode::ViewChange(_));
+        move |message| match message.name {
+            MessageName::Request => message.view < view,
+            MessageName::DoViewChange => message.view < view || !is_between_views,
+            _ => false,
         }
     }
 
