@@ -153,7 +153,7 @@ impl Named {
         let mut decoder = Decoder::new(from, trace);
         match Guarded::seed(depth, Forwarded, parts).deserialize(&mut decoder) {
             Ok(value) if decoder.rest.is_empty() => Ok(value),
-            Ok(_) => Err("bytes are left over".into()),
+            Ok(_) => Err(describe_rest(decoder.rest.len(), trace)),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -191,7 +191,17 @@ impl Format for Named {
 
 #[inline]
 fn refuse_trailing(bytes: usize) -> Result<(), String> {
-    if bytes == 0 { Ok(()) } else { Err(format!("{bytes} bytes are left over")) }
+    if bytes == 0 { Ok(()) } else { Err(left_over(bytes)) }
+}
+
+fn left_over(bytes: usize) -> String {
+    format!("{bytes} bytes are left over")
+}
+
+/// A round trip words this as the copying decoder does, so that all releases refuse a value with the same text.
+#[cold]
+fn describe_rest(bytes: usize, trace: Option<&ReadTrace>) -> String {
+    if trace.is_some() { left_over(bytes) } else { "bytes are left over".into() }
 }
 
 /// Appends a value in bincode, without a round trip.

@@ -47,11 +47,13 @@ enum Any {
     Map(BTreeMap<String, Any>),
 }
 
-/// Returns what a decoder has made of some bytes. The two word the end of the data differently.
+/// `rmp_serde` has two texts for the end of the data. Only a round trip must choose the same one.
+const END_IN_NUMBER: &str = "failed to fill whole buffer";
+const END_IN_BYTES: &str = "unexpected end of file";
+
+/// Returns what a decoder has made of some bytes.
 fn outcome<T: Debug>(result: Result<T, impl ToString>) -> Result<String, String> {
-    let reword =
-        |error: String| error.replace("failed to fill whole buffer", "unexpected end of file");
-    result.map(|value| format!("{value:?}")).map_err(|error| reword(error.to_string()))
+    result.map(|value| format!("{value:?}")).map_err(|error| error.to_string())
 }
 
 fn assert_same<T: Debug + DeserializeOwned + 'static>(bytes: &[u8]) {
@@ -72,10 +74,16 @@ fn assert_same_with<T: Debug + DeserializeOwned + 'static>(
         return;
     }
 
+    let [reworded, expected_reworded] = [&found, &expected]
+        .map(|read| read.as_ref().map_err(|error| error.replace(END_IN_NUMBER, END_IN_BYTES)));
+    if trace.is_none() && reworded == expected_reworded {
+        return;
+    }
+
     // `rmp_serde` checks the type of an extension before it reads the data, so it may find another fault first.
     let has_extension = TypeId::of::<T>() == TypeId::of::<Extension>()
         || bytes.iter().any(|byte| matches!(byte, 0xc7..=0xc9 | 0xd4..=0xd8));
-    let is_truncated = found.as_ref().is_err_and(|error| error.ends_with("end of file"));
+    let is_truncated = reworded.is_err_and(|error| error.ends_with(END_IN_BYTES));
     assert!(
         has_extension && is_truncated && expected.is_err(),
         "{bytes:x?}: {found:?} != {expected:?}"
@@ -195,6 +203,21 @@ fn seeded_values_are_read_as_rmp_serde_reads_them() {
             assert_same::<Order>(&damaged[..random.below(bytes.len() as u64) as usize]);
         }
     }
+}
+
+#[test]
+fn both_round_trips_refuse_too_few_and_too_many_bytes_in_the_same_words() {
+    let mut bytes = Vec::new();
+    Named::write(&draw_order(&mut Random(1), 1), &mut bytes).unwrap();
+    for length in 0..bytes.len() {
+        let [found, expected] = [trace_in_place::<Order>, trace_copying::<Order>].map(|read| {
+            read(&bytes[..length], DepthLimit::LARGE_STACK, &ReadTrace::default()).unwrap_err()
+        });
+        assert_eq!(found, expected, "{length} bytes");
+    }
+
+    bytes.extend([1, 2]);
+    assert_eq!(assert_same_trace::<Order>(&bytes), Err("2 bytes are left over".into()));
 }
 
 /// Decodes as `T`, which may borrow, and keeps nothing.

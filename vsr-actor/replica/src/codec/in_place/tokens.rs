@@ -2,7 +2,7 @@
 
 use super::{Decoder, Names, Reason, Result, error, mismatch};
 use rmp::Marker;
-use std::io::ErrorKind::UnexpectedEof;
+use std::io::{self, ErrorKind::UnexpectedEof};
 
 pub(super) const NIL: u8 = 0xc0;
 pub(super) const EMPTY_LIST: u8 = 0x90;
@@ -41,7 +41,17 @@ impl<'de> Decoder<'de> {
         self.rest
             .split_off_first()
             .copied()
-            .ok_or_else(|| error(Reason::InvalidMarkerRead(UnexpectedEof.into())))
+            .ok_or_else(|| error(Reason::InvalidMarkerRead(self.end_of_data())))
+    }
+
+    /// Returns the error for a missing marker or number. A round trip words it as `rmp_serde` does, so that all
+    /// releases refuse a value with the same text.
+    #[cold]
+    fn end_of_data(&self) -> io::Error {
+        match self.trace {
+            Some(_) => io::Error::new(UnexpectedEof, "failed to fill whole buffer"),
+            None => UnexpectedEof.into(),
+        }
     }
 
     #[inline]
@@ -132,13 +142,23 @@ impl<'de> Decoder<'de> {
     }
 
     #[inline]
+    fn number_bytes(&mut self, count: usize) -> Result<&'de [u8]> {
+        self.rest
+            .split_off(..count)
+            .ok_or_else(|| error(Reason::InvalidDataRead(self.end_of_data())))
+    }
+
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        Ok(self.bytes(N as u32)?.try_into().expect("it has that length"))
+        Ok(self.number_bytes(N)?.try_into().expect("it has that length"))
     }
 
     /// Reads a length of 1, 2 or 4 bytes, which are the sizes 0, 1 and 2.
     fn length(&mut self, size: u8) -> Result<u32> {
-        Ok(self.bytes(1 << size)?.iter().fold(0, |length, byte| length << 8 | u32::from(*byte)))
+        Ok(self
+            .number_bytes(1 << size)?
+            .iter()
+            .fold(0, |length, byte| length << 8 | u32::from(*byte)))
     }
 }
 
