@@ -22,6 +22,7 @@ mod former_names;
 mod gateway;
 mod gauges;
 mod handler_time;
+mod ids;
 mod indexes;
 mod isolation;
 mod large;

@@ -4,11 +4,7 @@ use super::{MigrationRules, error::Failure};
 use crate::actors::handler::{context::ActorContext, declared::Reads};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
-use std::{
-    fmt,
-    hash::{Hash, Hasher},
-    ops::RangeInclusive,
-};
+use std::{fmt, ops::RangeInclusive};
 
 /// A small replicated object that is addressed by a key. [`#[actor]`](macro@crate::actor) implements this trait from
 /// plain methods.
@@ -200,20 +196,12 @@ impl GaveUp {
 }
 
 /// The type and key of an actor.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ActorId {
     // The key comes first, because timers that are due together fire in the order of their keys.
     pub(in crate::actors) key: SmolStr,
     #[serde(rename = "type")]
     pub(in crate::actors) type_name: SmolStr,
-}
-
-/// Hashes only the key, which takes half the time. A program has too few types for their collisions to matter.
-impl Hash for ActorId {
-    #[inline]
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.key.as_str().hash(hasher);
-    }
 }
 
 impl ActorId {
