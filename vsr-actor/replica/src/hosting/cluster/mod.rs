@@ -217,8 +217,8 @@ impl<M: StateMachine> Cluster<M> {
 /// Configures and starts a [`Cluster`].
 #[must_use = "nothing runs before `start`"]
 pub struct ClusterBuilder<M: StateMachine> {
-    options: Options,
     factory: Factory<M>,
+    options: Options,
 }
 
 impl<M: StateMachine> ClusterBuilder<M> {

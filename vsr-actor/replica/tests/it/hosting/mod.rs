@@ -1,5 +1,6 @@
 //! Clusters, nodes and supervisors.
 
+mod builder;
 mod groups;
 mod restarts;
 mod stored_groups;
