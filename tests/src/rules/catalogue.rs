@@ -150,7 +150,7 @@ pub const RULES: &[Rule] = &[
     rule("W1", "The data for a peer leaves only while its window has room. Receipts free the window, and its size follows the measured rate of the link.")
         .also(&["tests/it/capacity.rs: outages_end_after_their_causes"]),
     rule("W2", "Timers and retries repeat only small messages. Larger data is not sent again while it may be on its way, or after it has arrived."),
-    rule("W3", "Data is sent again when the receipt for a later mark shows that it is lost, except a request of an old view or the log of a finished view change. Marks are repeated until they are answered."),
+    rule("W3", "Data that is still needed is sent again when the receipt for a later mark shows that it is lost. Marks are repeated until they are answered."),
     rule("W4", "A receipt that is stale, belongs to another start, or names what was never sent changes nothing. No receipt counts as an acknowledgement.")
         .also(&["vsr-core/src/flow/tests.rs: a_stale_or_malformed_receipt_changes_nothing"]),
     rule("W5", "A large log or snapshot is sent part after part without further requests, until the receiver refuses a part."),

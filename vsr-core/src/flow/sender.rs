@@ -222,8 +222,8 @@ impl<N: Copy + Default> Sender<N> {
         }
     }
 
-    /// Never sends the segments of obsolete messages again. Once the receiver waits for a lost one, they are
-    /// dropped. Returns `true` then, because only a mark tells the receiver to go on.
+    /// Stops resending the segments of obsolete messages, and drops them once the receiver is waiting for one.
+    /// Returns whether it dropped any. The caller must then send a mark, which tells the receiver to skip them.
     pub(crate) fn abandon(&mut self, is_obsolete: impl Fn(Subject) -> bool) -> bool {
         for open in &mut self.open {
             open.is_obsolete = is_obsolete(open.subject);

@@ -110,10 +110,31 @@ fn messages_arrive_once_and_in_order_despite_loss_copies_and_reordering() {
     }
 }
 
+const OLD: ViewNumber = ViewNumber(2);
+
+fn is_obsolete(subject: Subject) -> bool {
+    subject.view == OLD
+}
+
+#[test]
+fn an_obsolete_message_behind_a_current_one_is_not_sent_again() {
+    let mut sender = sender();
+    sender.push(message(0));
+    let current = segments(&mut sender).len();
+    sender.push(Message { view: OLD, ..message(0) });
+    assert!(!segments(&mut sender).is_empty());
+
+    // Only a mark arrives, so its receipt shows that both messages are lost.
+    let mut receiver = Receiver::default();
+    receive(&mut receiver, Frame::Mark(sender.mark(NOW, ())));
+    sender.on_receipt(NOW, &receiver.take_receipt().unwrap()).unwrap();
+
+    assert!(!sender.abandon(is_obsolete));
+    assert_eq!(segments(&mut sender).len(), current);
+}
+
 #[test]
 fn obsolete_messages_hold_up_no_others() {
-    const OLD: ViewNumber = ViewNumber(2);
-    let is_obsolete = |subject: Subject| subject.view == OLD;
     let is_current = |message: &&Message| message.view != OLD;
 
     for seed in 0..200 {
