@@ -8,6 +8,7 @@ use crate::actors::{
 use foldhash::HashMap;
 use std::{
     collections::{BTreeMap, VecDeque},
+    hash::{Hash, Hasher},
     time::Duration,
 };
 
@@ -28,7 +29,7 @@ pub(super) struct Ticket {
     pub(super) number: u64,
 }
 
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) enum Customer {
     /// The hash of a fairness key.
     Named(u64),
@@ -38,6 +39,17 @@ pub(super) enum Customer {
 impl Customer {
     pub(super) fn of(effect: &PendingEffect) -> Self {
         effect.facts.customer.map_or_else(|| Self::Actor(effect.actor.clone()), Self::Named)
+    }
+}
+
+/// Leaves out an actor's type, which is the same for all effects of a kind.
+impl Hash for Customer {
+    #[inline]
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        match self {
+            Self::Named(hash) => hash.hash(hasher),
+            Self::Actor(actor) => actor.key.as_str().hash(hasher),
+        }
     }
 }
 
