@@ -4,12 +4,12 @@ use super::*;
 use vsr_actor::actors::TestActor;
 
 #[derive(Default, Serialize, Deserialize)]
-struct Asker {
+pub(super) struct Asker {
     answers: Vec<(String, Result<usize, Failure>)>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-enum Message {
+pub(super) enum Message {
     AskProbe(Vec<Step>),
     /// Asks another asker, which asks back this many times.
     AskBack(String, u8),
@@ -46,7 +46,7 @@ impl Actor for Asker {
     }
 }
 
-async fn start() -> (Cluster<Actors<(Probe, Asker)>>, ActorSystem) {
+async fn start() -> (Cluster<Shared>, ActorSystem) {
     let cluster = Cluster::builder(3, Actors::default).config(config()).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     (cluster, system)

@@ -201,7 +201,7 @@ async fn idempotency_keys_expire_by_time_and_a_full_table_refuses_new_ones() {
 
 /// Every copy of a `HashMap` has another order.
 #[derive(Default, Serialize, Deserialize)]
-struct Unordered(HashMap<u64, u64>);
+pub(super) struct Unordered(HashMap<u64, u64>);
 
 impl Actor for Unordered {
     const NAME: &str = "unordered";
@@ -216,8 +216,7 @@ impl Actor for Unordered {
 
 #[tokio::test(start_paused = true)]
 async fn hash_maps_in_states_messages_and_replies_are_not_taken_for_divergence() {
-    let cluster =
-        Cluster::builder(3, Actors::<Unordered>::default).config(config()).start().await.unwrap();
+    let cluster = Cluster::builder(3, Shared::default).config(config()).start().await.unwrap();
     let actor = ActorSystem::new(cluster.client()).actor::<Unordered>("ada");
     for round in 0..60 {
         let once = actor.with_idempotency_key((round / 2).to_string());

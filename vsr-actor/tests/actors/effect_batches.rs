@@ -25,10 +25,10 @@ impl Effect for Download {
 
 /// The sizes of the finished downloads.
 #[derive(Default, Serialize, Deserialize)]
-struct Library(Vec<usize>);
+pub(super) struct Library(Vec<usize>);
 
 #[derive(Serialize, Deserialize)]
-enum Request {
+pub(super) enum Request {
     Fetch(Vec<usize>),
     Store(String),
 }
@@ -47,12 +47,12 @@ impl Actor for Library {
 }
 
 struct LibraryGroup {
-    group: Group<Library>,
+    group: Group<SharedTypes>,
     attempts: Arc<AtomicUsize>,
 }
 
 impl Deref for LibraryGroup {
-    type Target = Group<Library>;
+    type Target = Group<SharedTypes>;
 
     fn deref(&self) -> &Self::Target {
         &self.group

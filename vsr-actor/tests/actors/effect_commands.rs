@@ -106,7 +106,7 @@ async fn a_discarded_effect_stays_until_its_actor_is_notified_or_it_is_deleted()
 struct Parcel(String);
 
 #[derive(Default, Serialize, Deserialize)]
-struct Sender(Vec<usize>);
+pub(super) struct Sender(Vec<usize>);
 
 impl Actor for Sender {
     const NAME: &str = "sender";
@@ -133,7 +133,7 @@ impl Effect for Parcel {
 
 #[tokio::test(start_paused = true)]
 async fn a_success_without_a_message_is_not_repeated_and_the_largest_effect_can_be_returned() {
-    let cluster = Cluster::in_process(1, Actors::<Sender>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Shared::default).await.unwrap();
     let (system, count) = (ActorSystem::new(cluster.client()), Arc::new(AtomicU64::new(0)));
     let counted = count.clone();
     let effects = Effects::new().on(move |_: Parcel, _| {

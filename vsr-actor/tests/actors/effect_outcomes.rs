@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use vsr_actor::actors::EffectConfig;
 
 #[derive(Default, Serialize, Deserialize)]
-struct Payer;
+pub(super) struct Payer;
 
 impl Actor for Payer {
     const NAME: &str = "payer";
@@ -34,7 +34,7 @@ impl Effect for Payout {
 }
 
 /// Also returns the number of payouts that the bank has seen.
-async fn paying() -> (Cluster<Actors<Payer>>, ActorSystem, Arc<AtomicU64>) {
+async fn paying() -> (Cluster<Shared>, ActorSystem, Arc<AtomicU64>) {
     let cluster = Cluster::builder(3, Actors::default).seed(7).start().await.unwrap();
     let paid = Arc::new(AtomicU64::new(0));
     let bank = paid.clone();
@@ -85,8 +85,7 @@ async fn a_retry_skips_a_payout_that_has_succeeded() {
 async fn attempts_time_out_although_their_spawned_tasks_block() {
     let mut config = Config::default();
     config.handler_timeout = 2 * SECOND;
-    let cluster =
-        Cluster::builder(1, Actors::<Payer>::default).config(config).start().await.unwrap();
+    let cluster = Cluster::builder(1, Shared::default).config(config).start().await.unwrap();
     let limits = EffectConfig::new().timeout(SECOND / 2).attempts_max(1);
     let effects = Effects::new().on_with(limits, async |_: Payout, _| {
         Ok(tokio::spawn(async { std::thread::sleep(Duration::MAX) }).await?)

@@ -4,12 +4,12 @@ use super::*;
 use std::future::pending;
 use vsr_actor::actors::{
     EffectConfig,
-    workflows::{Run, Workflow, WorkflowContext},
+    workflows::{Workflow, WorkflowContext},
 };
 
 /// Both a workflow and an effect, for this customer.
 #[derive(Serialize, Deserialize)]
-struct Webhook(String);
+pub(super) struct Webhook(String);
 
 impl Webhook {
     async fn deliver(customer: String) -> Result<(), EffectError> {
@@ -38,7 +38,7 @@ impl Effect for Webhook {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Order;
+pub(super) struct Order;
 
 impl Actor for Order {
     const NAME: &str = "order";
@@ -52,7 +52,7 @@ impl Actor for Order {
 
 #[tokio::test(start_paused = true)]
 async fn a_step_starts_within_a_second_beside_a_thousand_that_hang() {
-    let cluster = Cluster::in_process(1, Actors::<Run<Webhook>>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Shared::default).await.unwrap();
     let code = async |Webhook(customer), cx: WorkflowContext<Webhook>| {
         cx.step("deliver", move |_| Webhook::deliver(customer)).await
     };
@@ -78,8 +78,7 @@ async fn a_step_starts_within_a_second_beside_a_thousand_that_hang() {
 
 #[tokio::test(start_paused = true)]
 async fn effects_keep_their_customers_through_a_snapshot() {
-    let cluster =
-        Cluster::builder(3, Actors::<Order>::default).config(config()).start().await.unwrap();
+    let cluster = Cluster::builder(3, Shared::default).config(config()).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     for key in 0..=300 {
         let customer = if key < 300 { "slow" } else { "quick" };

@@ -350,7 +350,7 @@ async fn a_repeat_whose_message_has_lost_a_field_is_not_reported_as_not_executed
 macro_rules! maker {
     ($name:ident, $type:ty, $values:expr) => {
         #[derive(Default, Serialize, Deserialize)]
-        struct $name($type);
+        pub(super) struct $name($type);
 
         impl Actor for $name {
             const NAME: &str = stringify!($name);
@@ -390,7 +390,7 @@ async fn a_value_that_would_not_be_read_back_is_refused_although_an_earlier_one_
         assert_eq!(system.actor::<A>("ada").request(0).await, Ok(()), "{}", A::NAME);
         assert_refused(system.actor::<A>("ada").request(1).await);
     }
-    let cluster = Cluster::in_process(1, Actors::<(Patches, Caches, Tags)>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Shared::default).await.unwrap();
     let system = ActorSystem::new(cluster.client());
     check::<Patches>(&system).await;
     assert_refused(system.actor::<Caches>("ada").request(0).await);

@@ -6,7 +6,7 @@ use vsr_test_support::Metrics;
 const HANDLER_TIME: Duration = Duration::from_millis(50);
 
 #[derive(Default, Serialize, Deserialize)]
-struct Sleeper;
+pub(super) struct Sleeper;
 
 impl Actor for Sleeper {
     const NAME: &str = "sleeper";
@@ -31,7 +31,7 @@ fn time_of(recorded: &Metrics, type_name: &str) -> Duration {
 async fn the_time_of_a_handler_counts_once_and_only_for_its_type() {
     let recorded = Metrics::default();
     let _recording = metrics::set_default_local_recorder(&recorded);
-    let cluster = Cluster::in_process(1, Actors::<(Sleeper, Counter)>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Shared::default).await.unwrap();
     let system = ActorSystem::new(cluster.client());
     tokio::spawn(Effects::new().run(cluster.handle(cluster.ids()[0]).unwrap()));
 

@@ -5,7 +5,7 @@ use vsr_actor::actors::Retry;
 
 /// Counts its messages.
 #[derive(Default, Serialize, Deserialize)]
-struct Bystander(u64);
+pub(super) struct Bystander(u64);
 
 impl Actor for Bystander {
     const NAME: &str = "bystander";
@@ -23,7 +23,7 @@ impl Actor for Bystander {
 
 #[tokio::test(start_paused = true)]
 async fn dead_letters_and_waiting_messages_pause_only_their_type() {
-    let cluster = Cluster::in_process(1, Actors::<(Probe, Bystander)>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Shared::default).await.unwrap();
     let system = ActorSystem::new(cluster.client());
     system.limit(|limits| (limits.dead_letters_max, limits.queue_max) = (1, 10)).await;
     let sends: Vec<_> = (0..60).map(|key| send(&key.to_string(), [Panic])).collect();

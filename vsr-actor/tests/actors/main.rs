@@ -40,3 +40,18 @@ mod timers;
 mod upgrades;
 
 use probe::*;
+
+/// The actors of single modules share one group type, because each `Actors<..>` compiles its own client and builder.
+type Shared = Actors<SharedTypes>;
+
+type SharedTypes = (
+    (Probe, Counter),
+    calls::Unordered,
+    effect_batches::Library,
+    effect_commands::Sender,
+    effect_outcomes::Payer,
+    (fields::Caches, fields::Patches, fields::Tags),
+    handler_time::Sleeper,
+    isolation::Bystander,
+    (messages::Flaky, messages::Forgetful),
+);

@@ -40,7 +40,7 @@ async fn a_failed_handler_changes_and_emits_nothing() {
 
 /// Cannot be decoded again while `kept` is false.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Forgetful {
+pub(super) struct Forgetful {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     kept: bool,
 }
@@ -57,7 +57,7 @@ impl Actor for Forgetful {
 
 #[tokio::test(start_paused = true)]
 async fn a_state_that_cannot_be_decoded_again_is_not_stored() {
-    let cluster = Cluster::in_process(3, Actors::<Forgetful>::default).await.unwrap();
+    let cluster = Cluster::in_process(3, Shared::default).await.unwrap();
     let actor = ActorSystem::new(cluster.client()).actor::<Forgetful>("ada");
     actor.request(true).await.unwrap();
     let error = actor.request(false).await.unwrap_err();
@@ -191,7 +191,7 @@ async fn messages_that_multiply_fill_the_queue_only_to_its_bound() {
 
 /// Its timer panics the first time that it is handled.
 #[derive(Default, Serialize, Deserialize)]
-struct Flaky;
+pub(super) struct Flaky;
 
 impl Actor for Flaky {
     const NAME: &str = "flaky";
@@ -210,8 +210,7 @@ impl Actor for Flaky {
 
 #[tokio::test(start_paused = true)]
 async fn a_handler_that_panics_by_chance_gives_all_replicas_the_same_dead_letter() {
-    let machine = Actors::<(Flaky, Counter)>::default;
-    let cluster = Cluster::builder(3, machine).config(config()).start().await.unwrap();
+    let cluster = Cluster::builder(3, Shared::default).config(config()).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
     system.actor::<Flaky>("ada").request(false).await.unwrap();
     system.until(|stats| stats.timers == 0).await;

@@ -39,3 +39,10 @@ mod start_warnings;
 mod workflows;
 
 use probe::*;
+
+/// The actors of single modules share one group type, because each `Actors<..>` compiles its own client and builder.
+type Shared = Actors<(
+    Probe,
+    asks::Asker,
+    (fair_shares::Order, vsr_actor::actors::workflows::Run<fair_shares::Webhook>),
+)>;

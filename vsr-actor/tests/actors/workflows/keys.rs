@@ -48,7 +48,7 @@ fn a_hash_set_as_the_input_of_a_step_matches_in_a_replay() {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Invoice(u64);
+pub(super) struct Invoice(u64);
 
 impl Workflow for Invoice {
     const NAME: &str = "invoice";
@@ -77,7 +77,7 @@ async fn bill(Invoice(input): Invoice, cx: WorkflowContext<Invoice>) -> Ended {
     }
 }
 
-async fn invoices() -> (Cluster<Actors<Run<Invoice>>>, ActorSystem) {
+async fn invoices() -> (Cluster<Actors<OtherFlowTypes>>, ActorSystem) {
     let cluster = Cluster::builder(1, Actors::default).config(patient()).start().await.unwrap();
     let code = Effects::new().workflow(bill);
     tokio::spawn(code.run_in(&cluster));

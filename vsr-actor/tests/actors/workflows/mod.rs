@@ -57,6 +57,10 @@ type Ended = Result<String, WorkflowError>;
 pub(super) type FlowTypes = (Probe, Counter, Run<Flow>);
 pub(super) type Flows = Actors<FlowTypes>;
 
+/// The workflows of single modules, which share one group type.
+type OtherFlowTypes =
+    (Run<keys::Invoice>, Run<parcel::Parcel>, Run<replayed_state::Tab>, Run<resolving::Purchase>);
+
 /// An actor that can reply with an error. The tests mock its handler.
 #[derive(Default, Serialize, Deserialize)]
 struct Wallet;

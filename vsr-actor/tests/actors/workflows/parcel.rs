@@ -115,12 +115,12 @@ pub(super) async fn finish(parcel: &WorkflowRef<Parcel>) -> String {
 }
 
 pub(super) struct Depot {
-    group: Group<Run<Parcel>>,
+    group: Group<OtherFlowTypes>,
     pub(super) parcel: WorkflowRef<Parcel>,
 }
 
 impl Deref for Depot {
-    type Target = Group<Run<Parcel>>;
+    type Target = Group<OtherFlowTypes>;
 
     fn deref(&self) -> &Self::Target {
         &self.group

@@ -10,10 +10,10 @@ use std::mem;
 use vsr_actor::actors::reads::Reads;
 
 #[derive(Serialize, Deserialize)]
-struct Tab;
+pub(super) struct Tab;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Bill {
+pub(super) struct Bill {
     items: Vec<u64>,
     paid: u64,
     is_approved: bool,
@@ -139,7 +139,7 @@ async fn play_in_new_shop(rows: Vec<Row>) {
 }
 
 struct Shop {
-    group: Group<Run<Tab>>,
+    group: Group<OtherFlowTypes>,
     tab: WorkflowRef<Tab>,
     bank: Bank,
     is_deployed: bool,

@@ -68,7 +68,7 @@ async fn a_resolved_workflow_keeps_its_unread_signals() {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Purchase {
+pub(super) enum Purchase {
     Order,
     Delivery,
 }
@@ -98,7 +98,7 @@ async fn purchase(input: Purchase, cx: WorkflowContext<Purchase>, world: World) 
 
 #[tokio::test(start_paused = true)]
 async fn a_new_start_after_a_resolved_question_does_not_reuse_the_key_of_a_charge() {
-    let cluster = Cluster::in_process(1, Actors::<Run<Purchase>>::default).await.unwrap();
+    let cluster = Cluster::in_process(1, Actors::<OtherFlowTypes>::default).await.unwrap();
     let system = ActorSystem::new(cluster.client());
     let world = World::default();
     let bank = world.clone();
