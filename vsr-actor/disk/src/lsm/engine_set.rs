@@ -1,6 +1,7 @@
 //! The engines in a directory. Each has a subdirectory with its lock, its trees, and a note if it is damaged.
 
 use super::{
+    engine_lock::EngineLock,
     files::{failed, sync_directory, unless},
     generations::{Generations, tree_in, tree_numbers},
 };
@@ -86,17 +87,17 @@ impl DirectoryEngineSet {
         &self,
         place: &Path,
         open_file: fn(&Path) -> io::Result<File>,
-    ) -> io::Result<File> {
+    ) -> io::Result<EngineLock> {
         let open = self.keep_open()?;
         let file = open_file(&place.join(LOCK))?;
         drop(open);
 
         // This waits for the engine's earlier user, which must not delay `close`.
-        file.lock()?;
-        self.keep_open().map(|_| file)
+        let engine_lock = EngineLock::wait_for(file)?;
+        self.keep_open().map(|_| engine_lock)
     }
 
-    fn create_place(&self, place: &Path) -> io::Result<File> {
+    fn create_place(&self, place: &Path) -> io::Result<EngineLock> {
         let _creating = lock(&self.creating);
         let open = self.keep_open()?;
 
@@ -110,19 +111,19 @@ impl DirectoryEngineSet {
         drop(open);
 
         // An earlier attempt may have left files under this name.
-        let file = self.lock_place(place, |path| File::create(path))?;
+        let engine_lock = self.lock_place(place, |path| File::create(path))?;
         for number in tree_numbers(place)? {
             fs::remove_dir_all(tree_in(place, number))?;
         }
         unless(ErrorKind::NotFound, fs::remove_file(place.join(DAMAGED)))?;
-        Ok(file)
+        Ok(engine_lock)
     }
 }
 
 /// Returns whether an engine is open. An unknown state counts as open, because other engines may be removed.
 fn is_open(place: &Path) -> bool {
     match File::open(place.join(LOCK)) {
-        Ok(file) => file.try_lock().is_err(),
+        Ok(file) => EngineLock::try_take(file).is_none(),
         Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
     }
 }

@@ -5,6 +5,7 @@
 
 use super::{
     LsmEngine, cache_of,
+    engine_lock::EngineLock,
     files::{Files, failed, sync_directory},
 };
 use crate::{
@@ -13,8 +14,7 @@ use crate::{
 };
 use lsm_tree::Cache;
 use std::{
-    fs::{self, File},
-    io, iter,
+    fs, io, iter,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -35,7 +35,7 @@ pub(super) struct Generations {
     /// Held during each write. It has the bytes that a rewrite has passed since it last freed old files.
     writing: Mutex<u64>,
     /// Dropped after the trees.
-    _lock: File,
+    _lock: EngineLock,
 }
 
 /// Which tree has which keys.
@@ -83,7 +83,7 @@ impl Generations {
     pub(super) fn create(
         directory: PathBuf,
         cache_bytes: u64,
-        lock: File,
+        lock: EngineLock,
     ) -> Result<Self, EngineError> {
         let cache = cache_of(cache_bytes);
         let new = Arc::new(LsmEngine::new(tree_in(&directory, 0), cache.clone(), Files::create)?);
@@ -95,7 +95,7 @@ impl Generations {
     pub(super) fn open(
         directory: PathBuf,
         cache_bytes: u64,
-        lock: File,
+        lock: EngineLock,
     ) -> Result<Self, EngineError> {
         // A killed process may not have synced the name of the newest tree.
         let numbers = sync_directory(&directory).and_then(|()| tree_numbers(&directory));
@@ -122,7 +122,7 @@ impl Generations {
         Ok(Self::with(directory, cache, layout, lock))
     }
 
-    fn with(directory: PathBuf, cache: Arc<Cache>, layout: Layout, lock: File) -> Self {
+    fn with(directory: PathBuf, cache: Arc<Cache>, layout: Layout, lock: EngineLock) -> Self {
         Self {
             directory,
             cache,

@@ -1,5 +1,6 @@
 //! The engine on disk.
 
+mod engine_lock;
 mod engine_set;
 mod expiry;
 mod files;
