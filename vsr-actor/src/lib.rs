@@ -132,7 +132,7 @@ use vsr_replica::internal::{codec, guard, telemetry, util};
 ///
 /// #[vsr_actor::actor(name = "ledger")]
 /// impl Ledger {
-///     #[message]
+///     #[transaction]
 ///     fn post(&mut self, cents: u64) -> Result<u64, String> {
 ///         self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
 ///         Ok(self.cents)
@@ -151,10 +151,11 @@ use vsr_replica::internal::{codec, guard, telemetry, util};
 /// | mark | signature | its struct is for | options |
 /// |---|---|---|---|
 /// | `#[message]` | `&mut self`, optionally `cx: &mut ActorContext<Self>`, and owned values | [`invoke`](actors::ActorRef::invoke) and [`tell`](actors::ActorContext::tell) | `name`, `since`, `positional` |
+/// | `#[transaction]` | the same with `tx: &mut` [`Transaction<Self>`](actors::Transaction). It returns a `Result`, whose `Err` changes nothing | [`invoke`](actors::ActorRef::invoke), also [in another transaction](actors::Transaction::invoke) | as for a message |
 /// | `#[query]` | `&self`, and owned values | [`query`](actors::ActorRef::query) | `name`, `positional` |
 /// | `#[index]` | `&self`, and optionally `key: &str`. It returns the [keys](actors::reads::Index::keys) | [`find`](actors::ActorSystem::find) | `name`, `revision` |
 ///
-/// A message is stored as a variant of the enum `LedgerMessage`, with the names of its parameters. `name = "Post"`
+/// A message or a transaction is stored as a variant of the enum `LedgerMessage`, with the names of its parameters. `name = "Post"`
 /// keeps the stored name of a renamed method, and `since = 2` is the version that introduces it. `positional` stores a
 /// tuple or unit variant, as a hand-written actor may have. Attributes of serde on a parameter apply to its field.
 ///

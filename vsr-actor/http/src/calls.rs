@@ -181,7 +181,7 @@ fn route<A: Actor, B: DeserializeOwned + JsonSchema, R: DeserializeOwned + Send 
 
     sending([A::NAME, name], "Sends a message to an actor.", send)
         .takes::<B>()
-        .returns::<Problem>(422, KEY_REUSED)
+        .returns::<Problem>(422, "The Idempotency-Key was used for another request, or a transaction cannot use one of its actors.")
 }
 
 /// Returns a route that changes something, and by default does so again for a repeat.

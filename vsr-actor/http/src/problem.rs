@@ -154,6 +154,10 @@ impl From<ActorError> for Problem {
             ActorError::Failed(KeyReused | KeyOfOtherVersion | WorkflowKeyReused) => {
                 (StatusCode::UNPROCESSABLE_ENTITY, "key-reused")
             }
+            // Status 409 would have to carry the method's own `Err`.
+            ActorError::Failed(NotApplicable { .. }) => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "not-applicable")
+            }
             ActorError::Request(RequestError::ReadPanicked { .. }) => {
                 let message = "a read has panicked: the server's log has the details";
                 return Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message).logged();

@@ -142,7 +142,8 @@ impl Block {
             let error = quote_spanned!(method.ident.span()=> ::core::compile_error!(#advice););
 
             for earlier in &self.methods[..place] {
-                if earlier.mark == method.mark && earlier.name() == name {
+                let are_messages = earlier.mark.is_message() && method.mark.is_message();
+                if (are_messages || earlier.mark == method.mark) && earlier.name() == name {
                     errors.extend([earlier.cfg.clone(), method.cfg.clone(), error.clone()]);
                 }
             }

@@ -17,4 +17,6 @@ pub use vsr_actor::{
 };
 #[cfg(feature = "gateway")]
 pub use vsr_gateway::{Access, Caller, Gateway, Problem, Shutdown};
-pub use vsr_macros::{mark as index, mark as message, mark as query, mark as update};
+pub use vsr_macros::{
+    mark as index, mark as message, mark as query, mark as transaction, mark as update,
+};

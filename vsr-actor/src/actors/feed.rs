@@ -23,7 +23,7 @@ use super::{
         connection::{Commits, READ_INTERVAL, is_temporary},
         watch::feed::read_events,
     },
-    model::{ActorError, Position, Publish, command::Command, limits::PAGE_MAX},
+    model::{ActorError, Position, Publish, bugs::Bug, command::Command, limits::PAGE_MAX},
     reads::Page,
     state::{
         events::{Batch, Event, Filter},
@@ -69,6 +69,8 @@ struct Beginning {
 }
 
 /// One transaction of a feed. It may have no items, and then only keeps the cursor from becoming too old.
+///
+/// It never ends between the events of one handler, or of one [`Transaction`](super::Transaction) of actors.
 #[non_exhaustive]
 pub struct FeedBatch<A: Publish> {
     /// The cursor that the database must have before.
@@ -205,15 +207,15 @@ impl<A: Publish> EventFeed<A> {
             self.page = Some(page_after(&self.system, copied.clone()).await?);
         }
 
-        let read = Read::Events { after: Some(self.scanned), filter: Filter::Type(A::NAME.into()) };
-        let connection = &*self.system.connection;
-        let batch = read_events(connection, read).await?;
-        let has_events = batch.as_ref().is_some_and(|batch| !batch.events.is_empty());
+        let batch = read_whole_results(&self.system, A::NAME, self.scanned).await?;
+        let has_events = batch
+            .as_ref()
+            .is_some_and(|batch| batch.events.iter().any(|(_, event)| !event.is_deletion()));
         if has_events && self.beginning.is_some_and(|beginning| beginning.is_ahead) {
             self.follow().await?;
         }
         let batch = batch.filter(|_| !self.needs_copy());
-        let Some(Batch { events, through, head, .. }) = batch.map(Batch::with_deletions) else {
+        let Some(Batch { events, through, head, .. }) = batch else {
             return self.start_copy().await.map(Some);
         };
 
@@ -267,6 +269,37 @@ impl<A: Publish> EventFeed<A> {
         let first = page_after(&self.system, None).await?;
         crate::telemetry::count_watch_reset();
         Ok(with_page(vec![FeedItem::Reset], first))
+    }
+}
+
+/// Reads the next events and deletions of a type, and ends between two results, so that no transaction is cut in two.
+/// A single read cannot, because one result may have more events than fit into a reply.
+async fn read_whole_results(
+    system: &ActorSystem,
+    type_name: &str,
+    mut after: Position,
+) -> Result<Option<Batch>, ActorError> {
+    let mut events = Vec::new();
+    loop {
+        let read = Read::Events { after: Some(after), filter: Filter::Type(type_name.into()) };
+        let Some(batch) = read_events(&*system.connection, read).await? else { return Ok(None) };
+        let mut batch = batch.with_deletions();
+        events.append(&mut batch.events);
+
+        // The result in which the read has stopped may have more events.
+        let complete = events.partition_point(|(position, _)| position.op < batch.through.op);
+        let may_be_cut = batch.through != batch.head && complete < events.len();
+        if may_be_cut && !Bug::SplitFeedBatch.is_planted() {
+            let Some((last, _)) = events[..complete].last() else {
+                after = batch.through;
+                continue;
+            };
+            batch.through = *last;
+            events.truncate(complete);
+        }
+
+        batch.events = events;
+        return Ok(Some(batch));
     }
 }
 

@@ -345,6 +345,7 @@ impl Model {
         let route = (from.clone(), to.clone());
         match source {
             Source::Request => {}
+            Source::Invocation => self.count("actor invoked", true),
             Source::Migration => self.count("actor migrated", true),
             Source::Timer(message) => self.on_timer(to, message)?,
             Source::Queue(message) => {

@@ -27,8 +27,8 @@ pub use site::{Class, Code, Fault, Site};
 pub(crate) use task::Running;
 pub use task::Stopped;
 pub use thread::{
-    culprits_of, has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers, program,
-    run, take_new_culprit, take_refusal, threads_lost_at,
+    Stopwatch, culprits_of, has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers,
+    program, run, take_new_culprit, take_refusal, threads_lost_at, unwatched,
 };
 
 use crate::util::{clock::is_paused, tasks::Boxed};

@@ -3,7 +3,7 @@
 use super::{
     Class, Code, Culprits, Fault, STACK_BYTES, Stopped, lock,
     task::Task,
-    thread::{Activity, attach, detach},
+    thread::{Activity, ROUND, attach, detach},
 };
 use std::{
     collections::VecDeque,
@@ -24,9 +24,6 @@ const READ_THREADS: usize = 16;
 
 /// A thread without work ends after this long, because a process may host thousands of groups.
 const IDLE_MAX: Duration = Duration::from_secs(10);
-
-/// The time between two rounds of the watchdog.
-const ROUND: Duration = Duration::from_millis(20);
 
 /// The pools that have threads. The watchdog runs while there are any.
 static WATCHED: Mutex<Vec<Arc<Pool>>> = Mutex::new(Vec::new());
@@ -181,6 +178,7 @@ impl Pool {
             if activity.task.is_some() && activity.lost_at.is_none() {
                 activity.rounds_in_task += 1;
                 activity.rounds_at_site += 1;
+                activity.rounds_at_any_site += u64::from(activity.site.is_some());
                 if self.give_up_if_overdue(&mut activity) {
                     state.lost += 1;
                 } else if activity.rounds_in_task > 1 {

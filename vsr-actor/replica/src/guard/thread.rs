@@ -17,6 +17,9 @@ use std::{
 /// A suspect waits for another at most this many milliseconds, because that one may hang.
 const SUSPECT_WAIT_MILLIS: u32 = 1000;
 
+/// The time between two rounds of the watchdog.
+pub(super) const ROUND: Duration = Duration::from_millis(20);
+
 /// What the watchdog sees of a thread. It counts time in its own rounds, which stop while the process is suspended.
 #[derive(Default)]
 pub(super) struct Activity {
@@ -25,6 +28,8 @@ pub(super) struct Activity {
     /// The site with its timeout, or `None` in the library's code.
     pub(super) site: Option<(Site, Duration)>,
     pub(super) rounds_at_site: u32,
+    /// It is never reset.
+    pub(super) rounds_at_any_site: u64,
     /// The site at which the thread was given up.
     pub(super) lost_at: Option<Site>,
 }
@@ -108,6 +113,37 @@ fn enter(site: Site, timeout: Option<Duration>) -> Result<Option<Entered>, Fault
 /// Restarts the timeout of the running site, which consists of many short calls.
 pub fn note_progress() {
     with_current(|current| lock(&current.activity).rounds_at_site = 0);
+}
+
+/// Waits for the disk, which counts neither against the running site nor on a [`Stopwatch`].
+pub fn unwatched<T>(wait: impl FnOnce() -> T) -> T {
+    let _resumed = with_current(|current| Entered { outer: current.show(None), recording: None });
+    wait()
+}
+
+/// Measures several sites against one timeout. Like the watchdog, it stands still while the process is suspended.
+#[derive(Debug)]
+pub struct Stopwatch {
+    first_round: u64,
+}
+
+impl Stopwatch {
+    /// Returns `None` unless the watchdog sees this thread.
+    pub fn start() -> Option<Self> {
+        with_current(|current| Self { first_round: lock(&current.activity).rounds_at_any_site + 1 })
+    }
+
+    /// Fails once the application's code has run on this thread for as long as one site may.
+    pub fn check(&self) -> Result<(), Fault> {
+        let checked = with_current(|current| {
+            let rounds =
+                lock(&current.activity).rounds_at_any_site.saturating_sub(self.first_round);
+            let elapsed = ROUND * u32::try_from(rounds).unwrap_or(u32::MAX);
+            let timeout = current.culprits.timeout;
+            if elapsed < timeout { Ok(()) } else { Err(Fault::TimedOut(timeout)) }
+        });
+        checked.unwrap_or(Ok(()))
+    }
 }
 
 /// Returns whether this thread has refused a culprit since the last call.

@@ -76,6 +76,8 @@ pub struct ActorContext<'a, A> {
     /// Why this binary cannot read the reply.
     pub(in crate::actors) unread_reply: OnceCell<Failure>,
     pub(in crate::actors) missed_rounds: u64,
+    /// How often `handle_commit` was called with this context, if the actor has transactions.
+    pub(super) dispatches: u64,
     actor: PhantomData<fn(A)>,
 }
 
@@ -88,6 +90,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
             answer: None,
             answered_by: 0,
             unread_reply: OnceCell::new(),
+            dispatches: 0,
             actor: PhantomData,
         }
     }
@@ -98,7 +101,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.actor.key()
     }
 
-    /// Returns the actor that sent the message, or `None` if it came from a caller, a timer or an effect.
+    /// Returns the actor that sent or invoked the message, or `None` if it came from a caller, a timer or an effect.
     #[must_use]
     pub fn sender(&self) -> Option<&'a ActorId> {
         self.call.sender
@@ -126,7 +129,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// Sends a message to another actor, or to this one.
     ///
     /// It is delivered exactly once, after all earlier messages from this actor to the same receiver. Other
-    /// requests may be handled in between. The receiver's reply is dropped; [`ask`](Self::ask) returns it.
+    /// requests may be handled in between. The receiver's reply is dropped. To get it, use a [transaction](crate::actors::Transaction).
     pub fn send<B: Actor>(&mut self, key: impl AsRef<str>, message: B::Message) {
         self.call.emit(|call| {
             check_key(key.as_ref())?;

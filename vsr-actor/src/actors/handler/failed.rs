@@ -1,7 +1,7 @@
 //! Turns a panic, a hang or a crash of the application's code into a failure.
 
 use crate::{
-    actors::model::{ActorId, Failure},
+    actors::model::{ActorId, Encoded, Failure},
     guard::{self, Fault, Site},
 };
 
@@ -9,11 +9,19 @@ use crate::{
 pub(in crate::actors) struct Failed {
     pub(in crate::actors) failure: Failure,
     pub(in crate::actors) fault: Option<Fault>,
+    /// The callee of a transaction that has failed, and its message.
+    pub(in crate::actors) callee: Option<Box<(ActorId, Encoded)>>,
 }
 
 impl Failed {
     pub(in crate::actors) fn panicked(text: String) -> Self {
         Fault::Panicked(text).into()
+    }
+
+    /// Blames a callee, unless one of its own callees has failed.
+    pub(super) fn within(mut self, actor: &ActorId, message: &[u8]) -> Self {
+        self.callee.get_or_insert_with(|| Box::new((actor.clone(), Encoded(message.into()))));
+        self
     }
 
     /// Whether the code hangs or ends the process.
@@ -23,6 +31,7 @@ impl Failed {
 
     /// Logs a fault that becomes no dead letter.
     pub(in crate::actors) fn warn_of_fault(&self, actor: &ActorId) {
+        let actor = self.callee.as_deref().map_or(actor, |(callee, _)| callee);
         match &self.fault {
             Some(Fault::Panicked(panic)) => {
                 tracing::warn!(target: "vsr::actors", %actor, panic, "an actor panicked in a request");
@@ -39,7 +48,11 @@ impl Failed {
 
     /// Returns the text for a dead letter.
     pub(in crate::actors) fn reason(&self) -> String {
-        self.fault.as_ref().map_or_else(|| self.failure.to_string(), Fault::to_string)
+        let reason = self.fault.as_ref().map_or_else(|| self.failure.to_string(), Fault::to_string);
+        match self.callee.as_deref() {
+            Some((callee, _)) => format!("in {callee}: {reason}"),
+            None => reason,
+        }
     }
 }
 
@@ -51,13 +64,13 @@ impl From<Fault> for Failed {
         } else {
             Failure::Panicked
         };
-        Self { failure, fault: Some(fault) }
+        Self { failure, fault: Some(fault), callee: None }
     }
 }
 
 impl From<Failure> for Failed {
     fn from(failure: Failure) -> Self {
-        Self { failure, fault: None }
+        Self { failure, fault: None, callee: None }
     }
 }
 

@@ -1,18 +1,29 @@
 //! Records for the simulator which handlers ran and what they emitted, and makes some of them panic.
 #![allow(missing_debug_implementations, reason = "the simulator never prints these records")]
 
-use super::failed::Failed;
+use super::{
+    failed::Failed,
+    scope::{Invoked, Scope},
+};
 use crate::{
-    actors::model::{
-        ActorId, Encoded, Position,
-        outputs::{Output, Outputs},
+    actors::{
+        model::{
+            ActorId, Encoded, Position,
+            outputs::{Output, Outputs},
+        },
+        state::record::ActorRecord,
     },
     guard::Fault,
     util::mix,
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use std::{cell::RefCell, mem, panic::resume_unwind};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, VecDeque},
+    mem,
+    panic::resume_unwind,
+};
 
 const SIMULATED: &str = "a panic that the simulation has drawn";
 
@@ -44,6 +55,8 @@ pub enum Source {
     Queue(Encoded),
     /// No message: the pass has stored the actor in the shape of the active version.
     Migration,
+    /// A transaction, whose own handling comes before those of its callees. A callee that was rolled back has none.
+    Invocation,
 }
 
 /// One output of a handler.
@@ -146,31 +159,91 @@ fn panic_of(failed: &Failed) -> Option<String> {
     }
 }
 
-/// Unwinds without calling the panic hook, which would flood the output of a test.
-pub(in crate::actors) fn may_panic() {
+/// Unwinds without calling the panic hook, which would flood the output of a test. `depth` is that of a callee.
+pub(in crate::actors) fn may_panic(depth: usize) {
     let draw = |journal: &mut Journal| {
-        mix(journal.seed ^ journal.handlings.len() as u64) % 1000 < journal.panics_per_mille
+        let handler = journal.handlings.len() as u64 | (depth as u64) << 32;
+        mix(journal.seed ^ handler) % 1000 < journal.panics_per_mille
     };
     if with_journal(draw) == Some(true) {
         resume_unwind(Box::new(SIMULATED));
     }
 }
 
-/// Notes a handler's outputs before they are committed behind the position `last`. `stored` is the
-/// state that it has read in format 2.
+/// Notes the outputs of a handler and of its callees, before they are committed behind the position `last`. `stored`
+/// is the state that the handler has read in format 2.
 pub(in crate::actors) fn handled(
     to: &ActorId,
     from: Option<&ActorId>,
     outputs: &Outputs,
+    scope: &Scope,
     failed: Option<&Failed>,
-    mut last: Position,
+    last: Position,
     stored: Option<&[u8]>,
 ) {
-    let mut next_position = || {
+    with_journal(|journal| {
+        let outer = Handling {
+            to: to.clone(),
+            from: from.cloned(),
+            source: mem::take(&mut journal.source),
+            emitted: None,
+            refusal: None,
+            panic: failed.and_then(panic_of),
+            lost_field: outputs.dropped_field.clone(),
+            states: None,
+        };
+        if failed.is_some() {
+            return journal.handlings.push(outer);
+        }
+
+        let mut positions = positions_by_actor(scope.all_outputs(to, outputs), last);
+        journal.handlings.push(Handling {
+            emitted: Some(emitted(outputs, positions.entry(to).or_default())),
+            states: stored.map(|read| checksums(read, outputs)),
+            ..outer
+        });
+        for callee in &scope.invoked {
+            let positions = positions.entry(&callee.actor).or_default();
+            journal.handlings.push(handling_of(callee, positions));
+        }
+    });
+}
+
+fn positions_by_actor<'a>(
+    outputs: impl Iterator<Item = (&'a ActorId, &'a Output)>,
+    mut last: Position,
+) -> BTreeMap<&'a ActorId, VecDeque<Position>> {
+    let mut positions = BTreeMap::<_, VecDeque<_>>::new();
+    for (actor, _) in outputs.filter(|(_, output)| output.has_position()) {
         last.index += 1;
-        last
-    };
-    let mut copy = |output: &Output| {
+        positions.entry(actor).or_default().push_back(last);
+    }
+    positions
+}
+
+fn handling_of(callee: &Invoked, positions: &mut VecDeque<Position>) -> Handling {
+    let old = callee.old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+    Handling {
+        to: callee.actor.clone(),
+        from: None,
+        source: Source::Invocation,
+        emitted: Some(emitted(&callee.outputs, positions)),
+        refusal: None,
+        panic: None,
+        lost_field: callee.outputs.dropped_field.clone(),
+        states: Some(checksums(old.state, &callee.outputs)),
+    }
+}
+
+fn checksums(read: &[u8], outputs: &Outputs) -> [Option<u64>; 2] {
+    let before = (!read.is_empty()).then(|| vsr_core::checksum(read));
+    let after = (!outputs.deletes).then(|| vsr_core::checksum(&outputs.bytes));
+    [before, if outputs.is_rolled_back { before } else { after }]
+}
+
+fn emitted(outputs: &Outputs, positions: &mut VecDeque<Position>) -> Vec<Emitted> {
+    let mut next_position = || positions.pop_front().expect("each effect and event has one");
+    let copy = |output: &Output| {
         Some(match output {
             // The effect stays pending, and ends like any other.
             Output::WithdrawEffect(_) => return None,
@@ -188,22 +261,6 @@ pub(in crate::actors) fn handled(
         })
     };
 
-    with_journal(|journal| {
-        let deleted = outputs.deletes.then_some(Emitted::Delete);
-        let sum = |state: &[u8], exists: bool| exists.then(|| vsr_core::checksum(state));
-        let states =
-            |read: &[u8]| [sum(read, !read.is_empty()), sum(&outputs.bytes, !outputs.deletes)];
-        journal.handlings.push(Handling {
-            to: to.clone(),
-            from: from.cloned(),
-            source: mem::take(&mut journal.source),
-            emitted: failed
-                .is_none()
-                .then(|| outputs.list.iter().filter_map(&mut copy).chain(deleted).collect()),
-            refusal: None,
-            panic: failed.and_then(panic_of),
-            lost_field: outputs.dropped_field.clone(),
-            states: stored.filter(|_| failed.is_none()).map(states),
-        });
-    });
+    let deleted = outputs.deletes.then_some(Emitted::Delete);
+    outputs.list.iter().filter_map(copy).chain(deleted).collect()
 }

@@ -56,6 +56,13 @@ pub(in crate::actors) fn of_message(code: Code, to: &ActorId, message: &[u8]) ->
     Site { subject: mix(site.subject) ^ checksum(message), input: site.subject, ..site }
 }
 
+/// Names a callee by the outer message of its transaction, and by its number. After a hang or a crash the transaction
+/// runs again, and may then give the callee another key or message, such as a UUID.
+pub(in crate::actors) fn of_callee(to: &ActorId, message: &[u8], number: u64) -> Site {
+    let outer = of_message(Code::Handler, to, message);
+    Site { subject: mix(outer.subject ^ mix(number)), input: 0, ..outer }
+}
+
 pub(in crate::actors) fn has_crashed_in_handler(actor: &ActorId) -> bool {
     let site = of_actor(Code::Handler, actor);
     guard::has_crashed_with(site.class, site.subject)

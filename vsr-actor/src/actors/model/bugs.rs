@@ -44,6 +44,40 @@ pub enum Bug {
     SkipIndexPass,
     /// An entry stays in an index after its actor has left it.
     KeepIndexEntry,
+    /// A transaction that returns `Err` keeps its changes.
+    CommitRefusal,
+    /// The `Err` of a transaction is not stored under its idempotency key.
+    ForgetRefusalKey,
+    /// A callee does not see the earlier changes of its transaction.
+    InvokeStaleActor,
+    /// A nested transaction that returns `Err` keeps the changes of its callees.
+    KeepNestedChanges,
+    /// A transaction can catch the failure of a callee.
+    CatchFailure,
+    /// A transaction can use an actor whose handler is running.
+    AllowReentry,
+    /// A transaction can invoke an actor that it has deleted.
+    InvokeDeleted,
+    /// An `Err` that no one receives becomes no dead letter.
+    DropUnheardRefusal,
+    /// The handlers of a transaction share no budget.
+    UnlimitedTransaction,
+    /// A tick fires an actor's first timer, although a transaction has cancelled the one that was due.
+    FireStaleTimer,
+    /// The guard knows a callee by its own message, which may differ in the next run.
+    NameCalleeByMessage,
+    /// Each callee has a timeout of its own.
+    RestartTimeout,
+    /// The outputs of a transaction are recorded actor by actor.
+    EmitByActor,
+    /// Reading a callee from the disk counts against the timeout.
+    TimeCalleeRead,
+    /// A callee that cannot be read from the disk fails its transaction.
+    FailAtUnreadCallee,
+    /// A transaction that changes only its callees tells a workflow that nothing has changed.
+    InvocationIsNoChange,
+    /// A batch of a feed may end inside a transaction.
+    SplitFeedBatch,
 }
 
 impl Bug {

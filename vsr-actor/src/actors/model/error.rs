@@ -2,7 +2,7 @@
 
 use crate::{Outcome, PayloadError, RequestError};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 /// The error of a call to an actor, or of a read or a watch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -244,7 +244,9 @@ pub enum Failure {
         /// Its [name](crate::actors::workflows::WorkflowUpdate::UPDATE).
         name: String,
     },
-    /// An operator's command does not fit the saga, as when its question was answered before.
+    /// An operator's command does not fit the saga, as when its question was answered before. Or a
+    /// [transaction](crate::actors::Transaction) has used an actor that it is running or has deleted, or has returned an
+    /// `Err` that no one receives.
     #[error("nothing was changed, because {reason}")]
     #[non_exhaustive]
     NotApplicable {
@@ -278,6 +280,11 @@ pub enum Failure {
 /// The limit that a volume has reached when it is nearly full.
 pub(in crate::actors) const DISK_RESERVE: &str = "disk_reserve_bytes";
 
+// The names of a transaction's fixed limits.
+pub(in crate::actors) const TRANSACTION_CALLS: &str = "TRANSACTION_CALLS_MAX";
+pub(in crate::actors) const TRANSACTION_BYTES: &str = "TRANSACTION_BYTES_MAX";
+pub(in crate::actors) const TRANSACTION_DEPTH: &str = "TRANSACTION_DEPTH_MAX";
+
 fn remedy_for(limit: &str) -> &'static str {
     match limit {
         DISK_RESERVE => {
@@ -291,6 +298,9 @@ fn advice_for(limit: &str) -> &'static str {
     match limit {
         "KEY_BYTES_MAX" => "use a shorter actor key, idempotency key or timer name, such as a hash",
         "message_bytes_max" => "send less at once, or raise the limit",
+        TRANSACTION_CALLS => "invoke and read fewer actors in one transaction",
+        TRANSACTION_BYTES => "invoke and read fewer or smaller actors in one transaction",
+        TRANSACTION_DEPTH => "invoke the actors one after another, instead of one from another",
         _ => "send or store less, split the actor, or raise the limit",
     }
 }
@@ -318,6 +328,20 @@ impl Failure {
 
     pub(in crate::actors) fn not_applicable(reason: impl Into<String>) -> Self {
         Self::NotApplicable { reason: reason.into() }
+    }
+
+    // Replicas of 0.1.5 decode each refusal, so these two cannot have variants of their own.
+    pub(in crate::actors) fn reentered(actor: &impl Display) -> Self {
+        Self::not_applicable(format!(
+            "a transaction has invoked or read {actor}, whose own handler is still running: name another actor, or let \
+             that handler use `self`"
+        ))
+    }
+
+    pub(in crate::actors) fn invoked_after_deletion(actor: &impl Display) -> Self {
+        Self::not_applicable(format!(
+            "a transaction has invoked {actor} after deleting it: delete it last, or reset its state instead"
+        ))
     }
 
     pub(in crate::actors) fn overloaded(limit: &str) -> Self {

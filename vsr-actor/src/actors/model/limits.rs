@@ -30,7 +30,8 @@ pub struct ActorLimits {
     /// The largest size of a message, an effect or an event. The result of an effect may be twice as
     /// large. The default is 64 KiB.
     pub message_bytes_max: u64,
-    /// The most messages, timer changes, effects and events that one handler may emit. The default is 4096.
+    /// The most messages, timer changes, effects and events that one handler may emit, or all handlers of one
+    /// transaction. The default is 4096.
     pub outputs_max: u64,
     /// The most timers of one actor. The default is 1024.
     pub timers_max: u64,

@@ -10,11 +10,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwn
 use std::fmt;
 
 /// A call of one method of an actor. [`#[actor]`](macro@crate::actor) implements it for the struct of each
-/// `#[message]`. Timers, asks and effects take the actor's message, which is `method.into()`.
+/// `#[message]` and `#[transaction]`. Timers, asks and effects take the actor's message, which is `method.into()`.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is not the struct of a `#[message]` method",
+    message = "`{Self}` is not the struct of a `#[message]` or `#[transaction]` method",
     label = "write one such as `Deposit {{ cents }}`",
-    note = "the struct of a `#[query]` goes to `query`, and the message of a hand-written actor to `request`, `call` or `send`"
+    note = "the struct of a `#[query]` goes to `query`, the input of a workflow to `start`, and the message of a hand-written actor to `request`, `call` or `send`"
 )]
 pub trait ActorMethod: Into<<Self::Actor as Actor>::Message> + Send + 'static {
     /// The name of its HTTP route.

@@ -2,11 +2,25 @@
 
 #[diagnostic::on_unimplemented(
     message = "`tell` would lose the reply `{Self}`, which may be a refusal",
-    label = "use `invoke` in a workflow and `ask` in an actor, or let the method return nothing"
+    label = "use `invoke` in a workflow or a `#[transaction]`, or let the method return nothing"
 )]
 pub trait NoReply {}
 
 impl NoReply for () {}
+
+#[diagnostic::on_unimplemented(
+    message = "a transaction cannot return `{Self}`",
+    label = "write `-> Result<{Self}, Refused>`, whose `Err` rolls the transaction back"
+)]
+pub trait TransactionResult {
+    fn is_refusal(&self) -> bool;
+}
+
+impl<T, E> TransactionResult for Result<T, E> {
+    fn is_refusal(&self) -> bool {
+        self.is_err()
+    }
+}
 
 #[diagnostic::on_unimplemented(
     message = "an update cannot return `{Self}`",

@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
 pub(in crate::actors) struct Cursor {
     /// The actor that the steps belong to.
-    actor: ActorId,
+    pub(in crate::actors) actor: ActorId,
     writer: u32,
     pub(in crate::actors) trace: Option<TraceContext>,
     /// The position before this result.

@@ -121,7 +121,7 @@ pub(super) enum Step<'a> {
     DefineIndexes(Box<Definitions>),
     /// Adds one of the actor's entries to the indexes, or with `false` removes it.
     Index(#[serde(serialize_with = "as_bytes")] &'a [u8], bool),
-    /// Like `Handled`, for an actor whose entries a pass corrects.
+    /// Like `Handled`, but counts no message: for a pass, a deletion, or the outputs of a transaction.
     Visited(Id<'a>),
     /// The pass over a type has reached this actor with so many more visits, or has ended.
     IndexPass(&'a str, Option<&'a str>, u64),

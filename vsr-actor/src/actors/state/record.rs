@@ -2,8 +2,8 @@
 
 use super::fields::Fields;
 use crate::actors::model::{
-    outputs::Output,
-    value::{append, as_bytes},
+    outputs::{Output, Outputs},
+    value::{Encoded, append, as_bytes},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -122,6 +122,19 @@ impl<'a> ActorRecord<'a> {
             append(&Extension { carried_from: self.carried_from, periods }, into);
             into.extend_from_slice(self.entries);
         }
+    }
+
+    pub(in crate::actors) fn encoded(&self) -> Encoded {
+        let mut bytes = Vec::with_capacity(self.state.len() + self.entries.len() + 16);
+        self.write(&mut bytes);
+        Encoded(bytes.into())
+    }
+
+    /// Returns this record with the state that a handler has left, or `None` if that has deleted its actor.
+    #[inline]
+    pub(in crate::actors) fn after(self, outputs: &'a Outputs, version: u32) -> Option<Self> {
+        let record = Self { version, state: &outputs.bytes, entries: &outputs.entries, ..self };
+        (!outputs.deletes).then_some(record)
     }
 
     /// Returns the version of the binary that wrote the state. In format 1, all binaries wrote it as the

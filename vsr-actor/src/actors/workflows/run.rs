@@ -12,6 +12,7 @@ use crate::actors::{
         context::ActorContext,
         declared::{Index, Reads},
         repeats::compare,
+        transaction::Transaction,
     },
     model::{
         Actor, Encoded, Failure, Publish,
@@ -300,5 +301,13 @@ impl<A: Actor> ActorContext<'_, A> {
     /// briefly get [`NoWorkflow`](crate::actors::Failure::NoWorkflow), and should then repeat the request.
     pub fn start<W: Workflow>(&mut self, key: impl AsRef<str>, input: W) {
         self.send::<Run<W>>(key, WorkflowMessage::Start(input));
+    }
+}
+
+// Like the other methods that a transaction repeats, so that their arguments may use it.
+#[doc(hidden)]
+impl<A: Actor> Transaction<'_, '_, A> {
+    pub fn start<W: Workflow>(&mut self, key: impl AsRef<str>, input: W) {
+        self.0.start(key, input);
     }
 }

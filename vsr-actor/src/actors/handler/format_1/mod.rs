@@ -37,7 +37,7 @@ pub(in crate::actors) fn handle<A: Actor>(
         let mut cx = ActorContext::new(call);
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
-        super::journal::may_panic();
+        super::journal::may_panic(0);
 
         let outputs = cx.call.outputs;
         if let Some(failure) = outputs.failure.take() {

@@ -1,15 +1,17 @@
 //! Takes the turns of a test's workflow, and answers its operations with the mocks.
 
-use super::{INTERRUPTED, TestWorkflow, decoded, expect, interruptions::Fault};
+use super::{Driver, INTERRUPTED, decoded, expect, interruptions::Fault};
 use crate::actors::{
     effects::Attempt,
-    model::{ActorId, Encoded, ask::AskHeader, workflow::TURN},
+    model::{ActorId, Encoded, ask::AskHeader, limits::nanoseconds, workflow::TURN},
+    test_actor::group::Requested,
     workflow_data::{
         control::{Control, LibraryMessage, Step, Turn, Waiter},
-        journal::{Attempts, no_value},
+        journal::{Attempts, MILLISECOND, no_value},
     },
-    workflows::{Run, Workflow, WorkflowError, replay::Replay},
+    workflows::{Run, Timeline, Workflow, WorkflowError, replay::Replay},
 };
+use std::time::Duration;
 
 /// A message for the workflow's actor.
 struct Delivery {
@@ -18,15 +20,47 @@ struct Delivery {
     message: Encoded,
 }
 
-impl<W: Workflow> TestWorkflow<W> {
-    pub(super) fn run(&mut self) -> &mut Self {
-        while let Some(Delivery { from, message }) = self.next_delivery() {
+impl<W: Workflow> Driver<W> {
+    pub(super) fn run(&mut self) {
+        while let Some(Delivery { from, message }) = self.next_delivery()
+            && !self.has_stopped()
+        {
             if !message.is_empty() {
-                expect(self.actor.deliver(from.as_ref(), &message));
+                expect(self.actor.member.deliver(from.as_ref(), &message));
             }
             self.cancel_if_due();
         }
-        self
+    }
+
+    pub(super) fn advance(&mut self, time: Duration) {
+        self.run();
+        let until = self.actor.now()
+            + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
+        while let Some((_, due)) = self.actor.timers().pop()
+            && due <= until
+            && self.actor.state().result().is_none()
+        {
+            expect(self.actor.advance(due.duration_since(self.actor.now()).unwrap_or_default()));
+            self.run();
+        }
+        self.actor.set_time(until);
+    }
+
+    pub(super) fn timeline(&self) -> Timeline {
+        Timeline::of(self.actor.member.id.key(), &self.actor.state().stored)
+            .expect("it was started")
+    }
+
+    /// Removes the turn, or else the oldest step that can end.
+    fn take_effect(&self) -> Option<Requested> {
+        let can_end = |effect: &Requested| {
+            effect.is_cancelled || self.steps.contains_key(effect.name.as_str())
+        };
+        self.actor.member.with_stored(|stored| {
+            let turn = stored.effects.iter().position(|effect| effect.name == TURN);
+            let index = turn.or_else(|| stored.effects.iter().position(can_end))?;
+            Some(stored.effects.remove(index))
+        })
     }
 
     fn next_delivery(&mut self) -> Option<Delivery> {
@@ -39,26 +73,19 @@ impl<W: Workflow> TestWorkflow<W> {
         }
     }
 
-    /// Ends the turn, or else the oldest step that can end, and returns its message.
+    /// Ends the next effect, and returns its message.
     fn next_effect(&mut self) -> Option<Control> {
-        let effects = &self.actor.effects;
-        let turn = effects.iter().find(|(_, effect)| effect.name == TURN);
-        let step = || {
-            effects.iter().find(|(_, effect)| {
-                effect.is_cancelled || self.steps.contains_key(effect.name.as_str())
-            })
-        };
-        let (&id, _) = turn.or_else(step)?;
-        let requested = self.actor.effects.remove(&id)?;
+        let requested = self.take_effect()?;
         if requested.name == TURN {
             return Some(self.take_turn(&decoded(requested.effect)));
         }
 
         let step: Step = decoded(requested.effect);
         let fault = self.fault_at(step.operation.id);
-        let first = Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone());
+        let first = Attempt::new::<Run<W>>(self.actor.member.id.key(), step.key.clone());
         let attempt = Attempt { undoes: step.undoes.clone(), ..first };
-        let line = self.timeline().entries.into_iter().rfind(|line| line.effect == Some(id));
+        let line =
+            self.timeline().entries.into_iter().rfind(|line| line.effect == Some(requested.id));
         let input = line.and_then(|line| line.input);
         let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
             (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),
@@ -82,8 +109,12 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     fn take_turn(&mut self, turn: &Turn) -> Control {
-        let replay =
-            Replay::of(&self.code, self.actor.deployed, &self.actor.id, &self.actor.state().stored);
+        let replay = Replay::of(
+            &self.code,
+            self.actor.member.conditions().deployed,
+            &self.actor.member.id,
+            &self.actor.state().stored,
+        );
         self.warnings.extend(replay.iter().flat_map(Replay::warnings));
 
         let decision = replay.map(|replay| replay.decision(turn));
@@ -97,18 +128,23 @@ impl<W: Workflow> TestWorkflow<W> {
 
     /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
     fn next_message(&mut self) -> Option<Delivery> {
+        let workflow = self.actor.member.clone();
         let has_mock =
             |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
         let can_end = |(to, message): &(ActorId, Encoded)| {
             has_mock(to.type_name())
-                || self.others.contains_key(to)
+                || *to != workflow.id && workflow.find(to).is_some()
                 // After a planned cancellation, the order in which the test sets its mocks must not decide.
-|| cancelled_child(message).is_some() && !self.faults.has_cancelled
+                || cancelled_child(message).is_some() && !self.faults.has_cancelled
         };
-        let index = self.actor.sent.iter().position(can_end)?;
-        let (to, message) = self.actor.sent.remove(index);
+        let index = workflow.with_stored(|stored| stored.sent.clone()).iter().position(can_end)?;
+        let (to, message) = workflow.with_stored(|stored| stored.sent.remove(index));
 
         let answer = self.answer(&to, &message).unwrap_or_else(no_value);
+        if self.has_stopped() {
+            workflow.with_stored(|stored| stored.sent.insert(index, (to, message)));
+            return None;
+        }
         Some(Delivery { from: Some(to), message: answer })
     }
 
@@ -116,9 +152,13 @@ impl<W: Workflow> TestWorkflow<W> {
     fn answer(&mut self, to: &ActorId, message: &Encoded) -> Option<Encoded> {
         if let Some(parent) = cancelled_child(message) {
             // For a saga, the child has then done nothing, so a later mock must not see it.
-            self.actor.sent.retain(|(_, sent)| {
-!matches!(sent.decode(), Ok(LibraryMessage::StartFor(_, start)) if start.waiter == parent && start.role.is_some())
-});
+            let is_start = |sent: &Encoded| match sent.decode() {
+                Ok(LibraryMessage::StartFor(_, start)) => {
+                    start.waiter == parent && start.role.is_some()
+                }
+                _ => false,
+            };
+            self.actor.member.with_stored(|stored| stored.sent.retain(|(_, sent)| !is_start(sent)));
             return Some(Control::SagaFailed(parent, WorkflowError::Cancelled).into_message());
         }
         if let Some(failure) = self.failure_for(message) {
@@ -130,8 +170,8 @@ impl<W: Workflow> TestWorkflow<W> {
             return Some(done.into_message());
         }
 
-        if let Some(actor) = self.others.get_mut(to) {
-            actor.handle(&self.actor.id, message, self.actor.now());
+        if let Some(actor) = self.real_actor(to) {
+            self.deliver_to_actor(&actor, &self.actor.member.id, message);
             return None;
         }
 

@@ -1,6 +1,6 @@
 //! Repeats a test with a cancellation or a failure at each operation of its workflow.
 
-use super::{INTERRUPTED, TestWorkflow, decoded, expect};
+use super::{Driver, INTERRUPTED, TestWorkflow, decoded, expect};
 use crate::{
     actors::{
         model::{Encoded, Failure, ask::AskHeader, value::encoded_checked},
@@ -107,7 +107,7 @@ impl<W: Workflow> TestWorkflow<W> {
             if let Some(reason) = workflow.timeline().info.stuck {
                 panic!("the workflow is stuck: {reason}");
             }
-            workflow.issued
+            workflow.driver.into_inner().issued
         };
 
         let mut runs = 1;
@@ -121,7 +121,9 @@ impl<W: Workflow> TestWorkflow<W> {
         }
         runs
     }
+}
 
+impl<W: Workflow> Driver<W> {
     pub(super) fn fault_at(&self, operation: u32) -> Option<Fault> {
         self.interruption
             .filter(|planned| planned.operation == operation)

@@ -14,22 +14,20 @@ use crate::{
     ErrorChain,
     actors::{
         effects::{Attempt, EffectError, Retry},
-        model::{
-            Actor, ActorId, Encoded, Failure, limits::nanoseconds, value::encoded_checked,
-            workflow::WorkflowStatus,
-        },
+        model::{Actor, Encoded, Failure, value::encoded_checked, workflow::WorkflowStatus},
         test_actor::TestActor,
         workflow_data::{
             control::{Control, Parent, encoded},
-            journal::{Attempts, Label, MILLISECOND, Outcome},
+            journal::{Attempts, Label, Outcome},
         },
     },
 };
-use actors::AnyActor;
 use interruptions::Interruption;
 use saga_faults::SagaFaults;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
+    any::Any,
+    cell::{RefCell, RefMut},
     collections::{BTreeMap, BTreeSet},
     fmt,
     time::{Duration, SystemTime},
@@ -76,13 +74,19 @@ type ChildMock = Box<dyn FnMut(&str, Encoded) -> Option<Control>>;
 /// # Panics
 /// The methods panic if the result of a mock cannot be encoded, or if the workflow exceeds the size of an actor.
 pub struct TestWorkflow<W> {
+    /// Even a method that only reads may have to continue a transaction: see [`with_actor`](Self::with_actor).
+    driver: RefCell<Driver<W>>,
+    /// The `TestActor` to which [`actor`](Self::actor) has last returned a reference.
+    lent: Box<dyn Any>,
+}
+
+/// The workflow, its mocks and its planned faults.
+struct Driver<W> {
     actor: TestActor<Run<W>>,
     code: Code,
     steps: BTreeMap<&'static str, StepMock>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
-    /// The real actors.
-    others: BTreeMap<ActorId, Box<dyn AnyActor>>,
     interruption: Option<Interruption>,
     /// The operations outside of undo actions, which the end removes from a long journal.
     issued: BTreeMap<u32, Label>,
@@ -122,18 +126,18 @@ impl<W: Workflow> TestWorkflow<W> {
         interruption: Option<Interruption>,
         faults: SagaFaults,
     ) -> Self {
-        let mut test = Self {
+        let driver = Driver {
             actor,
             code,
             steps: BTreeMap::new(),
             calls: BTreeMap::new(),
             children: BTreeMap::new(),
-            others: BTreeMap::new(),
             interruption,
             issued: BTreeMap::new(),
             warnings: BTreeSet::new(),
             faults,
         };
+        let mut test = Self { driver: RefCell::new(driver), lent: Box::new(()) };
         expect(test.request(WorkflowMessage::Start(input)));
         test
     }
@@ -143,7 +147,7 @@ impl<W: Workflow> TestWorkflow<W> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        self.code = Code::new(code);
+        self.driver().code = Code::new(code);
         if self.status() != WorkflowStatus::UndoFailed {
             self.retry();
         }
@@ -155,7 +159,7 @@ impl<W: Workflow> TestWorkflow<W> {
         name: &'static str,
         mut mock: impl FnMut(Attempt) -> Result<T, String> + 'static,
     ) -> &mut Self {
-        self.steps.insert(
+        self.driver().steps.insert(
             name,
             Box::new(move |_, attempt| {
                 mock(attempt).map(|output| Ok(expect(encoded_checked(&output))))
@@ -183,14 +187,14 @@ impl<W: Workflow> TestWorkflow<W> {
                     .ok_or_else(|| ErrorChain(&*error).to_string()),
             }
         };
-        self.steps.insert(name, Box::new(erased));
+        self.driver().steps.insert(name, Box::new(erased));
         self.run()
     }
 
     /// Answers the steps with this name as [`Retry::reject`](super::Retry::reject) does.
     pub fn reject_step(&mut self, name: &'static str, reason: impl FailureReason) -> &mut Self {
         let error = WorkflowError::from(reason);
-        self.steps.insert(name, Box::new(move |_, _| Ok(Err(error.clone()))));
+        self.driver().steps.insert(name, Box::new(move |_, _| Ok(Err(error.clone()))));
         self.run()
     }
 
@@ -199,7 +203,7 @@ impl<W: Workflow> TestWorkflow<W> {
         &mut self,
         mut mock: impl FnMut(&str, A::Message) -> A::Reply + 'static,
     ) -> &mut Self {
-        self.calls.insert(
+        self.driver().calls.insert(
             A::NAME,
             Box::new(move |key, message| expect(encoded_checked(&mock(key, decoded(message))))),
         );
@@ -224,7 +228,7 @@ impl<W: Workflow> TestWorkflow<W> {
                 Err(error) => Control::SagaFailed(parent, error),
             })
         };
-        self.children.insert(C::NAME, Box::new(child));
+        self.driver().children.insert(C::NAME, Box::new(child));
         self.run()
     }
 
@@ -248,22 +252,13 @@ impl<W: Workflow> TestWorkflow<W> {
 
     /// Lets time pass, and ends each sleep when it is due. The result of a workflow that has ended does not expire.
     pub fn advance(&mut self, time: Duration) {
-        self.run();
-        let until = self.actor.now()
-            + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
-        while let Some((_, due)) =
-            self.actor.timers().pop().filter(|(_, due)| *due <= until && self.result().is_none())
-        {
-            expect(self.actor.advance(due.duration_since(self.actor.now()).unwrap_or_default()));
-            self.run();
-        }
-        self.actor.set_time(until);
+        self.driver().advance(time);
     }
 
     /// Returns the replicated time.
     #[must_use]
     pub fn now(&self) -> SystemTime {
-        self.actor.now()
+        self.driver().actor.now()
     }
 
     /// Returns how far the workflow has got.
@@ -275,13 +270,13 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Returns the result once the workflow has ended.
     #[must_use]
     pub fn result(&self) -> Option<Result<W::Output, WorkflowError>> {
-        self.actor.state().result()
+        self.driver().actor.state().result()
     }
 
     /// Returns what the workflow has done so far, and why it is stuck if it is.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
-        Timeline::of(self.actor.id.key(), &self.actor.state().stored).expect("it was started")
+        self.driver().timeline()
     }
 
     /// Returns the lines of the timeline as text, such as `call product lamp` or `undo: step refund`.
@@ -294,11 +289,22 @@ impl<W: Workflow> TestWorkflow<W> {
     /// so far, such as a step that repeats without an input, or a message that differs between replays.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.iter().cloned().collect()
+        self.driver().warnings.iter().cloned().collect()
+    }
+
+    fn driver(&self) -> RefMut<'_, Driver<W>> {
+        let mut driver = self.driver.borrow_mut();
+        driver.end_adding();
+        driver
+    }
+
+    fn run(&mut self) -> &mut Self {
+        self.driver().run();
+        self
     }
 
     fn request(&mut self, message: WorkflowMessage<W>) -> Result<(), Failure> {
-        self.actor.request(message)?;
+        self.driver().actor.request(message)?;
         self.run();
         Ok(())
     }
@@ -308,7 +314,7 @@ impl<W: WorkflowState> TestWorkflow<W> {
     /// Returns the state as [`WorkflowRef::state`](super::WorkflowRef::state) does.
     #[must_use]
     pub fn state(&self) -> Option<W::State> {
-        self.actor.state().state()
+        self.driver().actor.state().state()
     }
 
     /// Sends an update, and returns its reply.
@@ -324,6 +330,7 @@ impl<W: WorkflowState> TestWorkflow<W> {
     {
         self.request(WorkflowMessage::Refresh)?;
         let verdict = self
+            .driver()
             .actor
             .request_as(WorkflowMessage::Update(W::UPDATE.into(), encoded_checked(&update)?))?;
         self.run();
@@ -338,7 +345,7 @@ fn expect<T>(result: Result<T, Failure>) -> T {
 
 impl<W> fmt::Debug for TestWorkflow<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TestWorkflow").field(&self.actor).finish()
+        f.debug_tuple("TestWorkflow").field(&self.driver.borrow().actor).finish()
     }
 }
 

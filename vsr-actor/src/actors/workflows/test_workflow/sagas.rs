@@ -1,6 +1,6 @@
 //! Tests a saga with each fault in turn, and answers its questions.
 
-use super::{TestWorkflow, decoded, expect, saga_faults::SagaFaults};
+use super::{Driver, TestWorkflow, decoded, expect, saga_faults::SagaFaults};
 use crate::{
     actors::{
         model::{Failure, value::encoded_checked},
@@ -69,26 +69,25 @@ impl<W: Workflow> TestWorkflow<W> {
                 None,
                 faults,
             );
-            let tested = caught(|| test(&mut saga));
+            let tested = caught(|| {
+                test(&mut saga);
+                saga.driver.get_mut().end_adding();
+            });
             let problems: Vec<_> = tested
                 .err()
                 .map(|panic| panic.to_string())
                 .into_iter()
                 .chain(saga.why_unfinished())
                 .collect();
-            assert!(
-                problems.is_empty(),
-                "with {}: {}",
-                saga.faults.describe(),
-                problems.join("\n")
-            );
+            let faults = saga.driver.into_inner().faults;
+            assert!(problems.is_empty(), "with {}: {}", faults.describe(), problems.join("\n"));
 
-            let room = match saga.faults.count() {
+            let room = match faults.count() {
                 0 => usize::MAX,
                 FAULTS_MAX => 0,
                 _ => RUNS_MAX.saturating_sub(runs + remaining.len()),
             };
-            remaining.extend(saga.faults.successors().take(room));
+            remaining.extend(faults.successors().take(room));
         }
         runs
     }
@@ -96,7 +95,7 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. Call
     /// it before you set their mock.
     pub fn refuse_with(&mut self, step: &'static str, reason: impl FailureReason) -> &mut Self {
-        self.faults.refusals.insert(step, reason.into());
+        self.driver().faults.refusals.insert(step, reason.into());
         self
     }
 
@@ -120,14 +119,17 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Those of [`ActorSystem::answer_saga`](crate::actors::ActorSystem::answer_saga).
     pub fn answer_question(&mut self, answer: OperatorAnswer) -> Result<(), Failure> {
         loop {
-            let is_applied = self.actor.request(WorkflowMessage::Answer(answer.clone()))?;
+            let is_applied =
+                self.driver().actor.request(WorkflowMessage::Answer(answer.clone()))?;
             self.run();
             if is_applied {
                 return Ok(());
             }
         }
     }
+}
 
+impl<W: Workflow> Driver<W> {
     /// Returns whether there was a question that a planned fault has caused.
     pub(super) fn answer_for_fault(&mut self) -> bool {
         let Some(answer) = self.truthful_answer() else { return false };
@@ -137,7 +139,7 @@ impl<W: Workflow> TestWorkflow<W> {
     fn truthful_answer(&self) -> Option<OperatorAnswer> {
         let stored = (self.faults.count() > 0).then(|| self.actor.state().stored)?;
         let open = stored.safeguards.declared.question()?;
-        let question = self.question()?;
+        let question = self.timeline().question?;
         let choice = self.faults.choice_for(&open.doubt, question.operation?.key.as_deref())?;
         question.choices.contains(&choice).then(|| OperatorAnswer::new(open.number, choice))
     }

@@ -1,10 +1,12 @@
 //! Runs one actor in a unit test.
 
+pub(super) mod group;
+
 use super::{
     effects::Attempt,
     handler::{
         run::handle,
-        types::{Call, Delivery, Source, check_active, load},
+        types::{Source, check_active, load},
     },
     model::{
         Actor, ActorId, ActorLimits, ActorMethod, Effect, Encoded, Failure, GaveUp, Position,
@@ -12,23 +14,20 @@ use super::{
         ask::AskHeader,
         caller::Caller,
         limits::{at_most, check_key, nanoseconds},
-        outputs::{Fired, Output, Outputs},
+        outputs::Fired,
         value::{decode, encode, encode_checked, encoded_checked},
     },
-    state::{record::ActorRecord, resident::shortened, sagas::SagaTable, versions::Versions},
+    state::{record::ActorRecord, resident::shortened},
 };
-use crate::util::{caught, mix};
+use crate::util::caught;
+use group::{Conditions, Member, Requested};
 use serde::{Serialize, de::DeserializeOwned};
-use smol_str::SmolStr;
 use std::{
     any::type_name,
-    collections::BTreeMap,
     fmt,
     marker::PhantomData,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use vsr_core::OpNumber;
-use vsr_replica::internal::test_commit;
 
 /// 2030-01-01, 00:00 UTC.
 const START: Duration = Duration::from_secs(1_893_456_000);
@@ -43,7 +42,7 @@ const FIRINGS_MAX: u32 = 100_000;
 ///
 /// Nothing happens by itself. Time stands still until you [advance](Self::advance) it, effects wait for
 /// [their results](Self::finish_effect), and [sent messages](Self::take_sent) are not delivered, not even those to
-/// the actor itself.
+/// the actor itself. A transaction runs the real handlers of [other actors](Self::with_actor).
 ///
 /// ```
 /// use vsr_actor::actors::{TestActor, doc_example::{Account, Mail, Message}};
@@ -60,27 +59,8 @@ const FIRINGS_MAX: u32 = 100_000;
 /// # Ok::<(), vsr_actor::actors::Failure>(())
 /// ```
 pub struct TestActor<A> {
-    pub(super) id: ActorId,
-    record: Vec<u8>,
-    now: u64,
-    pub(super) version: u32,
-    /// The version of the binary, which is higher than the active one during a deploy.
-    pub(super) deployed: u32,
-    limits: ActorLimits,
-    /// Counts the messages, as the op number does in a group.
-    op: u64,
-    pub(super) sent: Vec<(ActorId, Encoded)>,
-    /// The actors that were asked and have not answered, each with the message that follows.
-    asked: Vec<(ActorId, Encoded)>,
-    events: Vec<Encoded>,
-    pub(super) effects: BTreeMap<Position, Requested>,
+    pub(super) member: Member,
     actor: PhantomData<fn(A)>,
-}
-
-pub(super) struct Requested {
-    pub(super) name: SmolStr,
-    pub(super) effect: Encoded,
-    pub(super) is_cancelled: bool,
 }
 
 impl<A: Actor> TestActor<A> {
@@ -91,23 +71,44 @@ impl<A: Actor> TestActor<A> {
     /// If the key is longer than [`KEY_BYTES_MAX`](super::KEY_BYTES_MAX).
     #[track_caller]
     pub fn new(key: impl AsRef<str>) -> Self {
-        expect(check_key(key.as_ref()));
-        let mut actor = Self {
-            id: ActorId::of::<A>(key.as_ref()),
-            record: Vec::new(),
-            now: nanoseconds(START),
-            version: A::SINCE,
-            deployed: A::SINCE,
-            limits: ActorLimits::default(),
-            op: 0,
-            sent: Vec::new(),
-            asked: Vec::new(),
-            events: Vec::new(),
-            effects: BTreeMap::new(),
-            actor: PhantomData,
-        };
-        actor.store(&ActorRecord::default());
-        actor
+        let conditions = Conditions::new(nanoseconds(START), A::SINCE);
+        Self::of(Member::first(checked_id::<A>(key.as_ref()), handle::<A>, conditions))
+    }
+
+    pub(super) fn of(member: Member) -> Self {
+        Self { member, actor: PhantomData }
+    }
+
+    /// Sets the state of another actor, which [transactions](super::Transaction) can invoke and read. As in a group, all
+    /// other actors have their default state.
+    ///
+    /// # Panics
+    /// If the key is too long, or the state cannot be encoded.
+    #[track_caller]
+    pub fn with_actor<B: Actor>(&mut self, key: impl AsRef<str>, state: B) -> &mut Self {
+        self.actor::<B>(key).set_state(&state);
+        self
+    }
+
+    /// Returns another actor of this test, for example to see what a transaction has done to it.
+    ///
+    /// It is no copy, and shares the time, the version and the limits with this one. It has its own events, effects
+    /// and sent messages, and its timers fire in its own [`advance`](Self::advance).
+    ///
+    /// # Panics
+    /// If the key is too long.
+    #[must_use]
+    #[track_caller]
+    pub fn actor<B: Actor>(&self, key: impl AsRef<str>) -> TestActor<B> {
+        TestActor::of(self.member.find_or_add(checked_id::<B>(key.as_ref()), handle::<B>))
+    }
+
+    /// Adds a new actor whose time, version and limits can change without those of this one.
+    #[track_caller]
+    pub(super) fn add_independent<B: Actor>(&self, key: &str) -> TestActor<B> {
+        let Conditions { now, version, .. } = self.member.conditions();
+        let conditions = Conditions::new(now, version.max(B::SINCE));
+        TestActor::of(self.member.replace(checked_id::<B>(key), handle::<B>, conditions))
     }
 
     /// Replaces the state, and keeps the timers. To test an upgrade, pass a value of the old type, and then
@@ -117,14 +118,15 @@ impl<A: Actor> TestActor<A> {
     /// If the state cannot be encoded.
     #[track_caller]
     pub fn set_state(&mut self, state: &impl Serialize) {
-        let old = self.record.clone();
         let mut bytes = Vec::new();
         expect(encode(state, &mut bytes));
 
-        let mut record =
-            ActorRecord { version: self.version, state: &bytes, ..ActorRecord::of(&old) };
-        record.set_writer(self.version);
-        self.store(&record);
+        let version = self.member.conditions().version;
+        let old = self.member.record();
+        let old = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+        let mut record = ActorRecord { version, state: &bytes, ..old };
+        record.set_writer(version);
+        self.member.store(&record);
     }
 
     /// Sets the active [version](super::ActorContext::version). [`Actor::upgrade`] runs when the state is next
@@ -134,19 +136,17 @@ impl<A: Actor> TestActor<A> {
     /// If the version is lower than before, which it never is in a group.
     #[track_caller]
     pub fn set_version(&mut self, version: u32) {
-        assert!(
-            version >= self.version,
-            "version {} is active, and cannot go back to {version}",
-            self.version
-        );
-        self.version = version;
+        let active = self.member.conditions().version;
+        assert!(version >= active, "version {active} is active, and cannot go back to {version}");
+        self.member.change_conditions(|conditions| conditions.version = version);
         self.deploy(version);
     }
 
     /// Runs the actor as a binary of this version does before the group has activated it. For example, a field
     /// that the new type lacks stays stored, because a rollback needs it.
     pub fn deploy(&mut self, version: u32) {
-        self.deployed = version.max(self.version);
+        self.member
+            .change_conditions(|conditions| conditions.deployed = version.max(conditions.version));
     }
 
     /// Replaces the default limits. Only those on a single actor or message apply.
@@ -156,13 +156,13 @@ impl<A: Actor> TestActor<A> {
     #[track_caller]
     pub fn set_limits(&mut self, limits: ActorLimits) {
         expect(limits.check());
-        self.limits = limits;
+        self.member.change_conditions(|conditions| conditions.limits = limits);
     }
 
     /// Returns the time that the handler sees.
     #[must_use]
     pub fn now(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_nanos(self.now)
+        UNIX_EPOCH + Duration::from_nanos(self.member.conditions().now)
     }
 
     /// Sets the date without firing a timer, as an outage does. The next [`advance`](Self::advance) fires those
@@ -174,11 +174,12 @@ impl<A: Actor> TestActor<A> {
     pub fn set_time(&mut self, time: SystemTime) {
         let time =
             nanoseconds(time.duration_since(UNIX_EPOCH).expect("the time must not be before 1970"));
+        let Conditions { now, has_begun, .. } = self.member.conditions();
         assert!(
-            self.op == 0 || time >= self.now,
+            !has_begun || time >= now,
             "time cannot go back: set the date before the first message"
         );
-        self.now = time;
+        self.member.change_conditions(|conditions| conditions.now = time);
     }
 
     /// Lets time pass, and fires each timer at the time when it is due. A timer without a delay is due after
@@ -191,23 +192,28 @@ impl<A: Actor> TestActor<A> {
     /// If more than 100 000 timers fire in one call, or the time would pass the year 2554.
     #[track_caller]
     pub fn advance(&mut self, time: Duration) -> Result<(), Failure> {
-        let until = u64::try_from(u128::from(self.now) + time.as_nanos());
+        let until = u64::try_from(u128::from(self.member.conditions().now) + time.as_nanos());
         let until = until.expect("the clock of a group ends in 2554: advance less");
 
         for _ in 0..=FIRINGS_MAX {
-            let old = self.record.clone();
-            let mut record = ActorRecord::of(&old);
+            let old = self.member.record();
+            let mut record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
             let Some(due) = record.first_due().filter(|due| *due <= until) else {
-                self.now = until;
+                self.member.catch_up(until);
                 return Ok(());
             };
 
-            self.now = self.now.max(due);
-            let (timer, missed) = record.take_timer(self.now);
-            self.store(&record);
+            self.member.catch_up(due);
+            let (timer, missed) = record.take_timer(self.member.conditions().now);
+            self.member.store(&record);
 
             let fired = Fired { due, missed, repeats: timer.period > 0 };
-            self.run(&timer.message, Source::Stored(record.writer_of(&timer)), None, Some(fired))?;
+            self.member.run(
+                &timer.message,
+                Source::Stored(record.writer_of(&timer)),
+                None,
+                Some(fired),
+            )?;
         }
         panic!(
             "more than {FIRINGS_MAX} timers have fired: check that none sets itself without a delay, or advance less"
@@ -236,7 +242,7 @@ impl<A: Actor> TestActor<A> {
     ) -> Result<R, Failure> {
         let bytes = self.encode_message(&message)?;
         let mut reply = Vec::new();
-        self.run(&bytes, Source::Caller(Caller::Current, &mut reply), None, None)?;
+        self.member.run(&bytes, Source::Caller(Caller::Current, &mut reply), None, None)?;
         decode(&reply).map_err(|error| Failure::unencodable::<R>(error.why))
     }
 
@@ -250,9 +256,9 @@ impl<A: Actor> TestActor<A> {
         sender: impl AsRef<str>,
         message: A::Message,
     ) -> Result<(), Failure> {
-        check_active(A::introduced_in(&message).max(A::SINCE), self.version)?;
+        check_active(A::introduced_in(&message).max(A::SINCE), self.member.conditions().version)?;
         let sender = ActorId::of::<B>(sender.as_ref());
-        self.deliver(Some(&sender), &self.encode_message(&message)?)
+        self.member.deliver(Some(&sender), &self.encode_message(&message)?)
     }
 
     /// Answers the oldest [request](super::ActorContext::ask) to the actor of type `B` with this key, and handles the
@@ -270,20 +276,15 @@ impl<A: Actor> TestActor<A> {
         reply: Result<B::Reply, Failure>,
     ) -> Result<(), Failure> {
         let from = ActorId::of::<B>(key.as_ref());
-        let Some((_, then)) = self.asked.extract_if(.., |(to, _)| *to == from).next() else {
+        let oldest = self
+            .member
+            .with_stored(|stored| stored.asked.extract_if(.., |(to, _)| *to == from).next());
+        let Some((_, then)) = oldest else {
             panic!("no request to {from} waits for an answer");
         };
 
         let answer = AskHeader::Answer(reply.and_then(|reply| encoded_checked(&reply)));
-        self.deliver(Some(&from), &answer.with(&then))
-    }
-
-    pub(super) fn deliver(
-        &mut self,
-        sender: Option<&ActorId>,
-        message: &[u8],
-    ) -> Result<(), Failure> {
-        self.run(message, Source::Stored(self.deployed), sender, None)
+        self.member.deliver(Some(&from), &answer.with(&then))
     }
 
     /// Returns the state, which is the default one if the actor does not [exist](Self::exists).
@@ -292,20 +293,21 @@ impl<A: Actor> TestActor<A> {
     /// If a value from [`set_state`](Self::set_state) cannot be decoded as an `A`.
     #[must_use]
     pub fn state(&self) -> A {
-        let record = ActorRecord::of(&self.record);
-        if record.exists() { load(&record, self.version) } else { A::default() }
+        let Some(record) = self.member.record() else { return A::default() };
+        load(&ActorRecord::of(&record), self.member.conditions().version)
     }
 
     /// Returns false before the first message, and after the actor has deleted itself.
     #[must_use]
     pub fn exists(&self) -> bool {
-        ActorRecord::of(&self.record).exists()
+        self.member.record().is_some()
     }
 
     /// Returns the name and the due time of each timer, the earliest first.
     #[must_use]
     pub fn timers(&self) -> Vec<(String, SystemTime)> {
-        let timers = ActorRecord::of(&self.record).timers.into_iter();
+        let Some(record) = self.member.record() else { return Vec::new() };
+        let timers = ActorRecord::of(&record).timers.into_iter();
         timers
             .map(|timer| (timer.name.into(), UNIX_EPOCH + Duration::from_nanos(timer.due)))
             .collect()
@@ -313,8 +315,10 @@ impl<A: Actor> TestActor<A> {
 
     /// Removes and returns the messages that were sent to actors of type `B`, in order, with the receivers' keys.
     pub fn take_sent<B: Actor>(&mut self) -> Vec<(String, B::Message)> {
-        let sent = self.sent.extract_if(.., |(to, _)| to.type_name() == B::NAME);
-        sent.map(|(to, message)| (to.key().into(), decoded(&message))).collect()
+        self.member.with_stored(|stored| {
+            let sent = stored.sent.extract_if(.., |(to, _)| to.type_name() == B::NAME);
+            sent.map(|(to, message)| (to.key().into(), decoded(&message))).collect()
+        })
     }
 
     /// Removes and returns the events that were published, in order.
@@ -322,21 +326,25 @@ impl<A: Actor> TestActor<A> {
     where
         A: Publish,
     {
-        self.events.drain(..).map(|event| decoded(&event)).collect()
+        self.member
+            .with_stored(|stored| stored.events.drain(..).map(|event| decoded(&event)).collect())
     }
 
     /// Returns the effects of type `E` that wait for a result, with their ids, the oldest first.
     #[must_use]
     pub fn effects<E: Effect<Actor = A>>(&self) -> Vec<(Position, E)> {
-        let pending = self.effects.iter().filter(|(_, requested)| requested.name == E::NAME);
-        pending.map(|(id, requested)| (*id, decoded(&requested.effect))).collect()
+        self.member.with_stored(|stored| {
+            let pending = stored.effects.iter().filter(|requested| requested.name == E::NAME);
+            pending.map(|requested| (requested.id, decoded(&requested.effect))).collect()
+        })
     }
 
     /// Returns whether the actor has [cancelled](super::ActorContext::cancel_effect) an effect that waits. As in a
     /// group, it still gets one outcome: [fail](Self::fail_effect) it, or finish it as an attempt in flight would.
     #[must_use]
     pub fn is_cancelled(&self, id: Position) -> bool {
-        self.effects.get(&id).is_some_and(|requested| requested.is_cancelled)
+        self.member
+            .with_stored(|stored| stored.effect(id).is_some_and(|requested| requested.is_cancelled))
     }
 
     /// Returns the first attempt at an effect, to call its function with.
@@ -347,7 +355,7 @@ impl<A: Actor> TestActor<A> {
     #[track_caller]
     pub fn attempt(&self, id: Position) -> Attempt {
         self.waiting(id);
-        Attempt::new::<A>(self.id.key(), id.to_string())
+        Attempt::new::<A>(self.member.id.key(), id.to_string())
     }
 
     /// Ends an effect with this output, and handles its [message](Effect::into_message), if it has one.
@@ -390,33 +398,33 @@ impl<A: Actor> TestActor<A> {
         id: Position,
         result: Result<E::Output, GaveUp>,
     ) -> Result<(), Failure> {
-        let Requested { name, effect, is_cancelled } = self.waiting(id);
-        assert!(*name == E::NAME, "the effect {id} is a {name:?}, not a {:?}", E::NAME);
-        let effect = decoded::<E>(effect);
-        let ends_silently = result.is_ok() || *is_cancelled;
+        let Requested { name, effect, is_cancelled, .. } = self.waiting(id);
+        assert!(name == E::NAME, "the effect {id} is a {name:?}, not a {:?}", E::NAME);
+        let effect = decoded::<E>(&effect);
+        let ends_silently = result.is_ok() || is_cancelled;
 
         let message = caught(|| effect.into_message(result)).map_err(|_| Failure::Panicked)?;
         let Some(message) = message else {
             if ends_silently {
-                self.effects.remove(&id);
+                self.forget_effect(id);
             }
             return Ok(());
         };
 
-        check_active(A::introduced_in(&message), self.version)?;
+        check_active(A::introduced_in(&message), self.member.conditions().version)?;
         let mut bytes = Vec::new();
         encode_checked(&message, &mut bytes)?;
         // A group allows as much, because the message often contains the effect.
-        let bytes_max = self.limits.message_bytes_max.saturating_mul(2);
+        let bytes_max = self.member.conditions().limits.message_bytes_max.saturating_mul(2);
         at_most("message_bytes_max", bytes.len() as u64, bytes_max)?;
 
-        self.effects.remove(&id);
-        self.deliver(None, &bytes)
+        self.forget_effect(id);
+        self.member.deliver(None, &bytes)
     }
 
     #[track_caller]
-    fn waiting(&self, id: Position) -> &Requested {
-        let Some(requested) = self.effects.get(&id) else {
+    fn waiting(&self, id: Position) -> Requested {
+        let Some(requested) = self.member.with_stored(|stored| stored.effect(id).cloned()) else {
             panic!("no effect with the id {id} waits: take the id from `effects`, and use it once");
         };
         requested
@@ -425,83 +433,23 @@ impl<A: Actor> TestActor<A> {
     fn encode_message(&self, message: &A::Message) -> Result<Vec<u8>, Failure> {
         let mut bytes = Vec::new();
         encode_checked(message, &mut bytes)?;
-        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
+        at_most(
+            "message_bytes_max",
+            bytes.len() as u64,
+            self.member.conditions().limits.message_bytes_max,
+        )?;
         Ok(bytes)
     }
 
-    fn run(
-        &mut self,
-        message: &[u8],
-        source: Source<'_>,
-        sender: Option<&ActorId>,
-        timer: Option<Fired>,
-    ) -> Result<(), Failure> {
-        self.op += 1;
-        let version = self.version;
-        let seed = mix(self.id.stable_hash() ^ mix(self.op));
-        let commit = test_commit(OpNumber(self.op), self.now, seed, version);
-        let position = Position { op: self.op, index: 0, era: self.id.stable_hash() };
-
-        let old = self.record.clone();
-        let mut outputs = Outputs::default();
-        let mut record = ActorRecord::of(&old);
-        let call = Call {
-            commit: &commit,
-            actor: &self.id,
-            sender,
-            limits: &self.limits,
-            find: None,
-            seed: seed.into(),
-            writer: Some(self.deployed),
-            has_format_6: true,
-            sagas: Some(&SagaTable::default()),
-            are_turns_held: false,
-            position,
-            timer,
-            outputs: &mut outputs,
-        };
-        let versions = Versions { binary: self.deployed, active: version, ..Versions::default() };
-        handle::<A>(call, &mut record, Delivery { message, versions, source, indexes: &[] })
-            .map_err(|failed| failed.failure)?;
-
-        let record = if outputs.deletes {
-            ActorRecord::default()
-        } else {
-            ActorRecord { version, state: &outputs.bytes, ..record }
-        };
-        self.store(&record);
-        self.keep_outputs(outputs, position);
-        Ok(())
+    fn forget_effect(&self, id: Position) {
+        self.member.with_stored(|stored| stored.effects.retain(|requested| requested.id != id));
     }
+}
 
-    /// Keeps a handler's messages, events and effects for the test. Its timers are in the record.
-    fn keep_outputs(&mut self, outputs: Outputs, mut position: Position) {
-        for output in outputs.list {
-            position.index += u32::from(matches!(output, Output::Effect(..) | Output::Event(_)));
-            match output {
-                Output::Send(to, message) => {
-                    if let Some(AskHeader::Ask(then)) = AskHeader::split(&message).0 {
-                        self.asked.push((to.clone(), then));
-                    }
-                    self.sent.push((to, message));
-                }
-                Output::Event(event) => self.events.push(event),
-                Output::Effect(name, effect) => {
-                    self.effects.insert(position, Requested { name, effect, is_cancelled: false });
-                }
-                Output::CancelEffect(id) => {
-                    if let Some(requested) = self.effects.get_mut(&id) {
-                        requested.is_cancelled = true;
-                    }
-                }
-                Output::SetTimer { .. } | Output::CancelTimer(_) | Output::WithdrawEffect(_) => {}
-            }
-        }
-    }
-
-    fn store(&mut self, record: &ActorRecord<'_>) {
-        record.write(&mut self.record);
-    }
+#[track_caller]
+fn checked_id<A: Actor>(key: &str) -> ActorId {
+    expect(check_key(key));
+    ActorId::of::<A>(key)
 }
 
 #[track_caller]
@@ -519,6 +467,6 @@ fn decoded<T: DeserializeOwned>(value: &Encoded) -> T {
 
 impl<A> fmt::Debug for TestActor<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TestActor").field("actor", &self.id).finish_non_exhaustive()
+        f.debug_struct("TestActor").field("actor", &self.member.id).finish_non_exhaustive()
     }
 }
