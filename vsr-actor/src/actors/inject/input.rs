@@ -11,7 +11,7 @@ use crate::{
             Actor, ActorId, ActorLimits, Encoded, Failure, GaveUp, Position,
             command::{Command, Idempotency},
             summary::Summary,
-            value::encode,
+            value::{decode, encode},
         },
         state::{DeadLetter, State, effects::PendingEffect, record::ActorRecord},
         wire::{
@@ -25,7 +25,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// An operation whose type does not depend on the actor types.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -167,6 +167,10 @@ pub fn encoded<T: Serialize>(value: &T) -> Result<Encoded, Failure> {
     encode(value, &mut bytes).map(|()| Encoded(bytes.into()))
 }
 
+pub fn decoded<T: DeserializeOwned>(bytes: &[u8]) -> T {
+    decode(bytes).expect("the value has this type")
+}
+
 /// Shows an encoded value in a form like JSON.
 pub fn describe(mut value: &[u8]) -> String {
     let text = rmpv::decode::read_value(&mut value)
@@ -217,6 +221,13 @@ impl<'a> View<'a> {
     pub fn checksum_of(self, actor: &ActorId) -> Option<u64> {
         let record = self.0.record(actor).expect()?;
         Some(vsr_core::checksum(ActorRecord::of(&record).state))
+    }
+
+    /// Returns the name, the due time and the message of each timer of an actor.
+    pub fn timers_of(self, actor: &ActorId) -> Vec<(String, u64, Encoded)> {
+        let Some(record) = self.0.record(actor).expect() else { return Vec::new() };
+        let timers = ActorRecord::of(&record).timers.into_iter();
+        timers.map(|timer| (timer.name.into(), timer.due, Encoded(timer.message.into()))).collect()
     }
 
     /// Returns the encoded length of the largest actor.

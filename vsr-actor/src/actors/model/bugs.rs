@@ -95,6 +95,12 @@ thread_local! {
     static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
+/// Sets the bug of this thread from now on. A handler calls this to reach the real thread that runs it.
+#[cfg(feature = "inject")]
+pub fn plant(bug: Option<Bug>) {
+    PLANTED.set(bug);
+}
+
 /// Runs `code` with a bug in all actors on this thread.
 #[cfg(feature = "inject")]
 pub fn with_bug<R>(bug: Bug, code: impl FnOnce() -> R) -> R {

@@ -1,0 +1,372 @@
+//! The rules of transactions, for one message at a time. A rollback returns to a copy of the whole world.
+
+use crate::{
+    script::{Fault, Key, Outcome, Place, ScriptId, Seen, Step},
+    stage::Stage,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const CALLS_MAX: usize = 1000;
+pub(crate) const BYTES_MAX: usize = 16 << 20;
+pub(crate) const DEPTH_MAX: usize = 8;
+/// The setting of the simulated groups.
+pub(crate) const OUTPUTS_MAX: usize = 120;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct CellState {
+    pub(crate) value: u64,
+    pub(crate) padding: usize,
+    /// The due time and the script of each timer, by its name.
+    pub(crate) timers: BTreeMap<String, (u64, ScriptId)>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Message {
+    pub(crate) to: String,
+    pub(crate) from: Option<String>,
+    pub(crate) script: ScriptId,
+    pub(crate) origin: Origin,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Origin {
+    Caller,
+    Timer,
+    Effect,
+    Send,
+    /// The sender runs this script with the answer.
+    Ask(ScriptId),
+    Answer(Outcome),
+    Workflow,
+    Invocation,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Event {
+    pub(crate) place: Place,
+    pub(crate) key: String,
+    /// `None` for a deletion.
+    pub(crate) hash: Option<u64>,
+}
+
+/// All that handlers can change.
+#[derive(Clone, Default)]
+pub(crate) struct World {
+    pub(crate) cells: BTreeMap<String, CellState>,
+    pub(crate) tally: u64,
+    pub(crate) queue: Vec<Message>,
+    /// Each pending effect, with the message that its result becomes.
+    pub(crate) effects: BTreeMap<Place, Message>,
+}
+
+/// The world as a message has left it so far.
+#[derive(Clone, Default)]
+pub(crate) struct Draft {
+    pub(crate) world: World,
+    pub(crate) events: Vec<Event>,
+    /// How many callees have not been rolled back.
+    pub(crate) callees: usize,
+    outputs: usize,
+    place: Place,
+    /// Each deleted actor, and whether a feed can have heard of it.
+    deleted: Vec<(String, bool)>,
+}
+
+impl Draft {
+    fn next_place(&mut self) -> Place {
+        self.place.index += 1;
+        self.place
+    }
+
+    fn publish(&mut self, key: &str, hash: Option<u64>) {
+        let place = self.next_place();
+        self.events.push(Event { place, key: key.into(), hash });
+    }
+}
+
+/// The circumstances of a message.
+#[derive(Clone, Copy)]
+pub(crate) struct Setting<'a> {
+    pub(crate) stage: &'a Stage,
+    pub(crate) now: u64,
+    /// The last position that was taken.
+    pub(crate) place: Place,
+    pub(crate) is_paused: &'a dyn Fn(&Message) -> bool,
+    /// The scripts that hang no more.
+    pub(crate) cured: &'a BTreeSet<ScriptId>,
+}
+
+pub(crate) struct Prediction {
+    pub(crate) outcome: Outcome,
+    /// `None` if nothing changes.
+    pub(crate) committed: Option<Draft>,
+    /// The message whose handler gets a strike.
+    pub(crate) culprit: Option<Message>,
+    pub(crate) situations: BTreeSet<&'static str>,
+}
+
+pub(crate) fn predict(world: &World, message: &Message, setting: Setting<'_>) -> Prediction {
+    let mut run = Run {
+        setting,
+        draft: Draft { world: world.clone(), place: setting.place, ..Draft::default() },
+        running: Vec::new(),
+        calls: 0,
+        bytes: 0,
+        culprit: None,
+        situations: BTreeSet::new(),
+    };
+    let outcome = run.handle(message);
+    let Run { mut draft, culprit, situations, .. } = run;
+
+    for (key, is_known) in draft.deleted.clone() {
+        if is_known {
+            draft.publish(&key, None);
+        }
+    }
+
+    let is_transaction = setting.stage.script(message.script).is_transaction;
+    let commits = outcome.as_ref().is_ok_and(|reply| reply.is_ok() || !is_transaction);
+    Prediction { outcome, committed: commits.then_some(draft), culprit, situations }
+}
+
+struct Run<'a> {
+    setting: Setting<'a>,
+    draft: Draft,
+    /// The messages whose handlers have not returned, the outer one first.
+    running: Vec<Message>,
+    calls: usize,
+    /// Counts only padding, so no script comes close to the limit without passing it.
+    bytes: usize,
+    culprit: Option<Message>,
+    situations: BTreeSet<&'static str>,
+}
+
+/// One running handler.
+struct Frame<'a> {
+    key: &'a str,
+    cell: CellState,
+    seen: Seen,
+    deletes: bool,
+    has_emitted: bool,
+    refusal: Option<String>,
+}
+
+impl Run<'_> {
+    fn handle(&mut self, message: &Message) -> Outcome {
+        if (self.setting.is_paused)(message) {
+            self.note_if(!self.running.is_empty(), "callee paused");
+            return Err(Fault::Paused);
+        }
+
+        let script = self.setting.stage.script(message.script);
+        let before = script.is_transaction.then(|| self.draft.clone());
+        let mut frame = self.frame_for(message);
+
+        self.running.push(message.clone());
+        for step in &script.steps {
+            if frame.refusal.is_none() {
+                self.step(&mut frame, step)?;
+            }
+        }
+        self.running.pop();
+
+        let reply = frame.refusal.take().map_or(Ok(frame.seen.0), Err);
+        match before.filter(|_| reply.is_err()) {
+            Some(before) => {
+                let is_nested = !self.running.is_empty();
+                self.note_if(
+                    is_nested && self.draft.callees > before.callees,
+                    "nested rollback of callees",
+                );
+                self.draft = before;
+            }
+            None => self.keep(frame)?,
+        }
+        Ok(reply)
+    }
+
+    fn frame_for<'m>(&self, message: &'m Message) -> Frame<'m> {
+        let cell = self.draft.world.cells.get(&message.to).cloned().unwrap_or_default();
+        let answer =
+            if let Origin::Answer(outcome) = &message.origin { Some(outcome) } else { None };
+        let seen = Seen::at_start(message.script, cell.value, message.from.as_deref(), answer);
+
+        // The answer to a question is a message too.
+        let has_emitted = matches!(message.origin, Origin::Ask(_) | Origin::Workflow);
+        Frame { key: &message.to, cell, seen, deletes: false, has_emitted, refusal: None }
+    }
+
+    fn keep(&mut self, frame: Frame<'_>) -> Result<(), Fault> {
+        self.at_most("outputs_max", self.draft.outputs, OUTPUTS_MAX)?;
+        if !self.running.is_empty() {
+            self.draft.callees += 1;
+            self.note_if(frame.deletes, "callee deleted");
+            self.add_bytes(if frame.deletes { 0 } else { frame.cell.padding })?;
+        }
+
+        let cells = &mut self.draft.world.cells;
+        if frame.deletes {
+            let is_known = cells.remove(frame.key).is_some() || frame.has_emitted;
+            self.draft.deleted.push((frame.key.into(), is_known));
+        } else {
+            cells.insert(frame.key.into(), frame.cell);
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, frame: &mut Frame<'_>, step: &Step) -> Result<(), Fault> {
+        match *step {
+            Step::Store => frame.cell.value = frame.seen.0,
+            Step::Pad(bytes) => frame.cell.padding = bytes,
+            Step::Delete => frame.deletes = true,
+            Step::Invoke(to, script) => frame.refusal = self.invoke(frame, to, script)?.err(),
+            Step::Try(to, script) => {
+                let is_refused = self.invoke(frame, to, script)?.is_err();
+                let is_transaction = self.setting.stage.script(script).is_transaction;
+                self.note_if(is_refused && is_transaction, "refusal of a transaction caught");
+                self.note_if(is_refused && !is_transaction, "refusal of a message caught");
+            }
+            Step::CatchUnwind(to, script) => {
+                let outcome = self.invoke(frame, to, script);
+                self.note_if(outcome.is_err(), "failure inside catch_unwind");
+                _ = outcome?;
+            }
+            Step::Read(key) => frame.seen.add(self.read(key)?),
+            Step::Count => frame.seen.add(self.count()?),
+            Step::Refuse => frame.refusal = Some(frame.seen.refusal()),
+            Step::Panic => {
+                self.note_if(self.running.len() > 1, "callee panics");
+                return Err(Fault::Panicked);
+            }
+            Step::Hang => self.hang()?,
+            Step::Nap => {}
+            Step::Dawdle(to, script) => {
+                _ = self.invoke(frame, to, script)?;
+                self.situations.insert("slow in sum");
+                self.culprit = self.running.first().cloned();
+                return Err(Fault::TimedOut);
+            }
+            _ => self.emit(frame, step),
+        }
+        Ok(())
+    }
+
+    fn emit(&mut self, frame: &mut Frame<'_>, step: &Step) {
+        let draft = &mut self.draft;
+        draft.outputs += 1;
+        frame.has_emitted = true;
+
+        let message = |to: &str, script, origin| Message {
+            to: to.into(),
+            from: Some(frame.key.into()),
+            script,
+            origin,
+        };
+        match *step {
+            Step::Publish(_) => draft.publish(frame.key, Some(frame.seen.0)),
+            Step::Send(to, script) => draft.world.queue.push(message(to, script, Origin::Send)),
+            Step::Ask { to, question, then } => {
+                draft.world.queue.push(message(to, question, Origin::Ask(then)))
+            }
+            Step::SetTimer { name, millis, script } => {
+                frame
+                    .cell
+                    .timers
+                    .insert(name.into(), (self.setting.now + millis * 1_000_000, script));
+            }
+            Step::CancelTimer(name) => {
+                let cancelled = frame.cell.timers.remove(name);
+                let was_due = cancelled.is_some_and(|(due, _)| due <= self.setting.now);
+                self.note_if(was_due && self.running.len() > 1, "due timer of a callee cancelled");
+            }
+            Step::Effect(script) => {
+                let id = draft.next_place();
+                let result = Message { from: None, ..message(frame.key, script, Origin::Effect) };
+                draft.world.effects.insert(id, result);
+                frame.seen.add(id);
+                self.note_if(!self.draft.deleted.is_empty(), "effect behind a deletion");
+            }
+            _ => unreachable!("{step:?} is no output"),
+        }
+    }
+
+    fn invoke(&mut self, caller: &mut Frame<'_>, to: Key, script: ScriptId) -> Outcome {
+        self.read(to)?;
+        if self.draft.deleted.iter().any(|(key, _)| key == to) {
+            self.situations.insert("deleted actor invoked");
+            return Err(Fault::NotApplicable);
+        }
+        self.at_most("TRANSACTION_DEPTH_MAX", self.running.len(), DEPTH_MAX)?;
+        self.note_if(
+            self.draft.world.queue.iter().any(|queued| queued.to == to),
+            "queued message overtaken",
+        );
+
+        let from = Some(caller.key.into());
+        let reply =
+            self.handle(&Message { to: to.into(), from, script, origin: Origin::Invocation })?;
+        caller.seen.add(&reply);
+        Ok(reply)
+    }
+
+    /// Returns the value of another actor.
+    fn read(&mut self, key: Key) -> Result<u64, Fault> {
+        self.add_call()?;
+        if self.running.iter().any(|message| message.to == key) {
+            self.situations.insert("re-entrancy");
+            return Err(Fault::NotApplicable);
+        }
+
+        let cell = self.draft.world.cells.get(key);
+        let (value, padding) = cell.map_or((0, 0), |cell| (cell.value, cell.padding));
+        self.add_bytes(padding)?;
+        Ok(value)
+    }
+
+    /// Invokes the tally, which publishes one event.
+    fn count(&mut self) -> Result<u64, Fault> {
+        self.add_call()?;
+        self.draft.callees += 1;
+        self.draft.outputs += 1;
+        self.draft.next_place();
+        self.draft.world.tally += 1;
+        Ok(self.draft.world.tally)
+    }
+
+    fn hang(&mut self) -> Result<(), Fault> {
+        let message = self.running.last().expect("a handler runs");
+        if self.setting.cured.contains(&message.script) {
+            self.situations.insert("retry after a hang");
+            return Ok(());
+        }
+
+        self.culprit = Some(message.clone());
+        self.situations.insert(if self.running.len() > 1 {
+            "callee hangs"
+        } else {
+            "outer handler hangs"
+        });
+        Err(Fault::TimedOut)
+    }
+
+    fn add_call(&mut self) -> Result<(), Fault> {
+        self.calls += 1;
+        self.at_most("TRANSACTION_CALLS_MAX", self.calls, CALLS_MAX)
+    }
+
+    fn add_bytes(&mut self, bytes: usize) -> Result<(), Fault> {
+        self.bytes += bytes;
+        self.at_most("TRANSACTION_BYTES_MAX", self.bytes, BYTES_MAX)
+    }
+
+    fn at_most(&mut self, limit: &'static str, size: usize, max: usize) -> Result<(), Fault> {
+        self.note_if(size > max, limit);
+        if size > max { Err(Fault::TooLarge(limit.into())) } else { Ok(()) }
+    }
+
+    fn note_if(&mut self, has_occurred: bool, situation: &'static str) {
+        if has_occurred {
+            self.situations.insert(situation);
+        }
+    }
+}
