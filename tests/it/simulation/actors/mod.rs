@@ -4,6 +4,7 @@
 mod bank;
 mod indexes;
 mod mistakes;
+mod transactions;
 
 use bank::{OldBank, Vault, is_sound, request, simulation};
 use std::env;
