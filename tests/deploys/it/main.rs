@@ -2,12 +2,13 @@
 //!
 //! ```sh
 //! .ci/former 34a88bf
-//! FORMER_BANK=$PWD/target/former/34a88bf/deploy-bank cargo test -p vsr-deploy-tests -- --ignored
+//! FORMER_BANK=$PWD/target/former/34a88bf/deploy-bank cargo test -p vsr-deploy-tests -- --ignored --skip transactions::
 //! ```
 #![cfg(unix)]
 
 mod check;
 mod group;
+mod transactions;
 
 use check::Violation;
 use group::{BankServers, Build, IDS};
