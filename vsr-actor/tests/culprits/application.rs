@@ -2,6 +2,7 @@
 //! whole type aside does not pass.
 
 use crate::{
+    callees::Purse,
     fault::{CULPRIT, Place},
     in_process::{Calibration, Gauge},
     server::{TIMEOUT, release},
@@ -21,7 +22,7 @@ use vsr_actor::actors::{
 };
 
 pub(crate) type Bank<const VERSION: u32> =
-    Actors<(Account, Run<Audit>, Gauge, Run<Calibration>), VERSION>;
+    Actors<(Account, Run<Audit>, Gauge, Run<Calibration>, Purse), VERSION>;
 
 /// Counts the messages of each kind that it has handled.
 #[derive(Serialize, Deserialize)]
@@ -131,7 +132,7 @@ impl Actor for Account {
 }
 
 /// Differs each time the sender runs, so that the message cannot be recognised by its bytes.
-fn fresh_id() -> u64 {
+pub(crate) fn fresh_id() -> u64 {
     RandomState::new().hash_one(())
 }
 
@@ -154,7 +155,9 @@ fn serialize_state<S: Serializer>(key: &str, serializer: S) -> Result<S::Ok, S::
     serializer.serialize_str(key)
 }
 
-fn deserialize_state<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(crate) fn deserialize_state<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<String, D::Error> {
     String::deserialize(deserializer).inspect(|key| Place::DeserializeState.run(key))
 }
 

@@ -81,7 +81,7 @@ async fn key_of_a_deleted_crashing_workflow_can_be_reused_after_a_failover() {
 }
 
 /// Calls a bystander until every replica has committed a new operation.
-async fn await_all_replicas(group: &SupervisedGroup, system: &ActorSystem) {
+pub(crate) async fn await_all_replicas(group: &SupervisedGroup, system: &ActorSystem) {
     let bystander = system.actor::<Account>("bystander");
     let failure =
         WAIT.until_some("a call fails", async || bystander.request(Message::Deposit).await.err());

@@ -10,6 +10,7 @@
 #![cfg(unix)]
 
 mod application;
+mod callees;
 mod crashes;
 mod fault;
 mod group;
