@@ -87,6 +87,9 @@ enum Command {
     StuckWorkflow(actors::stuck::Options),
     /// Indexes, deployed in the same way: their cost for calls, and pages among ten million actors.
     Indexes(actors::indexes::Options),
+    /// Transactions, deployed in the same way: appends to a ledger of a million lines, and transfers between actors
+    /// that are not in the cache.
+    Transactions(actors::transactions::Options),
     /// The migration of five million actors to a new version, deployed in the same way: its cost for calls.
     Migration(actors::migration::Options),
     /// An erasure of 500 MB of actors, deployed in the same way: its cost for calls.
@@ -181,6 +184,9 @@ fn main() -> ExitCode {
         }
         Command::Indexes(options) => {
             actors::indexes::run(&options).map_err(|error| error.to_string())
+        }
+        Command::Transactions(options) => {
+            actors::transactions::run(&options).map_err(|error| error.to_string())
         }
         Command::Migration(options) => {
             actors::migration::run(&options).map_err(|error| error.to_string())

@@ -10,6 +10,7 @@ use super::{
     indexes::Tickets,
     migration::Wallets,
     replicas::answer,
+    transactions::Books,
     workflows::Chains,
 };
 use vsr_benches::deployment::{self, Fallible, serve_backup};
@@ -17,7 +18,7 @@ use vsr_benches::deployment::{self, Fallible, serve_backup};
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Carts::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Books::NAME, Carts::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME, Wallets::<0>::NAME, Wallets::<1>::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -28,6 +29,7 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
     match options.machine.as_str() {
         Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
         Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
+        Books::NAME => serve_backup(&options.replica, answer::<Books>),
         Carts::NAME => serve_backup(&options.replica, answer::<Carts>),
         Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
         Chains::NAME => serve_backup(&options.replica, answer::<Chains>),

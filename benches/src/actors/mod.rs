@@ -21,6 +21,7 @@ mod report;
 mod restate;
 pub(crate) mod rewrite;
 pub(crate) mod stuck;
+pub(crate) mod transactions;
 pub(crate) mod verify;
 pub(crate) mod workflows;
 

@@ -120,6 +120,13 @@ pub(super) const BENCHES: &[Bench] = &[
         tables: &[],
     },
     Bench {
+        name: "transactions",
+        command: "transactions",
+        size: "--lines 1000000 --accounts 1000000 --rounds 7 --seconds 3",
+        quick_size: "--lines 2000 --accounts 2000 --rounds 1 --seconds 0.2",
+        tables: &[],
+    },
+    Bench {
         name: "stuck",
         command: "stuck-workflow",
         size: "--workflows 50000 --rounds 3 --seconds 1",
