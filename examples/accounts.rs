@@ -8,15 +8,20 @@ struct Account {
 
 #[actor(name = "account")]
 impl Account {
-    #[message]
-    fn deposit(&mut self, cents: u64) {
-        self.cents += cents;
+    #[transaction]
+    fn deposit(&mut self, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+        Ok(())
     }
 
-    #[message]
-    fn pay(&mut self, cx: &mut ActorContext<Self>, to: String, cents: u64) -> Result<u64, String> {
+    #[transaction]
+    fn pay(&mut self, tx: &mut Transaction<Self>, to: String, cents: u64) -> Result<u64, String> {
+        if to == tx.key() {
+            return Err("an account cannot pay itself".into());
+        }
+
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
-        cx.tell(to, Deposit { cents }); // exactly once, committed with the debit
+        tx.invoke(to, Deposit { cents })?; // both accounts change, or neither does
         Ok(self.cents)
     }
 }
@@ -27,7 +32,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let bank = ActorSystem::new(cluster.client());
 
     let ada = bank.actor::<Account>("ada"); // created by its first message
-    ada.invoke(Deposit { cents: 50 }).await?;
+    ada.invoke(Deposit { cents: 50 }).await??;
     cluster.crash(cluster.primary().await?).await?; // fail over
 
     let balance = ada.invoke(Pay { to: "bob".into(), cents: 20 }).await??;

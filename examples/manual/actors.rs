@@ -20,7 +20,7 @@ impl Stock {
         self.available += count;
     }
 
-    #[message]
+    #[transaction]
     fn reserve(&mut self, count: u32) -> Result<u32, SoldOut> {
         self.available = self.available.checked_sub(count).ok_or(SoldOut)?;
         Ok(self.available)
@@ -39,20 +39,14 @@ struct Added(String);
 
 #[actor(name = "cart", event = Added)]
 impl Cart {
-    #[message]
-    fn add(&mut self, cx: &mut ActorContext<Self>, product: String) {
-        let then = Reserved { product: product.clone() };
-        cx.ask::<Stock>(product, Reserve { count: 1 }.into(), then.into());
-    }
+    #[transaction]
+    fn add(&mut self, tx: &mut Transaction<Self>, product: String) -> Result<(), SoldOut> {
+        tx.invoke(&product, Reserve { count: 1 })?;
+        self.products.push(product.clone());
 
-    #[message]
-    fn reserved(&mut self, cx: &mut ActorContext<Self>, product: String) {
-        // The outer `Result` says whether the handler has run, and the inner one is its reply.
-        if let Some(Ok(Ok(_left))) = cx.reply_to::<Reserve>() {
-            self.products.push(product.clone());
-            cx.publish(Added(product));
-            cx.set_timer("expiry", HOUR, Abandon.into());
-        }
+        tx.publish(Added(product));
+        tx.set_timer("expiry", HOUR, Abandon.into());
+        Ok(())
     }
 
     #[message]
@@ -85,7 +79,7 @@ async fn a_call_returns_what_the_method_returns() -> TestResult {
     assert!(!ink.exists().await?);
 
     assert_eq!(ink.invoke(Reserve { count: 1 }).await?, Err(SoldOut));
-    assert!(ink.exists().await?);
+    assert!(!ink.exists().await?);
     Ok(cluster.shutdown().await?)
 }
 
@@ -119,12 +113,12 @@ async fn a_cart_expires_an_hour_after_its_last_product() -> TestResult {
     pens.invoke(Restock { count: 2 }).await?;
 
     let cart = system.actor::<Cart>("ada");
-    cart.invoke(Add { product: "pen".into() }).await?;
-    cart.wait_until(|cart| cart.products == ["pen"]).await?;
+    assert_eq!(cart.invoke(Add { product: "pen".into() }).await?, Ok(()));
+    assert_eq!(pens.state().await?.0.available, 1);
 
     tokio::time::sleep(HOUR / 2).await;
-    cart.invoke(Add { product: "ink".into() }).await?;
-    cart.invoke(Add { product: "pen".into() }).await?;
+    assert_eq!(cart.invoke(Add { product: "ink".into() }).await?, Err(SoldOut));
+    assert_eq!(cart.invoke(Add { product: "pen".into() }).await?, Ok(()));
     tokio::time::sleep(HOUR * 3 / 4).await;
     assert_eq!(cart.state().await?.0.products, ["pen", "pen"]);
 
@@ -142,7 +136,7 @@ async fn a_watch_yields_the_events_after_its_position() -> TestResult {
     let cart = system.actor::<Cart>("ada");
 
     let (_cart, position) = cart.state().await?;
-    cart.invoke(Add { product: "pen".into() }).await?;
+    assert_eq!(cart.invoke(Add { product: "pen".into() }).await?, Ok(()));
 
     let mut watch = cart.watch(position);
     let event = loop {
@@ -366,10 +360,10 @@ mod methods {
 
     #[actor(name = "ledger", event = Posted, derive(Debug, JsonSchema))]
     impl Ledger {
-        #[message]
-        fn post(&mut self, cx: &mut ActorContext<Self>, cents: u64) -> Result<u64, String> {
+        #[transaction]
+        fn post(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<u64, String> {
             self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
-            cx.publish(Posted(cents));
+            tx.publish(Posted(cents));
             Ok(self.cents)
         }
 

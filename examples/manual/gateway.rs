@@ -31,7 +31,7 @@ impl Account {
         self.cents
     }
 
-    #[message]
+    #[transaction]
     fn withdraw(&mut self, cents: Cents) -> Result<i64, String> {
         if self.frozen_by.is_some() || cents.0 > self.cents {
             return Err("not available".into());

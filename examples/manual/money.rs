@@ -12,12 +12,13 @@ struct Account {
 
 #[actor(name = "account")]
 impl Account {
-    #[message]
-    fn deposit(&mut self, cents: u64) {
-        self.cents += cents;
+    #[transaction]
+    fn deposit(&mut self, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+        Ok(())
     }
 
-    #[message]
+    #[transaction]
     fn debit(&mut self, cents: u64) -> Result<(), String> {
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
         Ok(())
@@ -84,7 +85,7 @@ async fn pay_in_new_group(key: &str) -> Result<String, Box<dyn Error>> {
     let bank = ActorSystem::new(cluster.client());
     let ada = bank.actor::<Account>("ada");
     for _ in 0..2 {
-        ada.with_idempotency_key("salary-1").invoke(Deposit { cents: 5000 }).await?;
+        ada.with_idempotency_key("salary-1").invoke(Deposit { cents: 5000 }).await??;
     }
 
     let payout = bank.workflow::<Payout>(key);

@@ -13,7 +13,7 @@ struct Product {
 
 #[actor(name = "product")]
 impl Product {
-    #[message]
+    #[transaction]
     fn reserve(&mut self) -> Result<(), String> {
         self.stock = self.stock.checked_sub(1).ok_or("sold out")?;
         Ok(())

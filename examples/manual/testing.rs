@@ -17,13 +17,13 @@ struct Room {
 #[actor(name = "room", derive(Debug))]
 impl Room {
     /// Admits up to two guests, each for an hour.
-    #[message]
-    fn enter(&mut self, cx: &mut ActorContext<Self>, guest: String) -> Result<(), String> {
+    #[transaction]
+    fn enter(&mut self, tx: &mut Transaction<Self>, guest: String) -> Result<(), String> {
         if self.guests.len() == 2 {
             return Err("the room is full".into());
         }
         self.guests.push(guest.clone());
-        cx.set_timer(guest.clone(), HOUR, Leave { guest }.into());
+        tx.set_timer(guest.clone(), HOUR, Leave { guest }.into());
         Ok(())
     }
 

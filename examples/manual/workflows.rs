@@ -14,7 +14,7 @@ struct User {
 
 #[actor(name = "user")]
 impl User {
-    #[message]
+    #[transaction]
     fn activate(&mut self, name: String) -> Result<(), String> {
         if self.name.is_some() {
             return Err("the user is active already".into());

@@ -1,8 +1,12 @@
-//! The recipes of `docs/recipes.md`. Each module stands alone, and ends with its tests.
+//! The recipes of `docs/recipes.md`. Each recipe stands alone, and ends with its tests.
 
 mod calendar;
+mod failover;
+mod ledger;
+mod names;
 mod payments;
 mod pool;
+mod queue;
 #[path = "../guide/actors/review.rs"]
 mod review;
 mod subscription;

@@ -11,13 +11,13 @@ pub struct Customer {
 
 #[actor(name = "customer", derive(JsonSchema))]
 impl Customer {
-    #[message]
+    #[transaction]
     pub fn top_up(&mut self, cents: u64) -> Result<u64, String> {
         self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
         Ok(self.cents)
     }
 
-    #[message]
+    #[transaction]
     fn charge(&mut self, cents: u64) -> Result<(), String> {
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
         Ok(())

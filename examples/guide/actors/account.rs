@@ -2,7 +2,7 @@
 use std::time::Duration;
 use vsr_server::prelude::*;
 
-pub type Bank = Actors<Account>;
+pub type Bank = Actors<(Account, Transfer)>;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Account {
@@ -11,67 +11,79 @@ pub struct Account {
     pub paid_out: u64,
 }
 
-#[actor(name = "account", event = Balance, derive(Debug, PartialEq))]
+#[actor(name = "account", event = Balance, derive(Debug))]
 impl Account {
-    #[message]
-    pub fn deposit(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
-        self.paid_in += cents;
-        self.credit(cx, cents);
+    #[transaction]
+    pub fn deposit(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<(), String> {
+        self.paid_in = self.paid_in.checked_add(cents).ok_or("too much money")?;
+        self.credit(tx, cents)
     }
 
-    #[message]
+    #[transaction]
     pub fn pay(
         &mut self,
-        cx: &mut ActorContext<Self>,
+        tx: &mut Transaction<Self>,
         to: String,
         cents: u64,
     ) -> Result<(), String> {
-        self.debit(cx, cents)?;
-        cx.tell(to, Credit { cents });
-        Ok(())
+        if to == tx.key() {
+            return Err("an account cannot pay itself".into());
+        }
+
+        self.debit(tx, cents)?;
+        tx.invoke(to, Credit { cents })
     }
 
-    #[message]
-    pub fn pay_later(
-        &mut self,
-        cx: &mut ActorContext<Self>,
-        name: String,
-        after: Duration,
-        payment: Pay,
-    ) {
-        cx.set_timer(name, after, payment.into());
-    }
-
-    #[message]
+    #[transaction]
     pub fn withdraw(
         &mut self,
-        cx: &mut ActorContext<Self>,
+        tx: &mut Transaction<Self>,
         iban: String,
         cents: u64,
     ) -> Result<(), String> {
-        self.debit(cx, cents)?;
-        self.paid_out += cents;
-        cx.effect(Payout { iban, cents });
+        self.debit(tx, cents)?;
+        self.paid_out = self.paid_out.checked_add(cents).ok_or("too much money")?;
+        tx.effect(Payout { iban, cents });
         Ok(())
     }
 
     // Callers do not send these two, so they are not `pub`.
-    #[message]
-    fn credit(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
-        self.cents += cents;
-        cx.publish(Balance(self.cents));
+    #[transaction]
+    fn credit(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+        tx.publish(Balance(self.cents));
+        Ok(())
     }
 
-    #[message]
-    fn refund(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
+    #[transaction]
+    fn refund(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<(), String> {
         self.paid_out -= cents;
-        self.credit(cx, cents);
+        self.credit(tx, cents)
     }
 
     // Without a mark, this is an ordinary method.
-    fn debit(&mut self, cx: &mut ActorContext<Self>, cents: u64) -> Result<(), String> {
+    fn debit(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<(), String> {
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
-        cx.publish(Balance(self.cents));
+        tx.publish(Balance(self.cents));
+        Ok(())
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Transfer {
+    pub outcome: Option<Result<(), String>>,
+}
+
+#[actor(name = "transfer", derive(Debug))]
+impl Transfer {
+    #[message]
+    pub fn plan(&mut self, cx: &mut ActorContext<Self>, after: Duration, from: String, pay: Pay) {
+        cx.set_timer("due", after, Settle { from, pay }.into());
+    }
+
+    #[transaction]
+    fn settle(&mut self, tx: &mut Transaction<Self>, from: String, pay: Pay) -> Result<(), String> {
+        self.outcome = Some(tx.invoke(from, pay));
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ impl Account {
         self.cents = self.cents.checked_add(cents).expect("too much money");
     }
 
-    #[message]
+    #[transaction]
     fn withdraw(&mut self, cents: u64) -> Result<u64, String> {
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
         Ok(self.cents)

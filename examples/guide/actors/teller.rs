@@ -15,7 +15,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         RemoteClient::<Bank>::connect(addresses.split(','), ClientSecurity::none()).await?;
     let account = ActorSystem::remote(client).actor::<Account>(name);
     for cents in deposits {
-        account.invoke(Deposit { cents: cents.parse()? }).await?;
+        account.invoke(Deposit { cents: cents.parse()? }).await??;
     }
     println!("{name} has {}", account.state().await?.0.cents);
     Ok(())

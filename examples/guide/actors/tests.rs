@@ -1,4 +1,4 @@
-//! Chapter 5: tests of one account, and a simulation of the bank.
+//! Chapter 5: unit tests, and a simulation of the bank.
 use crate::account::*;
 use std::{error::Error, time::Duration};
 use vsr_server::prelude::*;
@@ -8,23 +8,35 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 #[test]
 fn the_rent_is_paid_when_it_is_due() -> Result<(), Box<dyn Error>> {
-    let mut ada = TestActor::<Account>::new("ada");
-    ada.invoke(Deposit { cents: 500 })?;
-    let payment = Pay { to: "bob".into(), cents: 100 };
-    ada.invoke(PayLater { name: "rent".into(), after: 30 * DAY, payment })?;
+    let mut rent = TestActor::<Transfer>::new("rent");
+    let mut ada = rent.actor::<Account>("ada");
+    ada.invoke(Deposit { cents: 500 })??;
+    let pay = Pay { to: "bob".into(), cents: 100 };
+    rent.invoke(Plan { after: 30 * DAY, from: "ada".into(), pay })?;
 
-    ada.advance(29 * DAY)?;
-    assert!(ada.take_sent::<Account>().is_empty());
-    ada.advance(DAY)?;
-    assert_eq!(ada.take_sent::<Account>(), [("bob".into(), AccountMessage::Credit { cents: 100 })]);
+    rent.advance(29 * DAY)?;
+    assert_eq!(rent.state().outcome, None);
+    rent.advance(DAY)?;
+    assert_eq!(rent.actor::<Account>("bob").state().cents, 100);
     assert_eq!(ada.take_events().last().map(|balance| balance.0), Some(400));
+    Ok(())
+}
+
+#[test]
+fn a_refused_credit_takes_the_debit_back() -> Result<(), Box<dyn Error>> {
+    let mut ada = TestActor::<Account>::new("ada");
+    ada.with_actor("bob", Account { cents: u64::MAX, ..Account::default() });
+    ada.invoke(Deposit { cents: 500 })??;
+
+    assert_eq!(ada.invoke(Pay { to: "bob".into(), cents: 100 })?, Err("too much money".into()));
+    assert_eq!(ada.state().cents, 500);
     Ok(())
 }
 
 #[test]
 fn only_a_rejected_payout_is_refunded() -> Result<(), Box<dyn Error>> {
     let mut ada = TestActor::<Account>::new("ada");
-    ada.invoke(Deposit { cents: 500 })?;
+    ada.invoke(Deposit { cents: 500 })??;
     for cents in [200, 30] {
         ada.invoke(Withdraw { iban: "DE02".into(), cents })??;
     }
@@ -39,12 +51,12 @@ fn random_request(random: &mut Prng, _client: usize) -> ActorRequest {
     let names = ["ada", "bob", "eve"];
     let from = random.pick(&names);
     let cents = random.range(1, 50);
-    let payment = Pay { to: random.pick(&names).into(), cents };
+    let pay = Pay { to: random.pick(&names).into(), cents };
 
     match random.below(4) {
         0 => ActorRequest::invoke(from, Deposit { cents: 2 * cents }),
-        1 => ActorRequest::invoke(from, payment),
-        2 => ActorRequest::invoke(from, PayLater { name: "rent".into(), after: DAY, payment }),
+        1 => ActorRequest::invoke(from, pay),
+        2 => ActorRequest::invoke(from, Plan { after: DAY, from: from.into(), pay }),
         _ => ActorRequest::invoke(from, Withdraw { iban: "DE02".into(), cents }),
     }
 }
@@ -54,11 +66,6 @@ fn money_is_conserved(bank: &Bank) -> Result<(), String> {
     for (_key, account) in bank.iter::<Account>() {
         paid_in += account.paid_in;
         found += account.cents + account.paid_out;
-    }
-    for (_key, message) in bank.undelivered::<Account>() {
-        if let AccountMessage::Credit { cents } = message {
-            found += cents;
-        }
     }
     if found == paid_in { Ok(()) } else { Err(format!("{found} cents are left of {paid_in}")) }
 }

@@ -3,7 +3,7 @@
 mod account;
 mod payouts;
 
-use account::{Account, Balance, Bank, Deposit, Pay, PayLater, Withdraw};
+use account::{Account, Balance, Bank, Deposit, Pay, Plan, Transfer, Withdraw};
 use std::time::Duration;
 use vsr_server::prelude::*;
 
@@ -11,12 +11,14 @@ use vsr_server::prelude::*;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::in_process(3, Bank::default).await?;
     tokio::spawn(Effects::new().on(payouts::pay_out).run_in(&cluster));
-    let ada = ActorSystem::new(cluster.client()).actor::<Account>("ada");
+    let bank = ActorSystem::new(cluster.client());
+    let ada = bank.actor::<Account>("ada");
     let (_account, position) = ada.state().await?;
 
-    ada.invoke(Deposit { cents: 500 }).await?;
-    let payment = Pay { to: "bob".into(), cents: 100 };
-    ada.invoke(PayLater { name: "rent".into(), after: Duration::from_secs(1), payment }).await?;
+    ada.invoke(Deposit { cents: 500 }).await??;
+    let rent = bank.actor::<Transfer>("rent");
+    let pay = Pay { to: "bob".into(), cents: 100 };
+    rent.invoke(Plan { after: Duration::from_secs(1), from: "ada".into(), pay }).await?;
     cluster.crash(cluster.primary().await?).await?;
 
     let mut watch = ada.watch(position);

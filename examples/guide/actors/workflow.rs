@@ -10,12 +10,13 @@ struct Account {
 
 #[actor(name = "account")]
 impl Account {
-    #[message]
-    fn deposit(&mut self, cents: u64) {
-        self.cents += cents;
+    #[transaction]
+    fn deposit(&mut self, cents: u64) -> Result<(), String> {
+        self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+        Ok(())
     }
 
-    #[message]
+    #[transaction]
     fn debit(&mut self, cents: u64) -> Result<(), String> {
         self.cents = self.cents.checked_sub(cents).ok_or("not enough money")?;
         Ok(())
@@ -70,7 +71,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::in_process(3, Bank::default).await?;
     tokio::spawn(Bank::workflows(()).run_in(&cluster));
     let bank = ActorSystem::new(cluster.client());
-    bank.actor::<Account>("ada").invoke(Deposit { cents: 5000 }).await?;
+    bank.actor::<Account>("ada").invoke(Deposit { cents: 5000 }).await??;
 
     for (key, verdict) in [("first", true), ("second", false)] {
         let workflow = bank.workflow::<Payout>(key);
