@@ -1,6 +1,6 @@
 //! Places some orders, so that the live page has workflows to show.
 
-use crate::domain::{Order, Product, Rejection, Stock, Subscription};
+use crate::domain::{Add, Order, Product, Rejection, Subscription};
 use std::error::Error;
 use vsr_actor::actors::ActorSystem;
 
@@ -45,7 +45,7 @@ async fn deliver(
     // With the key, a second run on the same data does not add the stock again.
     let product = shop.actor::<Product>(name).with_idempotency_key("first delivery");
 
-    let reply = product.request(Stock::Add { count, cents }).await?;
+    let reply = product.invoke(Add { count, cents }).await?;
     reply.map_err(|error| format!("the delivery of {name} was refused: {error:?}"))?;
     Ok(())
 }

@@ -7,7 +7,7 @@ pub mod mock;
 pub mod provider;
 pub mod support;
 
-use domain::{ChangeAddress, Delivery, Order, Product, Rejection, Stock, Types};
+use domain::{Add, ChangeAddress, Delivery, Order, Product, Rejection, Types};
 use provider::Provider;
 use support::{ByCustomer, ByStatus, NeedsApproval, Summarize};
 use vsr_actor::actors::{prelude::*, workflows::Run};
@@ -52,7 +52,7 @@ pub fn server<const VERSION: u32>(code: fn(Provider) -> Effects) -> Server<Actor
 fn gateway() -> Gateway {
     Gateway::new("orders")
         // For the warehouse. `Reserve` and `Release` are not listed, so only an order can send them.
-        .try_call::<Product, _>("add", |Delivery { count, cents }| Stock::Add { count, cents })
+        .try_invoke_as(|_caller, Delivery { count, cents }| Add { count, cents })
         .state::<Product>()
         // For one order. Its route `signal` approves it, so grant that only to clerks.
         .workflow::<Order>()

@@ -1,9 +1,11 @@
 //! The code of the orders and subscriptions that have started before sagas. A new application needs none of it.
 //!
-//! It must stay as it is until `workflows list --version 1` is empty.
+//! Its operations must stay as they are until `workflows list --version 1` is empty.
 #![expect(deprecated, reason = "running workflows keep their code")]
 
-use super::{APPROVAL_CENTS, DAY, Order, Product, Receipt, Rejection, Stage, Stock, Subscription};
+use super::{
+    APPROVAL_CENTS, DAY, Order, Receipt, Rejection, Release, Reserve, Stage, Subscription,
+};
 use crate::provider::Provider;
 use vsr_actor::actors::workflows::{WorkflowContext, WorkflowError};
 
@@ -40,8 +42,8 @@ async fn fulfil(order: Order, cx: &Context, provider: Provider) -> Result<Receip
 /// Returns the price of the items.
 async fn reserve(cx: &Context, product: String, count: u32) -> Result<u64, WorkflowError> {
     let reply = cx
-        .call::<Product>(&product, Stock::Reserve(count))
-        .undo(cx, move |cx, _| cx.call::<Product>(product, Stock::Release(count)))
+        .invoke(&product, Reserve { count })
+        .undo(cx, move |cx, _| cx.invoke(product, Release { count }))
         .await?;
 
     reply.map_err(|error| Rejection::from(error).into())

@@ -8,7 +8,7 @@ mod subscription;
 mod tracking;
 
 pub use order::{APPROVAL_CENTS, Order, Receipt, checkout, order};
-pub use product::{Delivery, Product, Stock, StockError};
+pub use product::{Add, Delivery, Product, Release, Reserve, StockError};
 pub use rejection::Rejection;
 pub use subscription::{Subscription, subscription};
 pub use tracking::{AddressRefusal, ChangeAddress, Stage, Tracking};

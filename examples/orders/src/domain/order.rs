@@ -1,6 +1,8 @@
 //! An order reserves stock, charges the card, awaits approval if it is expensive, and ships.
 
-use super::{ChangeAddress, DAY, Product, Rejection, SAGAS_SINCE, Stage, Stock, earlier};
+use super::{
+    ChangeAddress, DAY, Rejection, Release, Reserve, SAGAS_SINCE, Stage, StockError, earlier,
+};
 use crate::{
     provider::Provider,
     support::{ByCustomer, ByStatus, NeedsApproval, Summarize},
@@ -12,7 +14,7 @@ use vsr_actor::actors::{
     reads::Reads,
     workflows::{
         Run, Workflow, WorkflowContext, WorkflowError,
-        saga::{Aborted, Saga, call, step},
+        saga::{Aborted, Saga, invoke, step},
     },
 };
 
@@ -96,10 +98,10 @@ async fn fulfil(
 
 /// Returns the price of the items.
 async fn reserve(cx: &mut Saga<Order>, product: String, count: u32) -> Result<u64, Aborted> {
-    let change =
-        |stock| call::<Product>(&product, stock).answer(|reply| reply.map_err(Rejection::from));
-    let release = change(Stock::Release(count));
-    cx.undoable(change(Stock::Reserve(count)), |_| release).await
+    let answer = |reply: Result<u64, StockError>| reply.map_err(Rejection::from);
+    let reserve = invoke(&product, Reserve { count }).answer(answer);
+    let release = invoke(&product, Release { count }).answer(answer);
+    cx.undoable(reserve, |_| release).await
 }
 
 async fn pay(cx: &mut Saga<Order>, provider: Provider, cents: u64) -> Result<(), Aborted> {

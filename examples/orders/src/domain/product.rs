@@ -1,7 +1,10 @@
 //! The stock and the price of a product.
 
 use schemars::JsonSchema;
-use vsr_actor::actors::prelude::*;
+use vsr_actor::{
+    actor,
+    actors::{MigrationRules, prelude::*},
+};
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Product {
@@ -11,13 +14,6 @@ pub struct Product {
     pub stocked: u64,
     /// The items that orders have reserved or shipped.
     pub taken: u64,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub enum Stock {
-    Add { count: u32, cents: u32 },
-    Reserve(u32),
-    Release(u32),
 }
 
 /// New stock, and the price of each item.
@@ -41,30 +37,27 @@ pub enum StockError {
     SoldOut,
 }
 
-impl Actor for Product {
-    const NAME: &str = "product";
-    type Message = Stock;
-    /// The price of the items.
-    type Reply = Result<u64, StockError>;
-
-    fn handle_commit(&mut self, _: &mut ActorContext<Self>, message: Stock) -> Self::Reply {
-        match message {
-            Stock::Add { count, cents } => {
-                self.stocked += u64::from(count);
-                self.cents = cents;
-                Ok(self.price_of(count))
-            }
-            Stock::Reserve(count) => self.reserve(count),
-            Stock::Release(count) => {
-                self.taken = self.taken.saturating_sub(count.into());
-                Ok(self.price_of(count))
-            }
-        }
-    }
-}
-
+// Journals of earlier releases hold these messages and their replies. So two methods are `positional`, and even those
+// that never refuse return a `Result`.
+#[actor(name = "product", derive(Debug))]
 impl Product {
-    fn reserve(&mut self, count: u32) -> Result<u64, StockError> {
+    // The fields have never changed, so a group may skip versions.
+    const MIGRATION: MigrationRules = MigrationRules::CHECKED.upgrades_from(0);
+
+    /// Adds delivered items, sets the price of each, and returns the price of all.
+    #[message]
+    pub fn add(&mut self, count: u32, cents: u32) -> Result<u64, StockError> {
+        self.stocked += u64::from(count);
+        self.cents = cents;
+        Ok(self.price_of(count))
+    }
+
+    /// Takes items for an order, and returns their price.
+    ///
+    /// # Errors
+    /// If the count is zero, or the product is unknown or sold out.
+    #[transaction(positional)]
+    pub fn reserve(&mut self, count: u32) -> Result<u64, StockError> {
         if count == 0 {
             return Err(StockError::ZeroCount);
         }
@@ -72,11 +65,18 @@ impl Product {
         if self.stocked == 0 {
             return Err(StockError::NoSuchProduct);
         }
-        if self.taken + u64::from(count) > self.stocked {
-            return Err(StockError::SoldOut);
-        }
 
         self.taken += u64::from(count);
+        if self.taken > self.stocked {
+            return Err(StockError::SoldOut);
+        }
+        Ok(self.price_of(count))
+    }
+
+    /// Puts reserved items back, and returns their price.
+    #[message(positional)]
+    pub fn release(&mut self, count: u32) -> Result<u64, StockError> {
+        self.taken = self.taken.saturating_sub(count.into());
         Ok(self.price_of(count))
     }
 

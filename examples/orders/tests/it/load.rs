@@ -48,7 +48,7 @@ impl<'a> Load<'a> {
         for (product, count, cents) in PRODUCTS {
             let product = system.actor::<Product>(product).with_idempotency_key("once");
             shop.runtime
-                .block_on(answered(|| product.request(Stock::Add { count, cents })))
+                .block_on(answered(|| product.invoke(Add { count, cents })))
                 .unwrap()
                 .unwrap();
         }

@@ -5,7 +5,7 @@ use crate::{
     of,
     shop::{CURRENT, Shop},
 };
-use orders::domain::{Order, Product, Stock};
+use orders::domain::{Add, Order, Product};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -93,10 +93,7 @@ fn open_shop() -> (Shop, [Process; 3]) {
     let system = shop.connect();
     for (name, cents) in [("pen", 250), ("desk", 40_000)] {
         let product = system.actor::<Product>(name);
-        shop.runtime
-            .block_on(product.request(Stock::Add { count: 100_000, cents }))
-            .unwrap()
-            .unwrap();
+        shop.runtime.block_on(product.invoke(Add { count: 100_000, cents })).unwrap().unwrap();
     }
     for key in WAITING {
         shop.runtime.block_on(system.workflow::<Order>(key).start(of("desk", 1))).unwrap();

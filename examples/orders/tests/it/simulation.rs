@@ -12,7 +12,7 @@ fn request(random: &mut Prng, _: usize) -> ActorRequest {
     // Now and then, a key gets another input.
     let order = of(product, 1 + u32::from(random.chance(100)));
     match random.below(10) {
-        0..2 => ActorRequest::new::<Product>(product, Stock::Add { count: 3, cents }),
+        0..2 => ActorRequest::invoke(product, Add { count: 3, cents }),
         2 => ActorRequest::new::<Run<Subscription>>(
             product,
             WorkflowMessage::Start(Subscription { order, months: 2 }),
@@ -134,8 +134,7 @@ fn two_thousand_seeds_pass() {
 #[test]
 fn a_missing_undo_action_is_found() {
     let careless = async |Order { product, count, .. }, cx: WorkflowContext<Order>| {
-        let cents =
-            cx.call::<Product>(&product, Stock::Reserve(count)).await?.map_err(Rejection::from)?;
+        let cents = cx.invoke(&product, Reserve { count }).await?.map_err(Rejection::from)?;
         cx.step("charge", async |_| Ok(())).await?;
         Ok(Receipt { product, count, cents })
     };

@@ -2,7 +2,7 @@
 
 use super::*;
 use std::{cell::Cell, rc::Rc};
-use vsr_actor::actors::{Attempt, TestActor};
+use vsr_actor::actors::{Attempt, MethodReply, TestActor};
 
 /// Returns the actor of a workflow under the current version.
 fn current<W: Workflow>(key: &str) -> TestActor<Run<W>> {
@@ -15,9 +15,14 @@ fn accept(_: Attempt) -> Result<Result<(), Rejection>, String> {
     Ok(Ok(()))
 }
 
+/// Returns a product with one item in stock.
+fn one_at(cents: u32) -> Product {
+    Product { cents, stocked: 1, taken: 0 }
+}
+
 fn desk() -> TestWorkflow<Order> {
     let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
-    test.on_call::<Product>(|_, _| Ok(40_000));
+    test.with_actor("desk", one_at(40_000));
     test.on_step("charge", accept);
     for step in ["refund", "ship"] {
         test.on_step(step, |_| Ok(()));
@@ -60,7 +65,7 @@ fn the_address_can_change_at_each_stage_before_shipping() {
     let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
     assert_eq!(test.update(to("home")), Ok(Ok(Stage::Reserving)));
 
-    test.on_call::<Product>(|_, _| Ok(40_000));
+    test.with_actor("desk", one_at(40_000));
     assert_eq!(test.update(to("hotel")), Ok(Ok(Stage::Paying)));
 
     test.on_step("charge", accept);
@@ -78,7 +83,7 @@ fn the_address_can_change_at_each_stage_before_shipping() {
 #[test]
 fn a_cancelled_order_is_aborted_while_its_refund_is_pending() {
     let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
-    test.on_call::<Product>(|_, _| Ok(40_000)).on_step("charge", accept);
+    test.with_actor("desk", one_at(40_000)).on_step("charge", accept);
 
     test.cancel();
     assert_eq!(test.status(), WorkflowStatus::Running);
@@ -88,7 +93,7 @@ fn a_cancelled_order_is_aborted_while_its_refund_is_pending() {
 #[test]
 fn a_declined_order_releases_its_stock_and_refunds_nothing() {
     let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
-    test.on_call::<Product>(|_, _| Ok(40_000))
+    test.with_actor("desk", one_at(40_000))
         .on_step("charge", |_| Ok(Err::<(), _>(Rejection::Declined)));
 
     assert_eq!(test.operations(), ["call product desk", "step charge", "undo: call product desk"]);
@@ -104,7 +109,7 @@ fn a_refusal_is_stored_as_the_text_of_7e24123() {
     ] {
         let mut reply = Some(Err(error));
         let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
-        test.on_call::<Product>(move |_, _| reply.take().unwrap());
+        test.on_call::<Product>(move |_, _| MethodReply::of::<Reserve>(reply.take().unwrap()));
 
         let stored = test.timeline().entries.remove(0).value.unwrap();
         assert_eq!(stored.decode::<Result<u64, String>>().unwrap(), Err(text.into()));
@@ -159,11 +164,13 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
 #[test]
 fn a_product_says_why_it_refuses_a_reservation() {
     let mut pen = TestActor::<Product>::new("pen");
-    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Err(StockError::NoSuchProduct));
-    pen.request(Stock::Add { count: 1, cents: 250 }).unwrap().unwrap();
-    assert_eq!(pen.request(Stock::Reserve(0)).unwrap(), Err(StockError::ZeroCount));
-    assert_eq!(pen.request(Stock::Reserve(2)).unwrap(), Err(StockError::SoldOut));
-    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Ok(250));
+    assert_eq!(pen.invoke(Reserve { count: 1 }).unwrap(), Err(StockError::NoSuchProduct));
+    assert!(!pen.exists());
+
+    pen.invoke(Add { count: 1, cents: 250 }).unwrap().unwrap();
+    assert_eq!(pen.invoke(Reserve { count: 0 }).unwrap(), Err(StockError::ZeroCount));
+    assert_eq!(pen.invoke(Reserve { count: 2 }).unwrap(), Err(StockError::SoldOut));
+    assert_eq!(pen.invoke(Reserve { count: 1 }).unwrap(), Ok(250));
 }
 
 #[test]
@@ -180,7 +187,7 @@ fn the_books_agree_after_any_two_faults() {
         };
         let charge = counting(&charges);
 
-        test.with_actor("desk", Product { cents: 40_000, stocked: 1, taken: 0 });
+        test.with_actor("desk", one_at(40_000));
         test.on_step("charge", move |attempt| charge(attempt).map(Ok::<(), Rejection>));
         test.on_step("refund", counting(&refunds)).on_step("ship", counting(&parcels));
         _ = test.signal(true);
@@ -196,7 +203,7 @@ fn the_books_agree_after_any_two_faults() {
 fn no_key_depends_on_the_price() {
     let keys = |cents, is_approved| {
         let mut test = TestWorkflow::start_in(current("17"), of("desk", 1), mocked);
-        test.on_call::<Product>(move |_, _| Ok(cents)).on_step("charge", accept);
+        test.with_actor("desk", one_at(cents)).on_step("charge", accept);
         test.signal(is_approved).unwrap();
         Vec::from_iter(test.timeline().entries.into_iter().filter_map(|entry| entry.key))
     };

@@ -4,7 +4,7 @@ use crate::{
     load::Load,
     shop::{CURRENT, NEXT, Shop},
 };
-use orders::domain::{Product, Stock};
+use orders::domain::{Add, Product};
 use tokio::task::JoinSet;
 use vsr_actor::actors::{ActorError, ActorSystem, Failure};
 use vsr_test_support::until;
@@ -75,7 +75,7 @@ fn deliver(
     product: String,
 ) -> impl Future<Output = Result<(), ActorError>> + use<> {
     let product = system.actor::<Product>(product);
-    async move { product.request(Stock::Add { count: 1, cents: 1 }).await.map(drop) }
+    async move { product.invoke(Add { count: 1, cents: 1 }).await.map(drop) }
 }
 
 /// A peer without flow control has no bytes in flight, and only receipts free those of a full window.
