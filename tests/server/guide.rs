@@ -4,7 +4,7 @@ use crate::process::{Binary, Ports, Process, Site};
 use std::{collections::BTreeMap, fs};
 use vsr_test_support::{get, until};
 
-const BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank") };
+pub(crate) const BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank") };
 const NEXT_BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank-next") };
 const TELLER: Binary = Binary { name: "teller", path: env!("CARGO_BIN_EXE_teller") };
 

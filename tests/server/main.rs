@@ -1,6 +1,9 @@
 //! Tests of `vsr-server`, with the example servers as real processes.
 #![cfg(unix)]
 
+#[path = "../../examples/guide/actors/account.rs"]
+#[expect(unreachable_pub, reason = "the reader of the guide types `pub`")]
+mod account;
 mod actors;
 mod admin_port;
 mod auto_replace;
@@ -11,6 +14,7 @@ mod data_directory;
 mod guide;
 mod handlers;
 mod mistakes;
+mod payments;
 mod process;
 mod settings;
 #[path = "../../examples/server/shop/actors.rs"]
