@@ -189,3 +189,36 @@ struct BorrowedRefusal;
 impl BorrowedRefusal {
     #[message] fn close(&mut self) -> Result<(), &'static str> { Ok(()) } //~ return an owned type
 }
+
+#[derive(Default, Serialize, Deserialize)]
+struct TransactionInAMessage;
+
+#[actor(name = "a")]
+impl TransactionInAMessage {
+    #[message] fn pay(&mut self, tx: &mut Transaction<Self>) {} //~ mark this method `#[transaction]`
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct LateTransaction;
+
+#[actor(name = "a")]
+impl LateTransaction {
+    #[transaction] fn pay(&mut self, cents: u64, tx: &mut Transaction<Self>) {} //~ right after `&mut self`
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct OneNameForBothMarks;
+
+#[actor(name = "a")]
+impl OneNameForBothMarks {
+    #[message] fn settle(&mut self) {}
+    #[transaction(name = "Settle")] fn settle_all(&mut self) -> Result<(), ()> { Ok(()) } //~ another method is named "Settle"
+}
+
+#[derive(Serialize, Deserialize)]
+struct TransactionOfAWorkflow;
+
+#[workflow(name = "a")]
+impl TransactionOfAWorkflow {
+    #[transaction] fn pay(state: &mut u64) {} //~ only an actor has transactions
+}

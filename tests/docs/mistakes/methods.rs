@@ -47,7 +47,7 @@ fn route_for_a_refusal_that_cannot_happen(gateway: Gateway) {
 }
 
 fn tell_from_an_actor(cx: &mut ActorContext<Ledger>) {
-    cx.tell("ada", Post { cents: 5 }); //~ may be a refusal: use `invoke` in a workflow and `ask` in an actor
+    cx.tell("ada", Post { cents: 5 }); //~ may be a refusal: use `invoke` in a workflow or a `#[transaction]`
 }
 
 fn tell_from_a_workflow(cx: WorkflowContext<Invoice>) {
@@ -55,7 +55,7 @@ fn tell_from_a_workflow(cx: WorkflowContext<Invoice>) {
 }
 
 fn invoked_query(ledger: ActorRef<Ledger>) {
-    ledger.invoke(Total); //~ `Total` is not the struct of a `#[message]` method
+    ledger.invoke(Total); //~ `Total` is not the struct of a `#[message]` or `#[transaction]` method
 }
 
 fn listed_workflow_without_code() {

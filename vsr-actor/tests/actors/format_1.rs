@@ -139,3 +139,36 @@ async fn a_wrapper_whose_actor_replies_with_a_hash_set_starts_after_a_crash() {
     drop(cluster);
     assert_eq!(start().await.map(drop).map_err(|error| ErrorChain(&error).to_string()), Ok(()));
 }
+
+#[derive(Default, Serialize, Deserialize)]
+struct Purse(i64);
+
+#[vsr_actor::actor(name = "purse")]
+impl Purse {
+    #[transaction]
+    fn fill(
+        &mut self,
+        tx: &mut Transaction<Self>,
+        cents: i64,
+        from: Option<String>,
+    ) -> Result<i64, ()> {
+        self.0 += cents;
+        if let Some(other) = from {
+            tx.invoke(other, Fill { cents: -cents, from: None })?;
+        }
+        if self.0 < 0 { Err(()) } else { Ok(self.0) }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_needs_format_2_to_invoke_or_to_roll_back() {
+    let mut machines = founded::<Machine>().await;
+    let replicas = machines.start_all::<Actors<Purse>>().await;
+    let ada = ActorSystem::new(replicas[0].client()).actor::<Purse>("ada");
+
+    for fill in [Fill { cents: 1, from: Some("bob".into()) }, Fill { cents: -1, from: None }] {
+        let error = ada.invoke(fill).await.unwrap_err().to_string();
+        assert!(error.starts_with("a transaction needs format 2"), "{error}");
+    }
+    assert_eq!(ada.invoke(Fill { cents: 5, from: None }).await, Ok(Ok(5)));
+}

@@ -9,6 +9,7 @@ mod stored;
 mod supervised;
 mod syntax;
 mod test_kits;
+mod transactions;
 
 use std::time::Duration;
 use vsr_actor::actors::{prelude::*, workflows::Run};
@@ -17,4 +18,4 @@ const DAY: Duration = Duration::from_secs(86_400);
 const MINUTE: Duration = Duration::from_secs(60);
 
 type Earlier = Actors<(earlier::Account, earlier::Ledger, Run<earlier::Payout>)>;
-type Bank = Actors<(bank::Account, bank::Book, Run<bank::Payout>), 1>;
+type Bank = Actors<(bank::Account, bank::Book, Run<bank::Payout>, transactions::wallet::Wallet), 1>;

@@ -43,3 +43,14 @@ fn mocks_answer_with_the_reply_of_a_method() {
     bob.answer::<Account>("ada", Ok(MethodReply::of::<Debit>(Ok(0)))).unwrap();
     assert_eq!(bob.state().cents, 20);
 }
+
+#[test]
+fn a_prepared_actor_can_take_the_place_of_a_real_one() {
+    let mut prepared = TestActor::<Account>::new("ada");
+    prepared.set_state(&Account { cents: 100 });
+
+    let mut test = TestWorkflow::start("17", Payout(20), payout);
+    *test.with_actor("ada", Account { cents: 50 }).actor("ada") = prepared;
+    test.cancel();
+    assert_eq!(test.actor::<Account>("ada").state().cents, 120);
+}

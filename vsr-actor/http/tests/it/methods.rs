@@ -26,6 +26,19 @@ impl Locker {
     fn clear_out(&mut self) -> bool {
         self.tenant.take().is_some()
     }
+
+    /// Moves the tenant through these lockers, into the last.
+    #[transaction]
+    fn relocate(
+        &mut self,
+        tx: &mut vsr_actor::actors::Transaction<Self>,
+        path: Vec<String>,
+    ) -> Result<(), String> {
+        let Some((next, rest)) = path.split_first() else { return Ok(()) };
+        let tenant = self.tenant.take().ok_or("empty")?;
+        tx.invoke(next, Rent { tenant, days: 1 })?;
+        tx.invoke(next, Relocate { path: rest.to_vec() })
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,6 +71,28 @@ async fn a_method_gets_its_caller_and_the_others_have_no_route() {
     assert_eq!(bank.ask_with("POST /locker/rent?key=a", bob, "1").await, (200, json!(3)));
     assert_eq!(bank.ask("POST /locker/rent?key=a", "1").await, (409, json!("bob")));
     assert_eq!(bank.ask("POST /locker/clear-out?key=a", "").await.0, 404);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_is_refused_or_misused_gets_a_4xx_and_changes_nothing() {
+    let bank =
+        Bank::start(Gateway::new("lockers").try_invoke::<Rent>().try_invoke::<Relocate>()).await;
+    bank.ask("POST /locker/rent?key=a", r#"{"tenant": "ada", "days": 1}"#).await;
+    bank.ask("POST /locker/rent?key=b", r#"{"tenant": "bob", "days": 1}"#).await;
+    let relocate = async |path: &str| {
+        let body = json!({ "path": Vec::from_iter(path.chars()) }).to_string();
+        bank.ask_with("POST /locker/relocate?key=a", &[("idempotency-key", path)], &body).await
+    };
+
+    assert_eq!(relocate("cb").await, (409, json!("bob")));
+    for (path, status, code) in [("ca", 422, "not-applicable"), ("cdefghijk", 413, "too-large")] {
+        let (found, problem) = relocate(path).await;
+        assert_eq!((found, &problem["code"]), (status, &json!(code)));
+    }
+
+    assert_eq!(relocate("cd").await, (200, json!(null)));
+    assert_eq!(relocate("cd").await, (200, json!(null)));
+    assert_eq!(relocate("e").await, (409, json!("empty")));
 }
 
 #[test]

@@ -44,6 +44,7 @@ pub(in crate::actors) enum OnMissing {
 }
 
 /// One actor, and those of its outputs that the test has not taken.
+#[derive(Clone)]
 pub(in crate::actors) struct Stored {
     handle: Handle,
     conditions: Arc<Mutex<Conditions>>,
@@ -107,6 +108,14 @@ impl Member {
         let stored = Stored::new(handle, Arc::new(Mutex::new(conditions)));
         self.group().actors.insert(id.clone(), stored);
         Self { id, group: self.group.clone() }
+    }
+
+    /// Copies an actor into this test, unless it belongs to it already.
+    pub(in crate::actors) fn adopt(&self, id: ActorId, other: &Self) {
+        if !Arc::ptr_eq(&self.group, &other.group) {
+            let stored = other.with_stored(|stored| stored.clone());
+            self.group().actors.insert(id, stored);
+        }
     }
 
     /// Returns another actor. A new one shares the conditions of this one.

@@ -9,6 +9,18 @@ use crate::actors::{
     },
     workflows::Workflow,
 };
+use std::any::Any;
+
+/// A [`TestActor`] without its type.
+pub(super) trait AnyActor: Any {
+    fn member(&self) -> &Member;
+}
+
+impl<A: Actor> AnyActor for TestActor<A> {
+    fn member(&self) -> &Member {
+        &self.member
+    }
+}
 
 impl<W: Workflow> TestWorkflow<W> {
     /// Lets a real actor with this state handle the calls and messages for its key, in place of a
@@ -25,6 +37,8 @@ impl<W: Workflow> TestWorkflow<W> {
     #[track_caller]
     pub fn with_actor<A: Actor>(&mut self, key: impl AsRef<str>, state: A) -> &mut Self {
         let driver = self.driver.get_mut();
+        driver.take_back_actor();
+
         let id = ActorId::of::<A>(key.as_ref());
         assert!(
             !driver.actor.member.group().defaulted.contains(&id),
@@ -49,12 +63,20 @@ impl<W: Workflow> TestWorkflow<W> {
             panic!("the test has no {id}: add it with `with_actor`")
         };
 
-        self.lent = Box::new(TestActor::<A>::of(member));
-        self.lent.downcast_mut().expect("it was just stored")
+        let (_, lent) =
+            self.driver.get_mut().lent.insert((id, Box::new(TestActor::<A>::of(member))));
+        <dyn Any>::downcast_mut(&mut **lent).expect("it was just stored")
     }
 }
 
 impl<W: Workflow> Driver<W> {
+    /// The test may have assigned another `TestActor` through the reference that it was given.
+    pub(super) fn take_back_actor(&mut self) {
+        if let Some((id, lent)) = self.lent.take() {
+            self.actor.member.adopt(id, lent.member());
+        }
+    }
+
     /// Ends a series of `with_actor`, and continues if a transaction has waited for that.
     pub(super) fn end_adding(&mut self) {
         let has_stopped = self.has_stopped();

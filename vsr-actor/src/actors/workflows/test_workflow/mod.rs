@@ -14,7 +14,9 @@ use crate::{
     ErrorChain,
     actors::{
         effects::{Attempt, EffectError, Retry},
-        model::{Actor, Encoded, Failure, value::encoded_checked, workflow::WorkflowStatus},
+        model::{
+            Actor, ActorId, Encoded, Failure, value::encoded_checked, workflow::WorkflowStatus,
+        },
         test_actor::TestActor,
         workflow_data::{
             control::{Control, Parent, encoded},
@@ -22,11 +24,11 @@ use crate::{
         },
     },
 };
+use actors::AnyActor;
 use interruptions::Interruption;
 use saga_faults::SagaFaults;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
-    any::Any,
     cell::{RefCell, RefMut},
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -76,8 +78,6 @@ type ChildMock = Box<dyn FnMut(&str, Encoded) -> Option<Control>>;
 pub struct TestWorkflow<W> {
     /// Even a method that only reads may have to continue a transaction: see [`with_actor`](Self::with_actor).
     driver: RefCell<Driver<W>>,
-    /// The `TestActor` to which [`actor`](Self::actor) has last returned a reference.
-    lent: Box<dyn Any>,
 }
 
 /// The workflow, its mocks and its planned faults.
@@ -87,6 +87,8 @@ struct Driver<W> {
     steps: BTreeMap<&'static str, StepMock>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
+    /// The actor to which [`TestWorkflow::actor`] has last returned a reference.
+    lent: Option<(ActorId, Box<dyn AnyActor>)>,
     interruption: Option<Interruption>,
     /// The operations outside of undo actions, which the end removes from a long journal.
     issued: BTreeMap<u32, Label>,
@@ -132,12 +134,13 @@ impl<W: Workflow> TestWorkflow<W> {
             steps: BTreeMap::new(),
             calls: BTreeMap::new(),
             children: BTreeMap::new(),
+            lent: None,
             interruption,
             issued: BTreeMap::new(),
             warnings: BTreeSet::new(),
             faults,
         };
-        let mut test = Self { driver: RefCell::new(driver), lent: Box::new(()) };
+        let mut test = Self { driver: RefCell::new(driver) };
         expect(test.request(WorkflowMessage::Start(input)));
         test
     }
@@ -294,6 +297,7 @@ impl<W: Workflow> TestWorkflow<W> {
 
     fn driver(&self) -> RefMut<'_, Driver<W>> {
         let mut driver = self.driver.borrow_mut();
+        driver.take_back_actor();
         driver.end_adding();
         driver
     }
