@@ -222,3 +222,19 @@ struct TransactionOfAWorkflow;
 impl TransactionOfAWorkflow {
     #[transaction] fn pay(state: &mut u64) {} //~ only an actor has transactions
 }
+
+#[derive(Default, Serialize, Deserialize)]
+struct OwnedTransaction;
+
+#[actor(name = "a")]
+impl OwnedTransaction {
+    #[transaction] fn pay(&mut self, tx: Transaction<Self>) {} //~ write `tx: &mut Transaction<Self>`
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct TransactionInAQuery;
+
+#[actor(name = "a")]
+impl TransactionInAQuery {
+    #[query] fn total(&self, tx: &Transaction<Self>) {} //~ mark this method `#[transaction]`
+}

@@ -1,5 +1,5 @@
 //! Misused transactions. `.ci/mistakes` looks for the text after each `//~` in the errors of that line.
-use vsr_server::prelude::*;
+use vsr_server::{prelude::*, vsr_actor::actors::Transaction};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Ledger;
@@ -25,4 +25,8 @@ fn told(tx: &mut Transaction<Ledger>) {
 
 fn workflow_as_callee(tx: &mut Transaction<Ledger>) {
     tx.invoke("17", Invoice); //~ `Invoice` is not the struct of a `#[message]` or `#[transaction]` method
+}
+
+fn changed_copy(tx: &mut Transaction<Ledger>) -> Result<(), String> {
+    tx.state::<Ledger>("ada").post() //~ cannot borrow data in an `Arc` as mutable
 }

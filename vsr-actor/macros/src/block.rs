@@ -5,6 +5,7 @@ use crate::{
     options::{Mark, Options, Owner},
     signature::LINTS,
     tokens::{is_one_of, name_of, named, refuse},
+    transaction,
 };
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
@@ -70,6 +71,10 @@ impl Block {
         })
     }
 
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.methods.iter().any(|method| method.mark == Mark::Transaction)
+    }
+
     pub(crate) fn has_constant(&self, name: &str) -> bool {
         self.rest
             .items
@@ -123,6 +128,9 @@ impl Block {
     pub(crate) fn declarations(&self) -> TokenStream {
         let mut block = self.rest.clone();
         block.items.extend(self.marked.iter().cloned().map(ImplItem::Fn));
+        if self.has_transactions() {
+            transaction::resolve_in(&mut block, &self.actors);
+        }
 
         let structures = self.methods.iter().map(|method| match method.mark {
             Mark::Index => method.structure(&quote!()),
@@ -183,7 +191,7 @@ fn refuse_marks(attributes: &[Attribute]) -> Result<()> {
 }
 
 /// Returns an item without the attributes that only this crate understands.
-pub(crate) fn without_marks(item: TokenStream) -> TokenStream {
+pub(crate) fn without_marks(item: TokenStream, actors: &TokenStream) -> TokenStream {
     let Ok(mut block) = syn::parse2::<ItemImpl>(item.clone()) else { return item };
     let is_no_mark = |attribute: &Attribute| Mark::of(attribute).is_none();
 
@@ -201,5 +209,6 @@ pub(crate) fn without_marks(item: TokenStream) -> TokenStream {
             _ => {}
         }
     }
+    transaction::resolve_in(&mut block, actors);
     block.into_token_stream()
 }

@@ -9,6 +9,7 @@ mod options;
 mod reads;
 mod signature;
 mod tokens;
+mod transaction;
 mod workflow;
 
 use block::Block;
@@ -52,7 +53,7 @@ fn expand(
     options: TokenStream,
     item: TokenStream,
 ) -> TokenStream {
-    let block = Block::parse(owner, library, options.into(), item.clone().into());
+    let block = Block::parse(owner, library.clone(), options.into(), item.clone().into());
     let expanded = block.and_then(|block| match owner {
         Owner::Actor => actor::expand(block),
         Owner::Workflow => workflow::expand(block),
@@ -61,7 +62,7 @@ fn expand(
     // The methods stay after an error, so that their callers add no errors of their own.
     let failed = |error: syn::Error| {
         let mut output = error.into_compile_error();
-        output.extend(block::without_marks(item.into()));
+        output.extend(block::without_marks(item.into(), &quote!(#library::actors)));
         output
     };
     expanded.unwrap_or_else(failed).into()

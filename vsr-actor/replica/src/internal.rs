@@ -47,9 +47,9 @@ pub mod guard {
     //! Runs the application's code, and finds what is to blame for a hang or a crash.
 
     pub use crate::guard::{
-        Class, Code, Fault, Guard, REFUSAL_TIME, STACK_BYTES, Site, Stopped, Stopwatch,
-        culprits_of, has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers, program,
-        run, take_new_culprit, take_refusal, threads_lost_at, unwatched,
+        Class, Code, Enclosing, Fault, Guard, REFUSAL_TIME, Refusal, STACK_BYTES, Site, Stopped,
+        Stopwatch, culprits_of, enclosed, has_crashed_with, is_culprit, note_progress, pardon,
+        pardon_handlers, program, run, take_new_culprit, take_refusal, threads_lost_at, unwatched,
     };
 }
 

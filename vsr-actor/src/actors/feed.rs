@@ -70,7 +70,8 @@ struct Beginning {
 
 /// One transaction of a feed. It may have no items, and then only keeps the cursor from becoming too old.
 ///
-/// It never ends between the events of one handler, or of one [`Transaction`](super::Transaction) of actors.
+/// It never ends between the events of one handler, or of one [`Transaction`](super::Transaction) of actors. During
+/// a copy, it has only the events of the actors that were already copied.
 #[non_exhaustive]
 pub struct FeedBatch<A: Publish> {
     /// The cursor that the database must have before.

@@ -12,10 +12,11 @@ mod test_kits;
 mod transactions;
 
 use std::time::Duration;
+use transactions::{hangs::Worker, wallet::Wallet};
 use vsr_actor::actors::{prelude::*, workflows::Run};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const MINUTE: Duration = Duration::from_secs(60);
 
 type Earlier = Actors<(earlier::Account, earlier::Ledger, Run<earlier::Payout>)>;
-type Bank = Actors<(bank::Account, bank::Book, Run<bank::Payout>, transactions::wallet::Wallet), 1>;
+type Bank = Actors<(bank::Account, bank::Book, Run<bank::Payout>, Wallet, Worker), 1>;

@@ -29,11 +29,7 @@ impl Locker {
 
     /// Moves the tenant through these lockers, into the last.
     #[transaction]
-    fn relocate(
-        &mut self,
-        tx: &mut vsr_actor::actors::Transaction<Self>,
-        path: Vec<String>,
-    ) -> Result<(), String> {
+    fn relocate(&mut self, tx: &mut Transaction<Self>, path: Vec<String>) -> Result<(), String> {
         let Some((next, rest)) = path.split_first() else { return Ok(()) };
         let tenant = self.tenant.take().ok_or("empty")?;
         tx.invoke(next, Rent { tenant, days: 1 })?;

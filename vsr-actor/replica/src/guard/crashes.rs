@@ -87,6 +87,13 @@ impl Crashes {
         self.verdicts.get(&site.culprit()).copied()
     }
 
+    /// Whether all crashes of the site's subject had the same input, and that is not this one.
+    pub(super) fn had_one_other_input(&self, site: Site) -> bool {
+        let running = self.all.iter().flat_map(|crash| &crash.running);
+        let alike: HashSet<_> = running.filter(|other| other.culprit() == site.culprit()).collect();
+        alike.len() == 1 && !alike.contains(&site)
+    }
+
     pub(super) fn has_verdicts(&self) -> bool {
         !self.verdicts.is_empty()
     }
@@ -172,6 +179,19 @@ pub(super) mod tests {
         let mut known = Crashes::default();
         known.add(crashes(running));
         known.guilty().map(|site| site.subject).collect()
+    }
+
+    #[test]
+    fn other_inputs_are_spared_until_a_second_one_has_crashed() {
+        let with_input = |input| Site { input, ..site(1) };
+        let crash = |id, input| Crash { id, running: vec![with_input(input)] };
+        let mut known = Crashes::default();
+        known.add(vec![crash(1, 7), crash(2, 7)]);
+        assert!(!known.had_one_other_input(with_input(7)));
+        assert!(known.had_one_other_input(with_input(9)));
+
+        known.add(vec![crash(3, 8)]);
+        assert!(!known.had_one_other_input(with_input(9)));
     }
 
     #[test]

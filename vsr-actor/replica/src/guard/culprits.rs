@@ -1,12 +1,13 @@
 //! The sites that must not run, because they hang or have ended processes.
 
 use super::{
-    Class, Code, Fault, Site, THREADS_PER_CULPRIT,
+    Class, Code, Enclosing, Fault, Site, THREADS_PER_CULPRIT,
     crashes::{Crash, Crashes, Verdict},
     file::{self, Report, RunningFile},
     lock,
 };
 use std::{
+    any::Any,
     collections::{HashMap, HashSet},
     io, mem,
     path::Path,
@@ -78,6 +79,8 @@ struct Overdue {
     is_pardoned: bool,
     /// Its task is repeated, and must be refused once even if the thread has ended by then.
     awaits_refusal: bool,
+    /// The repeat may not reach the same site, so this one gets that refusal.
+    enclosing: Option<Enclosing>,
 }
 
 /// Why the guard did not run a site.
@@ -87,6 +90,8 @@ pub struct Refusal {
     pub site: Site,
     /// What its earlier runs did.
     pub fault: Fault,
+    /// That of the [`Enclosing`] site, if that was refused in its place.
+    pub note: Option<Box<dyn Any + Send>>,
     /// Whether it is the first since the timeout or the crashes. Later ones have cost nothing.
     pub(super) is_first: bool,
 }
@@ -210,7 +215,7 @@ impl Culprits {
         lock(&self.known)
             .overdue
             .iter()
-            .filter(|overdue| overdue.is_running && overdue.site == site)
+            .filter(|overdue| overdue.is_running && overdue.site.culprit() == site.culprit())
             .count()
     }
 
@@ -241,6 +246,7 @@ impl Culprits {
 
     pub(super) fn admit(&self, site: Site, always_records: bool) -> Result<Admission, Refusal> {
         self.change(|known| {
+            known.check_enclosed(site)?;
             known.check_overdue(site)?;
             known.check_function(site, self.timeout)?;
 
@@ -248,7 +254,7 @@ impl Culprits {
             let is_first = !known.refused_since.contains_key(&site.culprit());
             match known.crashes.verdict(site) {
                 Some(Verdict::Guilty) if known.lenient_after.is_none() && known.refuses(site) => {
-                    Err(Refusal { site, fault: Fault::Crashed, is_first })
+                    Err(Refusal { site, fault: Fault::Crashed, note: None, is_first })
                 }
                 Some(_) if !known.returned.contains(&site) => Ok(Admission::Suspect),
                 _ if is_careful || always_records => Ok(Admission::Recorded),
@@ -299,7 +305,13 @@ impl Culprits {
         });
     }
 
-    pub(super) fn time_out(&self, site: Site, timeout: Duration, awaits_refusal: bool) {
+    pub(super) fn time_out(
+        &self,
+        site: Site,
+        timeout: Duration,
+        awaits_refusal: bool,
+        enclosing: Option<Enclosing>,
+    ) {
         self.change(|known| {
             known.overdue.push(Overdue {
                 site,
@@ -307,6 +319,7 @@ impl Culprits {
                 is_running: true,
                 is_pardoned: false,
                 awaits_refusal,
+                enclosing,
             });
             if let Some(file) = known.file.as_ref().filter(|_| known.excuses(site)) {
                 _ = file.excuse(site);
@@ -400,7 +413,25 @@ impl Known {
         } else {
             return Ok(());
         };
-        Err(Refusal { site, fault, is_first: false })
+        Err(Refusal { site, fault, note: None, is_first: false })
+    }
+
+    /// Refuses a site once if another has hung within it.
+    fn check_enclosed(&mut self, site: Site) -> Result<(), Refusal> {
+        for overdue in self.overdue.iter_mut().filter(|overdue| !overdue.is_pardoned) {
+            let Some(enclosing) = overdue.enclosing.take_if(|outer| outer.site == site) else {
+                continue;
+            };
+            let refusal = Refusal {
+                site: overdue.site,
+                fault: Fault::TimedOut(overdue.timeout),
+                note: Some(enclosing.note),
+                is_first: mem::take(&mut overdue.awaits_refusal),
+            };
+            self.forget_ended();
+            return Err(refusal);
+        }
+        Ok(())
     }
 
     fn check_overdue(&mut self, site: Site) -> Result<(), Refusal> {
@@ -414,7 +445,7 @@ impl Known {
                 let fault = Fault::TimedOut(overdue.timeout);
                 let is_first = mem::take(&mut overdue.awaits_refusal);
                 self.forget_ended();
-                return Err(Refusal { site, fault, is_first });
+                return Err(Refusal { site, fault, note: None, is_first });
             }
         }
         Ok(())
@@ -427,6 +458,11 @@ impl Known {
 
     /// A caller gets another chance after a while. What the library repeats by itself would only crash again.
     fn refuses(&mut self, site: Site) -> bool {
+        // The callees of a transaction differ only in their input, and the others must run for the guilty one to be reached.
+        if site.class.code == Code::Handler && self.crashes.had_one_other_input(site) {
+            return false;
+        }
+
         let since = self.refused_since.entry(site.culprit()).or_insert_with(Instant::now);
         !matches!(site.class.code, Code::Handler | Code::Query) || since.elapsed() < REFUSAL_TIME
     }

@@ -22,13 +22,13 @@ mod task;
 mod thread;
 
 pub(crate) use culprits::Culprits;
-pub use culprits::REFUSAL_TIME;
-pub use site::{Class, Code, Fault, Site};
+pub use culprits::{REFUSAL_TIME, Refusal};
+pub use site::{Class, Code, Enclosing, Fault, Site};
 pub(crate) use task::Running;
 pub use task::Stopped;
 pub use thread::{
-    Stopwatch, culprits_of, has_crashed_with, is_culprit, note_progress, pardon, pardon_handlers,
-    program, run, take_new_culprit, take_refusal, threads_lost_at, unwatched,
+    Stopwatch, culprits_of, enclosed, has_crashed_with, is_culprit, note_progress, pardon,
+    pardon_handlers, program, run, take_new_culprit, take_refusal, threads_lost_at, unwatched,
 };
 
 use crate::util::{clock::is_paused, tasks::Boxed};

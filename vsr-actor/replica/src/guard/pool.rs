@@ -206,7 +206,7 @@ impl Pool {
 
         // These tasks run many sites, so they are repeated without the culprit.
         let is_repeated = matches!(self.code, Code::Handler | Code::Load | Code::Message);
-        self.culprits.time_out(site, timeout, is_repeated);
+        self.culprits.time_out(site, timeout, is_repeated, activity.enclosing.take());
         task.stop(Stopped::At(site.class.code, Fault::TimedOut(timeout)));
         activity.lost_at = Some(site);
         true

@@ -1,7 +1,7 @@
 //! Names a run of the application's code in the same way on every replica.
 
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{any::Any, time::Duration};
 
 /// A place that runs the application's code. The order of the variants is part of the file's format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -49,6 +49,15 @@ impl Site {
     pub(super) fn culprit(self) -> Self {
         Self { input: 0, ..self }
     }
+}
+
+/// A site that runs others, and that may run different ones when it is repeated.
+#[derive(Debug)]
+pub struct Enclosing {
+    /// The outer site.
+    pub site: Site,
+    /// Describes what it is running, for its caller.
+    pub note: Box<dyn Any + Send>,
 }
 
 /// Why the application's code has no result.

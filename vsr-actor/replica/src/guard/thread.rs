@@ -1,7 +1,7 @@
 //! One thread of a pool: shows the watchdog and the next process which site it runs.
 
 use super::{
-    Class, Culprits, Fault, Site,
+    Class, Culprits, Enclosing, Fault, Site,
     culprits::{Admission, Refusal},
     lock,
     task::Task,
@@ -30,6 +30,7 @@ pub(super) struct Activity {
     pub(super) rounds_at_site: u32,
     /// It is never reset.
     pub(super) rounds_at_any_site: u64,
+    pub(super) enclosing: Option<Enclosing>,
     /// The site at which the thread was given up.
     pub(super) lost_at: Option<Site>,
 }
@@ -121,6 +122,19 @@ pub fn unwatched<T>(wait: impl FnOnce() -> T) -> T {
     wait()
 }
 
+/// Runs sites within another. If one of them hangs, the enclosing site is refused once, and its [`Refusal`] has the
+/// note. `code` must not unwind, and `enclosing` is only called if the watchdog sees this thread.
+#[inline]
+pub fn enclosed<T>(enclosing: impl FnOnce() -> Option<Enclosing>, code: impl FnOnce() -> T) -> T {
+    let before =
+        with_current(|current| mem::replace(&mut lock(&current.activity).enclosing, enclosing()));
+    let value = code();
+    if let Some(before) = before {
+        with_current(|current| lock(&current.activity).enclosing = before);
+    }
+    value
+}
+
 /// Measures several sites against one timeout. Like the watchdog, it stands still while the process is suspended.
 #[derive(Debug)]
 pub struct Stopwatch {
@@ -161,7 +175,7 @@ pub fn program() -> [u8; 3] {
     with_current(|current| current.culprits.program()).unwrap_or_default()
 }
 
-/// Returns how many threads still hang at this site.
+/// Returns how many threads still hang at this site, with any input.
 pub fn threads_lost_at(site: Site) -> usize {
     with_current(|current| current.culprits.threads_lost_at(site)).unwrap_or(0)
 }

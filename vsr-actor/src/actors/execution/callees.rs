@@ -11,7 +11,7 @@ use crate::{
         model::{ActorId, Encoded, Failure, bugs::Bug},
         state::versions::Versions,
     },
-    guard::{self, Code},
+    guard::{self, Code, Site},
 };
 
 /// The group, as the transaction of one message sees it.
@@ -44,12 +44,16 @@ impl OtherActors for Callees<'_> {
         record.map_err(Abort::Unread)
     }
 
-    fn admit(&self, callee: &Callee<'_>, number: u64) -> Result<Admitted<'_>, Abort> {
-        let site = sites::of_callee(self.to, self.message, number);
+    fn outer_site(&self) -> Option<Site> {
+        let site = sites::of_message(Code::Handler, self.to, self.message);
+        (!Bug::NameCalleeByMessage.is_planted()).then_some(site)
+    }
+
+    fn admit(&self, callee: &Callee<'_>) -> Result<Admitted<'_>, Abort> {
+        self.engine.check_pause(&callee.actor, callee.message).map_err(Abort::Paused)?;
+        let site = self.outer_site().map(|outer| sites::of_callee(outer, &callee.actor));
         if self.is_pardoned {
-            guard::pardon([site]);
-        } else {
-            self.engine.check_pause(&callee.actor, callee.message).map_err(Abort::Paused)?;
+            guard::pardon(site);
         }
 
         // As for any message, the type that the group has under this name handles it.
@@ -57,7 +61,7 @@ impl OtherActors for Callees<'_> {
         Ok(Admitted {
             handle: actor_type.handle,
             indexes: &self.engine.fork.catalog.types[actor_type.name].indexes,
-            site: (!Bug::NameCalleeByMessage.is_planted()).then_some(site),
+            site,
         })
     }
 }

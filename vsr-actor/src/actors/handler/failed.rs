@@ -9,8 +9,20 @@ use crate::{
 pub(in crate::actors) struct Failed {
     pub(in crate::actors) failure: Failure,
     pub(in crate::actors) fault: Option<Fault>,
-    /// The callee of a transaction that has failed, and its message.
-    pub(in crate::actors) callee: Option<Box<(ActorId, Encoded)>>,
+    /// The callee of a transaction that has failed.
+    pub(in crate::actors) callee: Option<Box<Invocation>>,
+}
+
+/// A message that a transaction has passed to another actor.
+pub(in crate::actors) struct Invocation {
+    pub(in crate::actors) actor: ActorId,
+    pub(in crate::actors) message: Encoded,
+}
+
+impl Invocation {
+    pub(super) fn new(actor: &ActorId, message: &[u8]) -> Box<Self> {
+        Box::new(Self { actor: actor.clone(), message: Encoded(message.into()) })
+    }
 }
 
 impl Failed {
@@ -20,7 +32,7 @@ impl Failed {
 
     /// Blames a callee, unless one of its own callees has failed.
     pub(super) fn within(mut self, actor: &ActorId, message: &[u8]) -> Self {
-        self.callee.get_or_insert_with(|| Box::new((actor.clone(), Encoded(message.into()))));
+        self.callee.get_or_insert_with(|| Invocation::new(actor, message));
         self
     }
 
@@ -31,7 +43,7 @@ impl Failed {
 
     /// Logs a fault that becomes no dead letter.
     pub(in crate::actors) fn warn_of_fault(&self, actor: &ActorId) {
-        let actor = self.callee.as_deref().map_or(actor, |(callee, _)| callee);
+        let actor = self.callee.as_deref().map_or(actor, |callee| &callee.actor);
         match &self.fault {
             Some(Fault::Panicked(panic)) => {
                 tracing::warn!(target: "vsr::actors", %actor, panic, "an actor panicked in a request");
@@ -50,7 +62,7 @@ impl Failed {
     pub(in crate::actors) fn reason(&self) -> String {
         let reason = self.fault.as_ref().map_or_else(|| self.failure.to_string(), Fault::to_string);
         match self.callee.as_deref() {
-            Some((callee, _)) => format!("in {callee}: {reason}"),
+            Some(callee) => format!("in {}: {reason}", callee.actor),
             None => reason,
         }
     }

@@ -3,18 +3,22 @@
 //! Nothing here depends on an actor's type, so it is compiled once.
 
 use super::{
+    failed::Invocation,
     scope::{Abort, Invoked},
     types::{Call, Callee, Delivery, OtherActors, Source, check_active},
 };
-use crate::actors::{
-    model::{
-        ActorId, Encoded, Failure,
-        bugs::Bug,
-        caller::Caller,
-        limits::{at_most, check_key},
-        outputs::{Fired, Outputs},
+use crate::{
+    actors::{
+        model::{
+            ActorId, Encoded, Failure,
+            bugs::Bug,
+            caller::Caller,
+            limits::{at_most, check_key},
+            outputs::{Fired, Outputs},
+        },
+        state::record::ActorRecord,
     },
-    state::record::ActorRecord,
+    guard::{self, Enclosing},
 };
 
 impl<'a> Call<'a> {
@@ -88,7 +92,7 @@ impl<'a> Call<'a> {
         outputs: &mut Outputs,
     ) -> Result<Vec<u8>, Abort> {
         let others = self.others()?;
-        let admitted = others.admit(callee, self.scope.calls.get())?;
+        let admitted = others.admit(callee)?;
         let mut reply = Vec::new();
         let delivery = Delivery {
             message: callee.message,
@@ -109,7 +113,11 @@ impl<'a> Call<'a> {
             scope: self.scope,
             ..*self
         };
-        let handled = (admitted.handle)(call, record, delivery);
+        let enclosing = || {
+            let site = others.outer_site()?;
+            Some(Enclosing { site, note: Invocation::new(&callee.actor, callee.message) })
+        };
+        let handled = guard::enclosed(enclosing, || (admitted.handle)(call, record, delivery));
         self.scope.callers.pop();
 
         match self.scope.outcome(handled) {

@@ -31,8 +31,10 @@ pub(in crate::actors) struct Scope {
     pub(in crate::actors) emitted: Vec<(ActorId, Output)>,
     /// The actors whose handlers wait for a callee.
     pub(super) callers: Vec<ActorId>,
+    /// Whether a workflow must learn if anything has changed, so that each handler compares its state.
+    pub(super) compares_states: bool,
     /// Counts invocations and reads.
-    pub(super) calls: Cell<u64>,
+    calls: Cell<u64>,
     bytes: Cell<u64>,
     stopwatch: Option<Stopwatch>,
     /// It is kept here, so that a handler which catches the unwinding cannot commit.

@@ -56,11 +56,11 @@ pub(in crate::actors) fn of_message(code: Code, to: &ActorId, message: &[u8]) ->
     Site { subject: mix(site.subject) ^ checksum(message), input: site.subject, ..site }
 }
 
-/// Names a callee by the outer message of its transaction, and by its number. After a hang or a crash the transaction
-/// runs again, and may then give the callee another key or message, such as a UUID.
-pub(in crate::actors) fn of_callee(to: &ActorId, message: &[u8], number: u64) -> Site {
-    let outer = of_message(Code::Handler, to, message);
-    Site { subject: mix(outer.subject ^ mix(number)), input: 0, ..outer }
+/// Blames a callee on the `outer` message of its transaction. After a crash that runs again, and may then invoke its
+/// callees in another order, or with other keys and messages, such as a UUID.
+pub(in crate::actors) fn of_callee(outer: Site, callee: &ActorId) -> Site {
+    let own = of_actor(Code::Handler, callee);
+    Site { subject: mix(outer.class.name ^ outer.subject), input: own.subject, ..own }
 }
 
 pub(in crate::actors) fn has_crashed_in_handler(actor: &ActorId) -> bool {

@@ -299,7 +299,9 @@ fn advice_for(limit: &str) -> &'static str {
         "KEY_BYTES_MAX" => "use a shorter actor key, idempotency key or timer name, such as a hash",
         "message_bytes_max" => "send less at once, or raise the limit",
         TRANSACTION_CALLS => "invoke and read fewer actors in one transaction",
-        TRANSACTION_BYTES => "invoke and read fewer or smaller actors in one transaction",
+        TRANSACTION_BYTES => {
+            "each invocation reads and writes its whole actor, so make fewer in one transaction, or split the actors"
+        }
         TRANSACTION_DEPTH => "invoke the actors one after another, instead of one from another",
         _ => "send or store less, split the actor, or raise the limit",
     }

@@ -14,7 +14,8 @@ use std::fmt;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not the struct of a `#[message]` or `#[transaction]` method",
     label = "write one such as `Deposit {{ cents }}`",
-    note = "the struct of a `#[query]` goes to `query`, the input of a workflow to `start`, and the message of a hand-written actor to `request`, `call` or `send`"
+    note = "the struct of a `#[query]` goes to `query`, the input of a workflow to `start`, and the message of a hand-written actor to `request`, `call` or `send`",
+    note = "in a transaction, call a query as a plain method: `tx.state::<Account>(key).balance()`"
 )]
 pub trait ActorMethod: Into<<Self::Actor as Actor>::Message> + Send + 'static {
     /// The name of its HTTP route.

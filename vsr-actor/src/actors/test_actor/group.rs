@@ -13,6 +13,7 @@ use crate::{
         },
         state::{record::ActorRecord, sagas::SagaTable, versions::Versions},
     },
+    guard::Site,
     util::mix,
 };
 use smol_str::SmolStr;
@@ -30,6 +31,8 @@ pub(in crate::actors) struct TestGroup {
     pub(in crate::actors) on_missing: OnMissing,
     /// The actors that were missing when a transaction used them.
     pub(in crate::actors) defaulted: BTreeSet<ActorId>,
+    /// The handlers of all callees so far. A callee joins `actors` only if its transaction commits.
+    callees: BTreeMap<ActorId, Handle>,
 }
 
 /// What a transaction does when it needs an actor that the test has not added.
@@ -154,6 +157,31 @@ impl Member {
         self.with_stored(|stored| change(&mut lock(&stored.conditions)));
     }
 
+    /// Returns the earliest timer of the actors that share this one's clock: its time, and its actor.
+    pub(super) fn first_timer(&self) -> Option<(u64, Self)> {
+        let own = self.with_stored(|stored| stored.conditions.clone());
+        let group = self.group();
+        let sharing =
+            group.actors.iter().filter(|(_, stored)| Arc::ptr_eq(&stored.conditions, &own));
+        let timers = sharing.filter_map(|(id, stored)| {
+            Some((ActorRecord::of(stored.record.as_ref()?).first_due()?, id))
+        });
+
+        let (due, id) = timers.min()?;
+        Some((due, Self { id: id.clone(), group: self.group.clone() }))
+    }
+
+    /// Fires this actor's first timer. That round is used up even if its message fails.
+    pub(super) fn fire_timer(&self) -> Result<(), Failure> {
+        let old = self.record().expect("an actor with a timer exists");
+        let mut record = ActorRecord::of(&old);
+        let (timer, missed) = record.take_timer(self.conditions().now);
+        self.store(&record);
+
+        let fired = Fired { due: timer.due, missed, repeats: timer.period > 0 };
+        self.run(&timer.message, Source::Stored(record.writer_of(&timer)), None, Some(fired))
+    }
+
     /// Moves the clock forward to `now`, unless it is later already.
     pub(in crate::actors) fn catch_up(&self, now: u64) {
         self.change_conditions(|conditions| conditions.now = conditions.now.max(now));
@@ -210,15 +238,16 @@ impl Member {
         let handled = handle(call, &mut record, delivery);
         scope.outcome(handled).map_err(|cause| cause.into_failed().failure)?;
 
-        let mut group = self.group();
         if !outputs.is_rolled_back {
-            let new = record.after(&outputs, version).map(|record| record.encoded());
-            group.stored(&self.id).write(new, version);
+            let new = record.after(&outputs, version);
+            self.with_stored(|stored| stored.write(new));
         }
         for callee in &scope.invoked {
-            group.stored(&callee.actor).write(callee.new.clone(), version);
+            let handle = self.group().callees[&callee.actor];
+            let new = callee.new.as_deref().map(ActorRecord::of);
+            self.find_or_add(callee.actor.clone(), handle).with_stored(|stored| stored.write(new));
         }
-        group.keep_outputs(scope.all_outputs(&self.id, &outputs), position);
+        self.group().keep_outputs(scope.all_outputs(&self.id, &outputs), position);
         Ok(())
     }
 }
@@ -243,8 +272,12 @@ impl OtherActors for Member {
         Ok(None)
     }
 
-    fn admit(&self, callee: &Callee<'_>, _: u64) -> Result<Admitted<'_>, Abort> {
-        self.find_or_add(callee.actor.clone(), callee.handle);
+    fn outer_site(&self) -> Option<Site> {
+        None
+    }
+
+    fn admit(&self, callee: &Callee<'_>) -> Result<Admitted<'_>, Abort> {
+        self.group().callees.insert(callee.actor.clone(), callee.handle);
         Ok(Admitted { handle: callee.handle, indexes: &[], site: None })
     }
 }
@@ -285,13 +318,11 @@ impl Stored {
         self.op
     }
 
-    /// A callee with conditions of its own takes over the version of its transaction, or it would be upgraded twice.
-    fn write(&mut self, record: Option<Encoded>, version: u32) {
-        self.record = record;
-
-        let mut conditions = lock(&self.conditions);
-        conditions.version = conditions.version.max(version);
-        conditions.deployed = conditions.deployed.max(version);
+    /// A callee may have another version than its transaction. That of its record never falls, or it would be upgraded twice.
+    fn write(&mut self, new: Option<ActorRecord<'_>>) {
+        let reached = self.record.as_ref().map_or(0, |old| ActorRecord::of(old).version);
+        self.record =
+            new.map(|new| ActorRecord { version: new.version.max(reached), ..new }.encoded());
     }
 
     /// Keeps a message, an event or an effect for the test. Timers are in the record.

@@ -14,7 +14,6 @@ use super::{
         ask::AskHeader,
         caller::Caller,
         limits::{at_most, check_key, nanoseconds},
-        outputs::Fired,
         value::{decode, encode, encode_checked, encoded_checked},
     },
     state::{record::ActorRecord, resident::shortened},
@@ -93,7 +92,7 @@ impl<A: Actor> TestActor<A> {
     /// Returns another actor of this test, for example to see what a transaction has done to it.
     ///
     /// It is no copy, and shares the time, the version and the limits with this one. It has its own events, effects
-    /// and sent messages, and its timers fire in its own [`advance`](Self::advance).
+    /// and sent messages. [`advance`](Self::advance) fires the timers of both.
     ///
     /// # Panics
     /// If the key is too long.
@@ -196,24 +195,14 @@ impl<A: Actor> TestActor<A> {
         let until = until.expect("the clock of a group ends in 2554: advance less");
 
         for _ in 0..=FIRINGS_MAX {
-            let old = self.member.record();
-            let mut record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-            let Some(due) = record.first_due().filter(|due| *due <= until) else {
+            let Some((due, actor)) = self.member.first_timer().filter(|(due, _)| *due <= until)
+            else {
                 self.member.catch_up(until);
                 return Ok(());
             };
 
             self.member.catch_up(due);
-            let (timer, missed) = record.take_timer(self.member.conditions().now);
-            self.member.store(&record);
-
-            let fired = Fired { due, missed, repeats: timer.period > 0 };
-            self.member.run(
-                &timer.message,
-                Source::Stored(record.writer_of(&timer)),
-                None,
-                Some(fired),
-            )?;
+            actor.fire_timer()?;
         }
         panic!(
             "more than {FIRINGS_MAX} timers have fired: check that none sets itself without a delay, or advance less"

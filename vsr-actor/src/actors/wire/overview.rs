@@ -117,7 +117,7 @@ fn describe(cause: &Cause) -> String {
             format!("room for the effect {name:?}, of which effects_max are pending")
         }
         Cause::DiskSpace => "disk space for what its timer adds".into(),
-        Cause::Pause => "the end of a pause, because its code has hung or crashed".into(),
+        Cause::Pause => "the end of a pause, because code that it runs has hung or crashed".into(),
         Cause::SagaHold => "an operator, because sagas are held after a restore".into(),
         Cause::DeadLetters => "an operator, because it has too many dead letters".into(),
     }

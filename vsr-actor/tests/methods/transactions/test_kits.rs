@@ -2,7 +2,10 @@
 
 use super::wallet::{Act::*, *};
 use crate::MINUTE;
-use vsr_actor::actors::{Failure, TestActor, workflows::TestWorkflow};
+use vsr_actor::actors::{
+    Failure, MethodReply, TestActor,
+    workflows::{TestWorkflow, WorkflowContext, WorkflowError},
+};
 
 #[test]
 fn the_actors_of_a_test_pay_each_other() {
@@ -30,7 +33,7 @@ fn a_callee_has_its_own_effects_events_and_timers() {
     assert!(ada.take_events().is_empty());
     assert_eq!(bob.take_events()[0].0, 7);
 
-    bob.advance(MINUTE).unwrap();
+    ada.advance(MINUTE).unwrap();
     assert_eq!(ada.now(), bob.now());
     assert_eq!(ada.state().cents, 1);
     for wallet in [ada, bob] {
@@ -83,4 +86,47 @@ fn a_transaction_of_a_saga_creates_a_missing_actor() {
 fn an_actor_that_is_added_too_late_does_not_overwrite_a_payment() {
     let mut test = TestWorkflow::start_saga("17", Purchase(20), Purchase::run);
     test.with_actor("ada", holding(50)).on_step("ship", |_| Ok(())).with_actor("shop", holding(50));
+}
+
+#[test]
+fn a_callee_that_was_rolled_back_keeps_its_mock() {
+    let code = async |_: Purchase, cx: WorkflowContext<Purchase>| {
+        _ = cx.invoke("ada", script([at("bob", []), Add(-1)])).await?;
+        Ok(cx.invoke("bob", script([])).await??)
+    };
+    let mut test = TestWorkflow::start("17", Purchase(0), code);
+    test.with_actor("ada", holding(0));
+    test.on_call::<Wallet>(|_, _| MethodReply::of::<Follow>(Err("mocked".into())));
+
+    assert_eq!(test.result(), Some(Err("mocked".into())));
+    assert!(!test.actor::<Wallet>("bob").exists());
+}
+
+#[test]
+fn a_callee_with_a_version_of_its_own_is_upgraded_once() {
+    let mut test = TestWorkflow::start_saga("17", Purchase(20), Purchase::run);
+    let shop = test.with_actor("shop", holding(1)).actor::<Wallet>("shop");
+    shop.set_version(1);
+    assert_eq!(shop.invoke(script([])), Ok(Ok(())));
+
+    test.with_actor("ada", holding(50));
+    assert_eq!(test.actor::<Wallet>("shop").state().cents, 120);
+}
+
+#[test]
+#[expect(deprecated, reason = "released workflows have undo actions")]
+fn an_undo_action_runs_only_if_a_callee_has_changed() {
+    for debit in [-5, 0] {
+        let code = move |_: Purchase, cx: WorkflowContext<Purchase>| async move {
+            cx.invoke("ada", script([at("new", []), at("bob", [Add(debit)])]))
+                .undo(&cx, |cx, _| cx.invoke("bob", script([Add(5)])))
+                .await??;
+            Err(WorkflowError::from("declined"))
+        };
+        let mut test = TestWorkflow::start("17", Purchase(0), code);
+        test.with_actor("ada", holding(0)).with_actor("bob", holding(50));
+
+        assert_eq!(test.result(), Some(Err("declined".into())));
+        assert_eq!(test.actor::<Wallet>("bob").state().cents, 50);
+    }
 }

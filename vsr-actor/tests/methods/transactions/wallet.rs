@@ -1,7 +1,10 @@
 //! An actor that follows scripts, and a saga that calls it.
 
 use crate::MINUTE;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{
+    ops::RangeInclusive,
+    panic::{AssertUnwindSafe, catch_unwind},
+};
 use vsr_actor::actors::{
     prelude::*,
     workflows::saga::{Aborted, Saga, invoke, step},
@@ -97,6 +100,10 @@ impl Wallet {
     #[message]
     pub(super) fn dispatch(&mut self, cx: &mut ActorContext<Self>, cents: i64) {
         _ = self.handle_commit(cx, Spend { cents }.into());
+    }
+
+    fn upgrade(&mut self, _: RangeInclusive<u32>) {
+        self.cents *= 100;
     }
 
     fn perform(&mut self, tx: &mut Transaction<Self>, act: Act) -> Result<(), String> {

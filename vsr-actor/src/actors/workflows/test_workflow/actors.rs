@@ -51,7 +51,7 @@ impl<W: Workflow> TestWorkflow<W> {
         self
     }
 
-    /// Returns an actor that [`with_actor`](Self::with_actor) has added or a transaction has invoked, for example to
+    /// Returns an actor that [`with_actor`](Self::with_actor) has added or a transaction has used, for example to
     /// read its state.
     ///
     /// # Panics
@@ -59,6 +59,10 @@ impl<W: Workflow> TestWorkflow<W> {
     #[track_caller]
     pub fn actor<A: Actor>(&mut self, key: impl AsRef<str>) -> &mut TestActor<A> {
         let id = ActorId::of::<A>(key.as_ref());
+        // A test may want to see that a rollback has not created it.
+        if self.driver().actor.member.group().defaulted.contains(&id) {
+            _ = self.driver().actor.actor::<A>(id.key());
+        }
         let Some(member) = self.driver().real_actor(&id) else {
             panic!("the test has no {id}: add it with `with_actor`")
         };
