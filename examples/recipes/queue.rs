@@ -39,7 +39,7 @@ impl Queue {
 
     #[transaction]
     fn peek(&mut self, tx: &mut Transaction<Self>) -> Result<String, Empty> {
-        tx.state::<Slot>(slot_key(tx.key(), self.head)).item.ok_or(Empty)
+        tx.state::<Slot>(slot_key(tx.key(), self.head)).item.clone().ok_or(Empty)
     }
 }
 

@@ -14,7 +14,7 @@ use std::{
 };
 use vsr_actor::{
     actor,
-    actors::{ActorId, inject, prelude::*},
+    actors::{ActorId, Transaction, inject, prelude::*},
 };
 
 pub(crate) const PANIC: &str = "a panic in the script";

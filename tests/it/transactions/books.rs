@@ -28,8 +28,6 @@ pub(crate) struct Books<'a> {
     world: World,
     /// Each with a text that its reason must contain.
     pub(crate) dead_letters: Vec<(Message, String)>,
-    /// The scripts of retried dead letters, whose callees may run despite a pause.
-    pardoned: BTreeSet<ScriptId>,
     cured: BTreeSet<ScriptId>,
 
     /// The state after each result, by its op-number.
@@ -54,7 +52,6 @@ impl<'a> Books<'a> {
             effects_max,
             world: World::default(),
             dead_letters: Vec::new(),
-            pardoned: BTreeSet::new(),
             cured: BTreeSet::new(),
             contents: [(0, Contents::default())].into(),
             events: Vec::new(),
@@ -163,7 +160,6 @@ impl<'a> Books<'a> {
             Decision::RetryDeadLetters => {
                 for (message, _) in self.dead_letters.drain(..) {
                     self.stage.count("dead letter retried");
-                    self.pardoned.insert(message.script);
                     self.world.queue.push(message);
                 }
             }
@@ -187,7 +183,6 @@ impl<'a> Books<'a> {
         reply: &dyn Fn() -> Outcome,
     ) -> Verdict<usize> {
         self.latest.push(message.clone());
-        let paused = if self.pardoned.contains(&message.script) { &[] } else { paused };
         let mut predicted = self.predict(&self.world, &message, place, paused);
 
         if message.origin == Origin::Caller {
