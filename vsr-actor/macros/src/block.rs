@@ -1,6 +1,7 @@
 //! The `impl` block below an attribute.
 
 use crate::{
+    direct_calls,
     method::Method,
     options::{Mark, Options, Owner},
     signature::LINTS,
@@ -73,6 +74,16 @@ impl Block {
 
     pub(crate) fn has_transactions(&self) -> bool {
         self.methods.iter().any(|method| method.mark == Mark::Transaction)
+    }
+
+    pub(crate) fn check_direct_calls(&self) -> Result<()> {
+        let marked = || self.methods.iter().zip(&self.marked);
+        let transactions = marked().filter(|(method, _)| method.mark == Mark::Transaction);
+        let names = Vec::from_iter(transactions.map(|(_, function)| &function.sig.ident));
+
+        let mut messages = marked().filter(|(method, _)| method.mark.is_message());
+        messages
+            .try_for_each(|(method, function)| direct_calls::check(function, method.mark, &names))
     }
 
     pub(crate) fn has_constant(&self, name: &str) -> bool {

@@ -4,6 +4,7 @@
 
 mod actor;
 mod block;
+mod direct_calls;
 mod method;
 mod options;
 mod reads;

@@ -26,12 +26,22 @@ pub(crate) fn resolve_in(block: &mut ItemImpl, actors: &TokenStream) {
             if let FnArg::Typed(parameter) = parameter
                 && let Type::Reference(reference) = ungrouped(&parameter.ty)
                 && is_transaction(&reference.elem, &block.self_ty)
+                && let Some(generics) = generics_of_bare_name(&reference.elem)
             {
-                let path = quote!(#actors::Transaction<'_, '_, Self>);
+                let path = quote!(#actors::Transaction #generics);
                 let mut resolved = reference.clone();
                 *resolved.elem = Type::Verbatim(path);
                 *parameter.ty = Type::Reference(resolved);
             }
         }
     }
+}
+
+/// Returns `None` for a type with a path, which needs no help and may be another. Lifetimes may be left out.
+fn generics_of_bare_name(ty: &Type) -> Option<TokenStream> {
+    let Type::Path(ty) = ungrouped(ty) else { return None };
+    let PathArguments::AngleBracketed(generics) = &ty.path.segments.first()?.arguments else {
+        return None;
+    };
+    Some(if generics.args.len() == 3 { quote!(#generics) } else { quote!(<'_, '_, Self>) })
 }

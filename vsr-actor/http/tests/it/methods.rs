@@ -77,7 +77,7 @@ async fn a_transaction_that_is_refused_or_misused_gets_a_4xx_and_changes_nothing
     bank.ask("POST /locker/rent?key=b", r#"{"tenant": "bob", "days": 1}"#).await;
     let relocate = async |path: &str| {
         let body = json!({ "path": Vec::from_iter(path.chars()) }).to_string();
-        bank.ask_with("POST /locker/relocate?key=a", &[("idempotency-key", path)], &body).await
+        bank.ask_with("POST /locker/relocate?key=a", &[("idempotency-key", path)], body).await
     };
 
     assert_eq!(relocate("cb").await, (409, json!("bob")));

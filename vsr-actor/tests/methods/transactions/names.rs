@@ -20,13 +20,17 @@ impl Journal {
     }
 
     fn with_fee(tx: &Transaction<Journal>, entry: &Transaction) -> u64 {
-        entry.0 + tx.state::<Self>("fee").0
+        entry.0 + tx.state::<Self>(format!("fee of {}", Self::key_of(tx))).0
+    }
+
+    fn key_of<'a>(tx: &Transaction<'_, 'a, Self>) -> &'a str {
+        tx.key()
     }
 }
 
 #[test]
 fn both_types_can_be_used_in_one_method() {
     let mut sales = TestActor::<Journal>::new("sales");
-    sales.with_actor("fee", Journal(1));
+    sales.with_actor("fee of sales", Journal(1));
     assert_eq!(sales.invoke(Book { entry: Transaction(5) }), Ok(Ok(6)));
 }
