@@ -43,6 +43,7 @@ impl Purse {
 
         self.payments += 1;
         tx.invoke(FEES, Credit { id });
+        tx.invoke(&to, Greet);
         tx.invoke(&to, Credit { id });
         Ok(())
     }
@@ -51,6 +52,10 @@ impl Purse {
     fn pay_later(&mut self, cx: &mut ActorContext<Self>, to: String, id: Id) {
         cx.set_timer("payment", Duration::from_millis(20), Pay { to, id }.into());
     }
+
+    /// It must not be blamed for the next invocation of its actor.
+    #[message]
+    fn greet(&mut self) {}
 
     #[message]
     fn credit(&mut self, cx: &mut ActorContext<Self>, id: u64) -> u64 {
@@ -101,7 +106,10 @@ async fn callee_that_crashes_with_fresh_ids_is_paused_but_runs_for_a_retried_dea
         await_all_replicas(&group, &system).await;
 
         let paused = system.stats().await.unwrap().paused_code;
-        assert_eq!(Vec::from_iter(paused.iter().map(|code| code.key())), [Some(CULPRIT)]);
+        assert_eq!(
+            Vec::from_iter(paused.iter().map(ToString::to_string)),
+            [format!("the message Credit of purse {CULPRIT:?}")]
+        );
         let reply = newcomer.invoke(payment()).await;
         assert!(matches!(reply, Err(ActorError::Failed(Failure::Paused { .. }))), "{reply:?}");
         assert_eq!(newcomer.exists().await, Ok(false));

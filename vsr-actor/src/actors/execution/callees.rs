@@ -51,7 +51,8 @@ impl OtherActors for Callees<'_> {
 
     fn admit(&self, callee: &Callee<'_>) -> Result<Admitted<'_>, Abort> {
         self.engine.check_pause(&callee.actor, callee.message).map_err(Abort::Paused)?;
-        let site = self.outer_site().map(|outer| sites::of_callee(outer, &callee.actor));
+        let site =
+            self.outer_site().map(|outer| sites::of_callee(outer, &callee.actor, callee.method));
         if self.is_pardoned {
             guard::pardon(site);
         }

@@ -56,11 +56,12 @@ pub(in crate::actors) fn of_message(code: Code, to: &ActorId, message: &[u8]) ->
     Site { subject: mix(site.subject) ^ checksum(message), input: site.subject, ..site }
 }
 
-/// Blames a callee on the `outer` message of its transaction. After a crash that runs again, and may then invoke its
+/// Names a callee by its method and the `outer` message of its transaction. After a crash that runs again, and may then invoke its
 /// callees in another order, or with other keys and messages, such as a UUID.
-pub(in crate::actors) fn of_callee(outer: Site, callee: &ActorId) -> Site {
+pub(in crate::actors) fn of_callee(outer: Site, callee: &ActorId, method: &str) -> Site {
     let own = of_actor(Code::Handler, callee);
-    Site { subject: mix(outer.class.name ^ outer.subject), input: own.subject, ..own }
+    let subject = mix(outer.class.name ^ outer.subject) ^ checksum(method.as_bytes());
+    Site { subject, input: own.subject, ..own }
 }
 
 pub(in crate::actors) fn has_crashed_in_handler(actor: &ActorId) -> bool {

@@ -83,10 +83,19 @@ async fn start() -> (Cluster<Bank>, ActorSystem) {
 
 #[tokio::test]
 async fn only_the_hanging_callee_is_paused_until_a_dead_letter_is_retried() {
+    assert_paused_until_retried(["a", "b", "c", "d"]).await;
+}
+
+#[tokio::test]
+async fn a_retry_also_ends_a_pause_for_which_the_letters_own_actor_waits() {
+    assert_paused_until_retried(["a"; 4]).await;
+}
+
+async fn assert_paused_until_retried(firms: [&str; 4]) {
     let (_cluster, system) = start().await;
     let broken = Worker { has_broken_handler: true, ..Worker::default() };
     system.actor("7").invoke(Replace { state: broken }).await.unwrap();
-    for firm in ["a", "b", "c", "d"] {
+    for firm in firms {
         system.actor(firm).invoke(PaySoon).await.unwrap();
     }
     WAIT.until("the last firm waits", async || system.stats().await.unwrap().waiting_actors == 1)
