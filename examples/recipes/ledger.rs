@@ -70,7 +70,7 @@ impl Account {
     ) -> Result<(), Refused> {
         let floor = self.floor.ok_or(Refused::NoSuchAccount)?;
         self.balance = self.balance.checked_add(cents).ok_or(Refused::Overflow)?;
-        if self.balance < floor {
+        if cents < 0 && self.balance < floor {
             return Err(Refused::NotCovered);
         }
 
@@ -152,6 +152,13 @@ mod tests {
         let balance_after = |line| entry.actor::<Line>(line).state().balance;
         assert_eq!(["ada/1", "ada/2", "bob/1"].map(balance_after), [70, 69, 31]);
         assert_eq!(entry.actor::<Account>("ada").state().balance, 69);
+    }
+
+    #[test]
+    fn an_account_below_its_floor_can_receive_money() {
+        let mut entry = entry_with_accounts();
+        entry.with_actor("reserve", Account { floor: Some(100), balance: 0, lines: 0 });
+        assert_eq!(entry.invoke(post(&[("ada", -50), ("reserve", 50)])), Ok(Ok(())));
     }
 
     #[test]

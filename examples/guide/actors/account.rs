@@ -78,6 +78,7 @@ pub struct Transfer {
 impl Transfer {
     #[message]
     pub fn plan(&mut self, cx: &mut ActorContext<Self>, after: Duration, from: String, pay: Pay) {
+        self.outcome = None;
         cx.set_timer("due", after, Settle { from, pay }.into());
     }
 
