@@ -238,32 +238,3 @@ struct TransactionInAQuery;
 impl TransactionInAQuery {
     #[query] fn total(&self, tx: &Transaction<Self>) {} //~ mark this method `#[transaction]`
 }
-
-#[derive(Default, Serialize, Deserialize)]
-struct RecordedRefusal(Option<Result<(), ()>>);
-
-#[actor(name = "a")]
-impl RecordedRefusal {
-    #[transaction] fn pay(&mut self) -> Result<(), ()> { Err(()) }
-    #[transaction] fn passed_on(&mut self) -> Result<(), ()> { self.pay().map_err(drop)?; self.pay() }
-    #[transaction] fn returned(&mut self) -> Result<(), ()> { match self.0 { None => self.pay(), _ => return self.pay() } }
-    #[transaction] fn recorded(&mut self) -> Result<(), ()> { self.0 = Some(self.pay()); Ok(()) } //~ has no rollback of its own
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct IgnoredRefusal;
-
-#[actor(name = "a")]
-impl IgnoredRefusal {
-    #[transaction] fn pay(&mut self) -> Result<(), ()> { Err(()) }
-    #[transaction] fn try_it(&mut self) -> Result<bool, ()> { Ok(self.pay().is_ok()) } //~ pass its `Err` on with `?`
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct MessageCallsTransaction;
-
-#[actor(name = "a")]
-impl MessageCallsTransaction {
-    #[transaction] fn pay(&mut self) -> Result<(), ()> { Err(()) }
-    #[message] fn close(&mut self) -> Result<(), ()> { self.pay() } //~ would keep what `pay` has changed
-}

@@ -76,16 +76,6 @@ impl Block {
         self.methods.iter().any(|method| method.mark == Mark::Transaction)
     }
 
-    pub(crate) fn check_direct_calls(&self) -> Result<()> {
-        let marked = || self.methods.iter().zip(&self.marked);
-        let transactions = marked().filter(|(method, _)| method.mark == Mark::Transaction);
-        let names = Vec::from_iter(transactions.map(|(_, function)| &function.sig.ident));
-
-        let mut messages = marked().filter(|(method, _)| method.mark.is_message());
-        messages
-            .try_for_each(|(method, function)| direct_calls::check(function, method.mark, &names))
-    }
-
     pub(crate) fn has_constant(&self, name: &str) -> bool {
         self.rest
             .items
@@ -138,7 +128,15 @@ impl Block {
     /// Returns the user's methods, and a struct for each marked one.
     pub(crate) fn declarations(&self) -> TokenStream {
         let mut block = self.rest.clone();
-        block.items.extend(self.marked.iter().cloned().map(ImplItem::Fn));
+        for (method, function) in self.methods.iter().zip(&self.marked) {
+            if method.mark == Mark::Transaction {
+                block
+                    .items
+                    .extend(direct_calls::split(method, function, &self.actors).map(ImplItem::Fn));
+            } else {
+                block.items.push(ImplItem::Fn(function.clone()));
+            }
+        }
         if self.has_transactions() {
             transaction::resolve_in(&mut block, &self.actors);
         }

@@ -1,73 +1,81 @@
-//! Refuses `self.pay(…)` where an `Err` of that transaction would not be rolled back.
+//! Gives a direct call of a transaction, such as `self.pay(…)`, a rollback of its own.
 //!
-//! It is a plain call, so its changes are only dropped if the calling transaction returns `Err` too. This check sees
-//! only the syntax of one method, and cannot follow an `Err` through a closure or another function.
+//! That needs a copy of the actor, which a message can do without. So the body moves to a hidden method, which
+//! `handle_commit` calls, and a wrapper takes its name.
 
-use crate::{options::Mark, tokens::refuse};
-use proc_macro2::{Delimiter, Group, TokenTree};
-use quote::ToTokens;
-use syn::{Ident, ImplItemFn, Result};
+use crate::{
+    method::Method,
+    tokens::{is_one_of, local, named, ungrouped},
+};
+use proc_macro2::TokenStream;
+use quote::quote;
+use syn::{FnArg, Ident, ImplItemFn, Pat, ReceiverKind, Signature, Type, Visibility, parse_quote};
 
-/// Checks the body of a method. `transactions` are the names of those in its block.
-pub(crate) fn check(function: &ImplItemFn, mark: Mark, transactions: &[&Ident]) -> Result<()> {
-    let body = Group::new(Delimiter::None, function.block.to_token_stream());
-    check_group(&body, mark, transactions)
+/// Returns the wrapper, and the hidden method with the body.
+pub(crate) fn split(
+    method: &Method,
+    function: &ImplItemFn,
+    actors: &TokenStream,
+) -> [ImplItemFn; 2] {
+    let mut hidden = function.clone();
+    hidden.sig.ident = method.body_name();
+    hidden.vis = Visibility::Inherited;
+    hidden.attrs.retain(|attribute| !is_one_of(attribute, &["doc"]));
+    [wrapper(method, function, actors), hidden]
 }
 
-fn check_group(group: &Group, mark: Mark, transactions: &[&Ident]) -> Result<()> {
-    let tokens = Vec::from_iter(group.stream());
-    for (place, token) in tokens.iter().enumerate() {
-        if let TokenTree::Group(inner) = token {
-            check_group(inner, mark, transactions)?;
-        }
-
-        let Some((name, after)) = method_call(&tokens[place + 1..]) else { continue };
-        if !is(token, "self") || !transactions.contains(&name) {
-            continue;
-        }
-        if mark == Mark::Message {
-            let advice = format!(
-                "a `#[message]` would keep what `{name}` has changed before an `Err`: mark this method `#[transaction]`"
-            );
-            return refuse(name, advice);
-        }
-        if !passes_error_on(&tokens[..place], after, group.delimiter()) {
-            let advice = format!(
-                "a direct call of `{name}` has no rollback of its own: pass its `Err` on with `?`. To handle it, invoke \
-                 `{name}` from another actor"
-            );
-            return refuse(name, advice);
-        }
-    }
-    Ok(())
-}
-
-/// Splits `.name(…)` from the tokens that follow it.
-fn method_call(tokens: &[TokenTree]) -> Option<(&Ident, &[TokenTree])> {
-    let [dot, TokenTree::Ident(name), TokenTree::Group(arguments), after @ ..] = tokens else {
-        return None;
+fn wrapper(method: &Method, function: &ImplItemFn, actors: &TokenStream) -> ImplItemFn {
+    let Method { cfg, output, .. } = method;
+    let mut signature = function.sig.clone();
+    let arguments = name_parameters(&mut signature);
+    let Some(FnArg::Receiver(receiver)) = signature.inputs.first() else {
+        unreachable!("the signature was checked")
     };
-    (is(dot, ".") && arguments.delimiter() == Delimiter::Parenthesis).then_some((name, after))
-}
 
-/// Judges a call by the tokens around it, within the nearest brackets.
-fn passes_error_on(before: &[TokenTree], after: &[TokenTree], brackets: Delimiter) -> bool {
-    if let Some((name, rest)) = method_call(after) {
-        return match name.to_string().as_str() {
-            "unwrap" | "expect" => true,
-            "map" | "map_err" | "and_then" | "inspect" | "inspect_err" => {
-                passes_error_on(before, rest, brackets)
-            }
-            _ => false,
-        };
+    let this = local("this");
+    let body = method.body_name();
+    let mut call = quote!(Self::#body(#this, #(#arguments),*));
+    if matches!(receiver.kind, ReceiverKind::Reference(_, _, Some(_))) {
+        call = quote!(#actors::direct_call::restoring_state::<_, #output>(#this, |#this| #call));
+    }
+    if can_emit(&signature) {
+        let context = &arguments[0];
+        call = quote!(#actors::direct_call::restoring_outputs::<_, #output>(#context, |#context| #call));
     }
 
-    // The signs end the `=>` of an arm, and the parameters of a closure.
-    let is_returned =
-        before.last().is_some_and(|token| ["return", ">", "|"].iter().any(|text| is(token, text)));
-    is_returned || after.first().map_or(brackets == Delimiter::Brace, |next| is(next, "?"))
+    let self_token = receiver.self_token;
+    let docs = named(&function.attrs, "doc");
+    let visibility = &function.vis;
+    parse_quote! {
+        #cfg
+        #docs
+        #[allow(dead_code, missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "users cannot edit it")]
+        #visibility #signature {
+            let #this = #self_token;
+            #call
+        }
+    }
 }
 
-fn is(token: &TokenTree, text: &str) -> bool {
-    !matches!(token, TokenTree::Group(_)) && token.to_string() == text
+/// Replaces the pattern of each parameter with a plain name, and returns the names.
+fn name_parameters(signature: &mut Signature) -> Vec<Ident> {
+    let mut names = Vec::new();
+    for parameter in &mut signature.inputs {
+        let FnArg::Typed(parameter) = parameter else { continue };
+        let name = match &*parameter.pat {
+            Pat::Ident(pattern) => pattern.ident.clone(),
+            // Only the context may have no name.
+            _ => local("context"),
+        };
+
+        parameter.attrs.clear();
+        *parameter.pat = parse_quote!(#name);
+        names.push(name);
+    }
+    names
+}
+
+fn can_emit(signature: &Signature) -> bool {
+    let Some(FnArg::Typed(context)) = signature.inputs.iter().nth(1) else { return false };
+    matches!(ungrouped(&context.ty), Type::Reference(reference) if reference.mutability.is_some())
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     actors::{
         model::{
-            ActorId, Encoded, Failure,
+            ActorId, Encoded, Failure, Position,
             bugs::Bug,
             caller::Caller,
             limits::{at_most, check_key},
@@ -21,7 +21,48 @@ use crate::{
     guard::{self, Enclosing},
 };
 
+/// How far a handler's outputs and its scope had got when a transaction began.
+#[derive(Clone, Copy)]
+pub(super) struct Savepoint {
+    position: Position,
+    outputs: usize,
+    collected: usize,
+    customers: usize,
+    deletes: bool,
+    invoked: usize,
+    emitted: usize,
+}
+
 impl<'a> Call<'a> {
+    /// Begins a transaction, which may be nested.
+    pub(super) fn begin_transaction(&mut self) -> Savepoint {
+        self.scope.start_clock();
+        Savepoint {
+            position: self.position,
+            outputs: self.outputs.list.len(),
+            collected: self.outputs.collected,
+            customers: self.outputs.customers.len(),
+            deletes: self.outputs.deletes,
+            invoked: self.scope.invoked.len(),
+            emitted: self.scope.emitted.len(),
+        }
+    }
+
+    /// Drops what was emitted and invoked since then. A failure stays, and so does the used budget.
+    pub(super) fn roll_back(&mut self, savepoint: Savepoint) {
+        self.position = savepoint.position;
+        self.outputs.list.truncate(savepoint.outputs);
+        self.outputs.collected = savepoint.collected;
+        self.outputs.customers.truncate(savepoint.customers);
+        self.outputs.deletes = savepoint.deletes;
+
+        if Bug::KeepNestedChanges.is_planted() && !self.scope.callers.is_empty() {
+            return;
+        }
+        self.scope.invoked.truncate(savepoint.invoked);
+        self.scope.emitted.truncate(savepoint.emitted);
+    }
+
     pub(super) fn others(&self) -> Result<&'a dyn OtherActors, Failure> {
         self.others.ok_or_else(|| Failure::needs_format_2("a transaction"))
     }

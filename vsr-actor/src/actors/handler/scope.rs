@@ -67,28 +67,12 @@ impl<F: Into<Failed>> From<F> for Abort {
     }
 }
 
-/// The point to which a transaction's `Err` rolls the scope back.
-#[derive(Clone, Copy)]
-pub(super) struct Savepoint {
-    invoked: usize,
-    emitted: usize,
-}
-
 impl Scope {
-    /// Begins a transaction, which may be nested.
-    pub(super) fn begin(&mut self) -> Savepoint {
+    /// Starts the shared timeout, unless an enclosing transaction has.
+    pub(super) fn start_clock(&mut self) {
         if self.stopwatch.is_none() {
             self.stopwatch = Stopwatch::start();
         }
-        Savepoint { invoked: self.invoked.len(), emitted: self.emitted.len() }
-    }
-
-    pub(super) fn roll_back(&mut self, savepoint: Savepoint) {
-        if Bug::KeepNestedChanges.is_planted() && !self.callers.is_empty() {
-            return;
-        }
-        self.invoked.truncate(savepoint.invoked);
-        self.emitted.truncate(savepoint.emitted);
     }
 
     /// Returns the last invocation of an actor.

@@ -201,3 +201,33 @@ async fn a_batch_of_a_feed_never_ends_inside_a_transaction() {
     assert_eq!(credited, payees.iter().sum::<u64>());
     assert!(batches > 3, "only {batches} batches");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_feed_gets_the_first_event_of_a_type_from_a_callee() {
+    let wallets = Wallets::start().await;
+    wallets.commit("ada", [at("bob", [Announce(1, 0)])]).await;
+
+    let batch = wallets.system.feed::<Wallet>(Default::default()).next().await.unwrap();
+    assert!(matches!(batch.items[..], [FeedItem::Event { .. }]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_direct_call_is_rolled_back_by_its_err() {
+    let wallets = Wallets::start().await;
+    let payment = [Add(1), Mail, at("bob", [Add(1), Mail]), Mail];
+    let refused =
+        TryDirectly([&payment[..], &[Later(vec![]), Announce(1, 0), Delete, Add(-9)]].concat());
+    wallets
+        .commit("ada", [Mail, refused.clone(), TryDirectly(payment.into()), refused, Mail])
+        .await;
+
+    let (actors, [timers, events, effects]) = wallets.everything().await;
+    assert_eq!((actors.len(), timers, events, effects), (2, 0, 0, 5));
+
+    let pending = wallets.system.effects(None).await.unwrap();
+    for (key, wallet) in actors {
+        let own = pending.iter().filter(|effect| effect.actor.key() == key);
+        let notes = own.map(|effect| effect.id.to_string()).collect();
+        assert_eq!(wallet, Wallet { cents: 1, notes });
+    }
+}

@@ -50,6 +50,16 @@ fn a_transaction_rolls_back_with_the_context_of_a_message() {
 }
 
 #[test]
+fn a_message_keeps_only_the_direct_calls_that_succeed() {
+    let mut ada = TestActor::<Wallet>::new("ada");
+    ada.set_state(&holding(10));
+    assert_eq!(ada.invoke(SpendEach { amounts: vec![6, 5, 4] }), Ok(vec![true, false, true]));
+
+    assert_eq!(ada.state().cents, 0);
+    assert_eq!(Vec::from_iter(ada.take_events().iter().map(|event| event.0)), [-6, -4]);
+}
+
+#[test]
 fn a_method_cannot_pass_a_transaction_to_its_own_handler() {
     let failure = TestActor::<Wallet>::new("ada").invoke(Dispatch { cents: 1 }).unwrap_err();
     assert!(failure.to_string().ends_with("call that method directly"), "{failure}");

@@ -55,6 +55,8 @@ pub(super) enum Act {
     Try(String, Vec<Act>),
     /// Invokes a `#[message]` that refuses after a change, and ignores that.
     TryMessage(String),
+    /// Calls its own transaction as a plain method, and ignores an `Err`.
+    TryDirectly(Vec<Act>),
     NoteCentsOf(String),
     ReadUnlistedType,
     InvokeNextVersion,
@@ -92,8 +94,17 @@ impl Wallet {
         self.add(-cents)
     }
 
+    #[message]
+    pub(super) fn spend_each(
+        &mut self,
+        cx: &mut ActorContext<Self>,
+        amounts: Vec<i64>,
+    ) -> Vec<bool> {
+        amounts.into_iter().map(|cents| self.spend(cx, cents).is_ok()).collect()
+    }
+
     #[transaction(since = 2)]
-    fn next_version(&mut self) -> Result<(), String> {
+    fn next_version(&self, _: &mut Transaction<Self>) -> Result<(), String> {
         Ok(())
     }
 
@@ -126,6 +137,7 @@ impl Wallet {
             Act::Try(key, acts) => {
                 _ = catch_unwind(AssertUnwindSafe(|| tx.invoke(key, script(acts))))
             }
+            Act::TryDirectly(acts) => _ = self.follow(tx, acts),
             Act::TryMessage(key) => _ = tx.invoke(key, Add { cents: -1 }),
             Act::NoteCentsOf(key) => self.notes.push(tx.state::<Self>(key).cents.to_string()),
             Act::ReadUnlistedType => _ = tx.state::<Unlisted>("any"),
