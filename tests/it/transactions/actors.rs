@@ -30,7 +30,9 @@ pub(crate) struct Ticket {
 
 impl Ticket {
     pub(crate) fn of(message: CellMessage) -> Self {
-        let (CellMessage::Transact { ticket } | CellMessage::Act { ticket }) = message;
+        let (CellMessage::Transact { ticket }
+        | CellMessage::Act { ticket }
+        | CellMessage::Proceed { ticket, .. }) = message;
         ticket
     }
 
@@ -65,11 +67,19 @@ impl Cell {
         tx: &mut Transaction<Self>,
         ticket: Ticket,
     ) -> Result<u64, String> {
-        let mut handler = Handler::begin(self, tx, ticket);
-        for step in &handler.stage.script(ticket.script).steps {
-            handler.step_in_transaction(tx, step)?;
-        }
-        Ok(handler.seen.0)
+        Handler::begin(self, tx, ticket).transact(tx)
+    }
+
+    /// It is only called directly, by a handler that has seen `seen`.
+    #[transaction]
+    fn proceed(
+        &mut self,
+        tx: &mut Transaction<Self>,
+        ticket: Ticket,
+        seen: u64,
+    ) -> Result<u64, String> {
+        let stage = Stage::of(ticket);
+        Handler { cell: self, stage, script: ticket.script, seen: Seen(seen) }.transact(tx)
     }
 
     #[message]
@@ -171,6 +181,13 @@ impl<'a> Handler<'a> {
         Self { cell, stage, script, seen }
     }
 
+    fn transact(mut self, tx: &mut Transaction<Cell>) -> Reply {
+        for step in &self.stage.script(self.script).steps {
+            self.step_in_transaction(tx, step)?;
+        }
+        Ok(self.seen.0)
+    }
+
     fn step(&mut self, cx: &mut ActorContext<Cell>, step: &Step) -> Result<(), String> {
         let message = |script| self.stage.ticket(script).message();
         match *step {
@@ -210,6 +227,10 @@ impl<'a> Handler<'a> {
         match *step {
             Step::Invoke(to, script) => _ = self.invoke(tx, to, script)?,
             Step::Try(to, script) => _ = self.invoke(tx, to, script),
+            Step::TryDirectly(script) => {
+                let reply = self.cell.proceed(tx, self.stage.ticket(script), self.seen.0);
+                self.seen.add(&reply);
+            }
             Step::CatchUnwind(to, script) => {
                 _ = catch_unwind(AssertUnwindSafe(|| self.invoke(tx, to, script)))
             }

@@ -69,6 +69,10 @@ impl Author {
             steps.push(match self.random.below(10) {
                 0..=3 if is_transaction && depth > 0 => self.use_of_another(running, depth - 1),
                 4 | 5 if depth > 0 => self.later_work(running[running.len() - 1], depth - 1),
+                6 if is_transaction && depth > 0 => {
+                    let inner = self.steps(running, depth - 1, true);
+                    TryDirectly(self.transaction(inner))
+                }
                 _ => self.own_change(),
             });
         }

@@ -58,6 +58,7 @@ fn combined(beginnings: &[&str], endings: &[&str]) -> Vec<String> {
 
 const IN_SCRIPTS: &[&str] = &[
     "nested rollback of callees",
+    "direct call rolls back callees",
     "refusal of a transaction caught",
     "refusal of a message caught",
     "failure inside catch_unwind",

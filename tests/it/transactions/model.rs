@@ -163,14 +163,9 @@ impl Run<'_> {
         let mut frame = self.frame_for(message);
 
         self.running.push(message.clone());
-        for step in &script.steps {
-            if frame.refusal.is_none() {
-                self.step(&mut frame, step)?;
-            }
-        }
+        let reply = self.follow(&mut frame, message.script)?;
         self.running.pop();
 
-        let reply = frame.refusal.take().map_or(Ok(frame.seen.0), Err);
         match before.filter(|_| reply.is_err()) {
             Some(before) => {
                 let is_nested = !self.running.is_empty();
@@ -183,6 +178,33 @@ impl Run<'_> {
             None => self.keep(frame)?,
         }
         Ok(reply)
+    }
+
+    fn follow(&mut self, frame: &mut Frame<'_>, script: ScriptId) -> Outcome {
+        for step in &self.setting.stage.script(script).steps {
+            self.step(frame, step)?;
+            if let Some(refusal) = frame.refusal.take() {
+                return Ok(Err(refusal));
+            }
+        }
+        Ok(Ok(frame.seen.0))
+    }
+
+    fn call_directly(&mut self, frame: &mut Frame<'_>, script: ScriptId) -> Result<(), Fault> {
+        let before = self.draft.clone();
+        let seen = frame.seen.0;
+        let mut inner =
+            Frame { cell: frame.cell.clone(), seen: Seen(seen), refusal: None, ..*frame };
+        let reply = self.follow(&mut inner, script)?;
+
+        if reply.is_ok() {
+            *frame = Frame { seen: Seen(seen), ..inner };
+        } else {
+            self.note_if(self.draft.callees > before.callees, "direct call rolls back callees");
+            self.draft = before;
+        }
+        frame.seen.add(&reply);
+        Ok(())
     }
 
     fn frame_for<'m>(&self, message: &'m Message) -> Frame<'m> {
@@ -226,6 +248,7 @@ impl Run<'_> {
                 self.note_if(is_refused && is_transaction, "refusal of a transaction caught");
                 self.note_if(is_refused && !is_transaction, "refusal of a message caught");
             }
+            Step::TryDirectly(script) => self.call_directly(frame, script)?,
             Step::CatchUnwind(to, script) => {
                 let outcome = self.invoke(frame, to, script);
                 self.note_if(outcome.is_err(), "failure inside catch_unwind");

@@ -45,6 +45,8 @@ pub(crate) enum Step {
     Invoke(Key, ScriptId),
     /// Invokes another actor, and continues after its `Err`.
     Try(Key, ScriptId),
+    /// Calls a transaction of this actor as a plain method, and continues after its `Err`.
+    TryDirectly(ScriptId),
     /// Like `Try`, inside `catch_unwind`.
     CatchUnwind(Key, ScriptId),
     Read(Key),

@@ -58,7 +58,7 @@ pub enum Bug {
     AllowReentry,
     /// A transaction can invoke an actor that it has deleted.
     InvokeDeleted,
-    /// An `Err` that no one receives becomes no dead letter.
+    /// The `Err` of a queued message becomes no dead letter. A timer keeps its letter, or it would fire without end.
     DropUnheardRefusal,
     /// The handlers of a transaction share no budget.
     UnlimitedTransaction,
