@@ -76,6 +76,7 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
     print!("{text}");
     Ok(holds
         & is_within(&measured, Scenario::Invoke, Scenario::Call, 1.02)
+        & is_within(&measured, Scenario::Transaction, Scenario::Tell, 1.1)
         & is_within(&measured, Scenario::Saga3, Scenario::Undo3, 1.02))
 }
 

@@ -13,7 +13,7 @@ use vsr_actor::actors::{
 const CALLERS: u64 = 64;
 const ACCOUNTS: u64 = 512;
 
-type Bank = Actors<(Account, Savings, Run<Order>)>;
+type Bank = Actors<(Account, Savings, Run<Order>, Current)>;
 type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// One operation.
@@ -22,6 +22,8 @@ pub(super) enum Work {
     Call { items: u64 },
     Invoke,
     Transfer,
+    Tell,
+    Transaction,
     Effect,
     Workflow,
     Undo,
@@ -99,6 +101,40 @@ impl Savings {
     fn deposit(&mut self) -> u64 {
         self.received += 1;
         self.received
+    }
+}
+
+/// An account that transfers with `tell`, or in a transaction.
+#[derive(Default, Serialize, Deserialize)]
+struct Current {
+    received: u64,
+    sent: u64,
+}
+
+#[vsr_actor::actor(name = "current")]
+impl Current {
+    #[message]
+    fn remit(&mut self, cx: &mut ActorContext<Self>, to: String, cents: u64) -> Result<(), String> {
+        self.sent = self.sent.checked_add(cents).ok_or("too much money")?;
+        cx.tell(to, Credit { cents });
+        Ok(())
+    }
+
+    #[message]
+    fn credit(&mut self, cents: u64) {
+        self.received += cents;
+    }
+
+    #[transaction]
+    fn spend(&mut self, tx: &mut Transaction<Self>, to: String, cents: u64) -> Result<(), String> {
+        self.sent = self.sent.checked_add(cents).ok_or("too much money")?;
+        tx.invoke(to, Accept { cents })
+    }
+
+    #[transaction]
+    fn accept(&mut self, cents: u64) -> Result<(), String> {
+        self.received = self.received.checked_add(cents).ok_or("too much money")?;
+        Ok(())
     }
 }
 
@@ -182,6 +218,7 @@ async fn load(work: Work, operations: u64) -> Outcome {
     for number in 0..ACCOUNTS {
         let key = account_key(number);
         match work {
+            Work::Tell | Work::Transaction => system.actor(key).invoke(Credit { cents: 0 }).await?,
             Work::Invoke => system.actor(key).invoke(Open).await?,
             _ => _ = system.actor::<Account>(key).request(Message::Open { items }).await?,
         }
@@ -206,10 +243,20 @@ async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64
     for number in numbers {
         let message = match work {
             Work::Call { .. } => Message::Deposit,
-            Work::Transfer => Message::Transfer { to: account_key(number + ACCOUNTS / 2) },
+            Work::Transfer => Message::Transfer { to: payee_key(number) },
             Work::Effect => Message::Collect,
             Work::Invoke => {
                 system.actor(account_key(number)).invoke(Deposit).await?;
+                continue;
+            }
+            Work::Tell => {
+                let transfer = Remit { to: payee_key(number), cents: 1 };
+                system.actor(account_key(number)).invoke(transfer).await??;
+                continue;
+            }
+            Work::Transaction => {
+                let transfer = Spend { to: payee_key(number), cents: 1 };
+                system.actor(account_key(number)).invoke(transfer).await??;
                 continue;
             }
             Work::Workflow | Work::Undo | Work::Saga => {
@@ -228,8 +275,13 @@ fn account_key(number: u64) -> String {
     (number % ACCOUNTS).to_string()
 }
 
+fn payee_key(number: u64) -> String {
+    account_key(number + ACCOUNTS / 2)
+}
+
 fn finished_operations(bank: &Bank) -> u64 {
     let deposits: u64 = bank.iter::<Account>().map(|(_, account)| account.received).sum();
     let saved: u64 = bank.iter::<Savings>().map(|(_, savings)| savings.received).sum();
-    deposits + saved + bank.stats().workflows[Order::NAME].completed
+    let credited: u64 = bank.iter::<Current>().map(|(_, current)| current.received).sum();
+    deposits + saved + credited + bank.stats().workflows[Order::NAME].completed
 }

@@ -30,6 +30,10 @@ pub(crate) enum Scenario {
     Call100,
     /// A call that sends a message to another actor.
     Transfer,
+    /// The same with methods, of which the first may refuse.
+    Tell,
+    /// The same as a transaction, whose callee may refuse too.
+    Transaction,
     /// A call that requests an effect, whose result returns to the actor.
     Effect,
     /// A workflow of three steps, from its start to its result.
@@ -41,7 +45,7 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::Group1,
         Self::Group64,
         Self::Group256,
@@ -52,6 +56,8 @@ impl Scenario {
         Self::Invoke,
         Self::Call100,
         Self::Transfer,
+        Self::Tell,
+        Self::Transaction,
         Self::Effect,
         Self::Workflow3,
         Self::Undo3,
@@ -83,6 +89,8 @@ impl Scenario {
             Self::Invoke => actors::run(Work::Invoke, operations),
             Self::Call100 => actors::run(Work::Call { items: 100 }, operations),
             Self::Transfer => actors::run(Work::Transfer, operations),
+            Self::Tell => actors::run(Work::Tell, operations),
+            Self::Transaction => actors::run(Work::Transaction, operations),
             Self::Effect => actors::run(Work::Effect, operations),
             Self::Workflow3 => actors::run(Work::Workflow, operations),
             Self::Undo3 => actors::run(Work::Undo, operations),
@@ -104,6 +112,8 @@ impl fmt::Display for Scenario {
             Self::Invoke => "invoke",
             Self::Call100 => "call100",
             Self::Transfer => "transfer",
+            Self::Tell => "tell",
+            Self::Transaction => "transaction",
             Self::Effect => "effect",
             Self::Workflow3 => "workflow3",
             Self::Undo3 => "undo3",
