@@ -151,7 +151,7 @@ impl History {
         let script = match self.author.random.below(60) {
             0..=7 => return self.start_trip(),
             8..=19 if !self.repeatable.is_empty() => return self.repeat_call(),
-            20 if has_large_parts => self.author.flood(key),
+            20..=22 if has_large_parts => self.author.flood(key),
             _ => self.author.outer(key, 3),
         };
 
