@@ -19,6 +19,7 @@ use crate::{
 use smol_str::SmolStr;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use vsr_core::OpNumber;
@@ -33,6 +34,8 @@ pub(in crate::actors) struct TestGroup {
     pub(in crate::actors) defaulted: BTreeSet<ActorId>,
     /// The handlers of all callees so far. A callee joins `actors` only if its transaction commits.
     callees: BTreeMap<ActorId, Handle>,
+    /// The known actors that the running transaction has invoked or read.
+    used: BTreeSet<ActorId>,
 }
 
 /// What a transaction does when it needs an actor that the test has not added.
@@ -236,19 +239,37 @@ impl Member {
             Delivery { message, versions: self.versions(), source, indexes: &[], site: None };
         let handle = self.with_stored(|stored| stored.handle);
         let handled = handle(call, &mut record, delivery);
+        self.assert_one_version();
         scope.outcome(handled).map_err(|cause| cause.into_failed().failure)?;
 
         if !outputs.is_rolled_back {
-            let new = record.after(&outputs, version);
-            self.with_stored(|stored| stored.write(new));
+            let new = record.after(&outputs, version).map(|record| record.encoded());
+            self.with_stored(|stored| stored.record = new);
         }
         for callee in &scope.invoked {
             let handle = self.group().callees[&callee.actor];
-            let new = callee.new.as_deref().map(ActorRecord::of);
-            self.find_or_add(callee.actor.clone(), handle).with_stored(|stored| stored.write(new));
+            let member = self.find_or_add(callee.actor.clone(), handle);
+            member.with_stored(|stored| stored.record.clone_from(&callee.new));
         }
         self.group().keep_outputs(scope.all_outputs(&self.id, &outputs), position);
         Ok(())
+    }
+
+    /// The actors of a `TestWorkflow` each have a version, but a transaction runs at one, and would upgrade the others
+    /// unasked. This is no failure of the handler, because a saga would undo its work and pass its test.
+    fn assert_one_version(&self) {
+        let own = self.conditions().version;
+        let used = mem::take(&mut self.group().used);
+
+        for actor in used {
+            let other = lock(&self.group().stored(&actor).conditions).version;
+            assert!(
+                other == own,
+                "{} runs at version {own}, but its transaction uses {actor} at version {other}: a group has one \
+                 version, so set it for all actors with `TestWorkflow::start_in`, or for each with `set_version`",
+                self.id
+            );
+        }
     }
 }
 
@@ -261,7 +282,9 @@ impl OtherActors for Member {
     fn record(&self, actor: &ActorId) -> Result<Option<Encoded>, Abort> {
         let mut group = self.group();
         if let Some(stored) = group.actors.get(actor) {
-            return Ok(stored.record.clone());
+            let record = stored.record.clone();
+            group.used.insert(actor.clone());
+            return Ok(record);
         }
         if group.on_missing != OnMissing::UseDefault {
             group.on_missing = OnMissing::HasStopped;
@@ -316,13 +339,6 @@ impl Stored {
     fn next_op(&mut self) -> u64 {
         self.op += 1;
         self.op
-    }
-
-    /// A callee may have another version than its transaction. That of its record never falls, or it would be upgraded twice.
-    fn write(&mut self, new: Option<ActorRecord<'_>>) {
-        let reached = self.record.as_ref().map_or(0, |old| ActorRecord::of(old).version);
-        self.record =
-            new.map(|new| ActorRecord { version: new.version.max(reached), ..new }.encoded());
     }
 
     /// Keeps a message, an event or an effect for the test. Timers are in the record.

@@ -113,14 +113,36 @@ fn a_callee_that_was_rolled_back_keeps_its_mock() {
 }
 
 #[test]
-fn a_callee_with_a_version_of_its_own_is_upgraded_once() {
-    let mut test = TestWorkflow::start_saga("17", Purchase(20), Purchase::run);
-    let shop = test.with_actor("shop", holding(1)).actor::<Wallet>("shop");
-    shop.set_version(1);
-    assert_eq!(shop.invoke(script([])), Ok(Ok(())));
+#[should_panic = r#"wallet "ada" runs at version 1, but its transaction uses wallet "shop" at version 0"#]
+fn a_transaction_does_not_upgrade_an_actor_that_has_another_version() {
+    let mut test = TestWorkflow::start("17", Purchase(0), async |_, _| Ok(()));
+    test.with_actor("ada", holding(50)).with_actor("shop", holding(1));
 
+    let ada = test.actor::<Wallet>("ada");
+    ada.set_version(1);
+    _ = ada.invoke(script([NoteCentsOf("shop".into())]));
+}
+
+#[test]
+#[should_panic = r#"wallet "ada" runs at version 0, but its transaction uses wallet "shop" at version 1"#]
+fn a_saga_does_not_take_different_versions_for_a_refusal() {
+    let mut test = TestWorkflow::start_saga("17", Purchase(20), Purchase::run);
+    test.with_actor("shop", holding(1)).actor::<Wallet>("shop").set_version(1);
     test.with_actor("ada", holding(50));
-    assert_eq!(test.actor::<Wallet>("shop").state().cents, 120);
+}
+
+#[test]
+fn the_version_at_which_a_workflow_starts_holds_for_all_callees() {
+    let mut run = TestActor::new("17");
+    run.set_version(2);
+    let code = async |_: Purchase, cx: WorkflowContext<Purchase>| {
+        Ok(cx.invoke("ada", script([InvokeNextVersion, at("shop", [Add(20)])])).await??)
+    };
+    let mut test = TestWorkflow::start_in(run, Purchase(0), code);
+    test.with_actor("ada", holding(0)).with_actor("shop", holding(1));
+
+    assert_eq!(test.result(), Some(Ok(())));
+    assert_eq!(test.actor::<Wallet>("shop").state().cents, 21);
 }
 
 #[test]

@@ -32,8 +32,11 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Its transactions invoke real actors, never mocks. One that needs an actor which you have not added waits for
     /// the next method other than this one, and then creates that actor.
     ///
+    /// The actor has a clock of its own. Its version is that of the workflow, or its [`SINCE`](Actor::SINCE) if that is
+    /// higher. All actors of a transaction need the same version, which [`start_in`](Self::start_in) can set.
+    ///
     /// # Panics
-    /// If a transaction has already used this actor's default state.
+    /// If a transaction has already used this actor's default state, or uses actors of different versions.
     #[track_caller]
     pub fn with_actor<A: Actor>(&mut self, key: impl AsRef<str>, state: A) -> &mut Self {
         let driver = self.driver.get_mut();
