@@ -155,7 +155,7 @@ use vsr_replica::internal::{codec, guard, telemetry, util};
 /// | `#[query]` | `&self`, and owned values | [`query`](actors::ActorRef::query) | `name`, `positional` |
 /// | `#[index]` | `&self`, and optionally `key: &str`. It returns the [keys](actors::reads::Index::keys) | [`find`](actors::ActorSystem::find) | `name`, `revision` |
 ///
-/// The parameter type `Transaction<Self>` needs no import in the block.
+/// A method's parameter of the type `&mut Transaction<Self>` needs no import.
 ///
 /// A message or a transaction is stored as a variant of the enum `LedgerMessage`, with the names of its parameters. `name = "Post"`
 /// keeps the stored name of a renamed method, and `since = 2` is the version that introduces it. `positional` stores a
