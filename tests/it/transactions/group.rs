@@ -21,7 +21,10 @@ use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{
     Backup, Config, FileLog, Handle, LogStorage, MemoryStorage, Persisted, ReplicaBuilder,
     ReplicaId, Status,
-    actors::{ActorLimits, PausedCode, Stats, inject, prelude::*, workflows::Run},
+    actors::{
+        ActorError, ActorLimits, EffectStatus, PausedCode, Stats, inject, prelude::*,
+        workflows::Run,
+    },
 };
 use vsr_core::{ClusterId, Write, WriteId};
 use vsr_test_support::ReplicaNetwork;
@@ -221,19 +224,38 @@ impl Group {
             }
             sleep(self.stage.timeout / 50).await;
         }
-        Err(violation("progress", format!("waited in vain for {goal}: {:?}", system.stats().await)))
+
+        let stats = system.stats().await;
+        let effects = system.failing_effects(None).await;
+        Err(violation("progress", format!("waited in vain for {goal}: {stats:?}\n{effects:?}")))
     }
 
-    /// Waits until all work is done, and ends the pauses that hold any up.
+    /// Waits until all work is done, and acts as the operator for work that needs one.
     pub(crate) async fn settle(&self) -> Verdict {
         self.until("the end of all work", async |system| {
             let stats = system.stats().await.ok()?;
             if stats.waiting_actors > 0 && !stats.paused_code.is_empty() {
                 system.end_pauses().await.ok()?;
             }
+            if stats.failed_effects > 0 {
+                self.retry_effects_set_aside(&system).await.ok()?;
+            }
             is_idle(&stats).then_some(())
         })
         .await
+    }
+
+    /// An effect is set aside if four primaries in a row end during its attempts. No effect may fail for another reason.
+    async fn retry_effects_set_aside(&self, system: &ActorSystem) -> Result<(), ActorError> {
+        for effect in system.failing_effects(None).await? {
+            if let EffectStatus::Failed(reason) = &effect.status
+                && reason.starts_with("it is set aside")
+            {
+                self.stage.count("effect set aside");
+                system.retry_effects(Some(effect.id)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Waits until the stage has the log up to now. A storage learns of a commit only with a later write.
