@@ -25,6 +25,8 @@ const DISK: &str = "disk_reserve_bytes";
 pub(crate) struct Books<'a> {
     pub(crate) stage: &'a Stage,
     effects_max: Option<usize>,
+    /// The effects that wait for an operator. They have their own room, so they do not count towards `effects_max`.
+    pub(crate) failed_effects: usize,
     world: World,
     /// Each with a text that its reason must contain.
     pub(crate) dead_letters: Vec<(Message, String)>,
@@ -50,6 +52,7 @@ impl<'a> Books<'a> {
         Self {
             stage,
             effects_max,
+            failed_effects: 0,
             world: World::default(),
             dead_letters: Vec::new(),
             cured: BTreeSet::new(),
@@ -298,7 +301,7 @@ impl<'a> Books<'a> {
     }
 
     fn lacks_room_for_effects(&self, predicted: &Prediction) -> bool {
-        self.effects_max.is_some_and(|max| self.world.effects.len() >= max)
+        self.effects_max.is_some_and(|max| self.world.effects.len() >= max + self.failed_effects)
             && predicted.committed.as_ref().is_some_and(|draft| self.adds_effect(draft))
     }
 

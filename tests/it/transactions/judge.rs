@@ -98,6 +98,9 @@ impl Judge<'_> {
         if let (Applied::Result(reply), Some((commit, decisions))) = (applied, decided) {
             let reply = inject::result_of(reply).map_err(Fault::from);
             let outcome = || -> Outcome { reply.clone().map(|bytes| inject::decoded(&bytes)) };
+
+            // The command that sets an effect aside, or retries it, precedes all handlers of its result.
+            self.books.failed_effects = self.replica.stats().failed_effects as usize;
             self.books.follow(&commit, decisions, &outcome)?;
         }
 
