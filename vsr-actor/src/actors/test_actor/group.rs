@@ -255,8 +255,10 @@ impl Member {
         Ok(())
     }
 
-    /// The actors of a `TestWorkflow` each have a version, but a transaction runs at one, and would upgrade the others
-    /// unasked. This is no failure of the handler, because a saga would undo its work and pass its test.
+    /// Panics if the last transaction has used an actor of another version. In a `TestWorkflow` each actor has its own
+    /// version, and the transaction would silently upgrade an older one.
+    ///
+    /// Returning a `Failure` would hide the mistake: a saga would undo its work, and its test could still pass.
     fn assert_one_version(&self) {
         let own = self.conditions().version;
         let used = mem::take(&mut self.group().used);

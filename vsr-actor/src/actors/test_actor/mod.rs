@@ -92,8 +92,8 @@ impl<A: Actor> TestActor<A> {
     /// Returns another actor of this test, for example to see what a transaction has done to it.
     ///
     /// It is no copy, and shares the time, the version and the limits with this one. It has its own events, effects
-    /// and sent messages. [`advance`](Self::advance) fires the timers of both. Only an actor that was added to a
-    /// [`TestWorkflow`](super::workflows::TestWorkflow::with_actor) keeps its own time, version and limits.
+    /// and sent messages. [`advance`](Self::advance) fires the timers of both. The exception is an actor from
+    /// [`TestWorkflow::with_actor`](super::workflows::TestWorkflow::with_actor), which has its own time, version and limits.
     ///
     /// # Panics
     /// If the key is too long.
