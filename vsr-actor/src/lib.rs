@@ -5,8 +5,8 @@
 //! - **An actor** is a small durable object with a key, such as an account. Put [`#[actor]`](macro@actor) on an
 //!   `impl` block, which implements [`Actor`](actors::Actor).
 //! - **A workflow** is an `async fn` that continues after a crash. Put [`#[workflow]`](macro@workflow) on an `impl`
-//!   block, which implements [`Workflow`](actors::workflows::Workflow). If a failure must undo earlier work, let
-//!   the function take a [`Saga`](actors::workflows::saga::Saga).
+//!   block, which implements [`Workflow`](actors::workflows::Workflow). If a failure must undo earlier work, use
+//!   [`#[saga]`](macro@saga) instead.
 //! - **A [`StateMachine`]** replicates one deterministic value, without actors. Every replica applies each
 //!   committed operation with [`handle_commit`](StateMachine::handle_commit).
 //! - **A [`VsrServer`]** adds callbacks to a state machine. Override [`send_vsr`](VsrServer::send_vsr) to carry the
@@ -38,7 +38,7 @@
 //! # }
 //! ```
 //!
-//! Everything but [`actors`] and its two attributes is re-exported from the crate `vsr-replica`, which builds sooner
+//! Everything but [`actors`] and its three attributes is re-exported from the crate `vsr-replica`, which builds sooner
 //! on its own. Where an example imports from `vsr_replica`, you can write `vsr_actor`.
 //!
 //! # How it runs
@@ -169,6 +169,7 @@ pub use vsr_macros::actor;
 /// Makes an `impl` block with an `async fn run` a [workflow](actors::workflows).
 ///
 /// ```
+/// use std::sync::Arc;
 /// use vsr_actor::actors::{prelude::*, workflows::*};
 ///
 /// struct App { sender: String }
@@ -178,24 +179,55 @@ pub use vsr_macros::actor;
 ///
 /// #[vsr_actor::workflow(name = "welcome")]
 /// impl Welcome {
-///     async fn run(self, cx: WorkflowContext<Self>, app: &'static App) -> Result<(), WorkflowError> {
+///     async fn run(self, cx: WorkflowContext<Self>, app: Arc<App>) -> Result<(), WorkflowError> {
 ///         cx.step_with("mail", self.to, async move |to, _| Ok(println!("{} greets {to}", app.sender))).await
 ///     }
 /// }
 ///
-/// let app: &'static App = Box::leak(Box::new(App { sender: "the shop".into() }));
+/// let app = Arc::new(App { sender: "the shop".into() });
 /// let effects: Effects = Actors::<Run<Welcome>>::workflows(app);
 /// ```
 ///
-/// For a [saga](actors::workflows::saga), `cx` is a `Saga<Self>`, and the error is `Aborted`.
+/// The options are `name`, `state = T`, `signal = T`, and `derive(…)` and `crate` as for an [actor](macro@actor).
 ///
-/// The third parameter is optional, and receives the [resources](actors::Actors::workflows). The options are `name`,
-/// `state = T`, `signal = T`, and `derive(…)` and `crate` as for an [actor](macro@actor).
+/// The third parameter is optional, and receives the [resources](actors::Actors::workflows). If its type is written as
+/// `Arc<…>`, each `move` closure in `run` that uses it gets a clone. That does not hold if `run` has another variable
+/// with the same name, or inside macros other than `vec!`, `join!` and `try_join!`.
 ///
 /// `#[update]` marks an [update](actors::workflows::WorkflowUpdate), which takes `state: &mut T` and returns a `Result`.
 /// `#[query]` and `#[index]` take `run: &Run<Self>`. Constants and the unmarked functions `introduced_in`,
-/// `signal_introduced_in` and `reads` belong to the trait [`Workflow`](actors::workflows::Workflow).
+/// `signal_introduced_in`, `fairness_key` and `reads` belong to the trait [`Workflow`](actors::workflows::Workflow).
 pub use vsr_macros::workflow;
+
+/// Makes an `impl` block with an `async fn run` a [saga](mod@actors::workflows::saga), which runs once for each key.
+///
+/// ```
+/// use vsr_actor::actors::{prelude::*, workflows::saga::*};
+///
+/// # async fn post(_: u64, _: Attempt) -> Result<Result<(), String>, EffectError> { Ok(Ok(())) }
+/// #[derive(Serialize, Deserialize)]
+/// struct Order { cents: u64 }
+///
+/// #[vsr_actor::saga(name = "order")]
+/// impl Order {
+///     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
+///         let Self { cents } = self;
+///         cx.undoable(step("charge", cents, post), move |()| step("refund", cents, post)).await?;
+///         cx.irreversible(step("ship", cents, post)).await
+///     }
+/// }
+/// ```
+///
+/// This is [`#[workflow]`](macro@workflow), with the same options and marks, but with two other defaults:
+///
+/// - The keys of its steps follow from its own key ([`UNIQUE_KEYS`](actors::workflows::Workflow::UNIQUE_KEYS)), so
+///   a provider recognises a saga that is started again after a restore.
+/// - Its key stays taken permanently ([`KEY_RETENTION`](actors::workflows::Workflow::KEY_RETENTION)), so a late
+///   repeat of its start does nothing.
+///
+/// `#[workflow]` also accepts a `run` that takes a `Saga`. If you change from one attribute to the other, running
+/// sagas keep the keys of their steps.
+pub use vsr_macros::saga;
 
 /// The former name of [`ReplicaBuilder`].
 #[deprecated(note = "renamed to `ReplicaBuilder`")]

@@ -10,6 +10,14 @@ impl Job {
     async fn run(self, _: Saga<Self>) -> Result<(), WorkflowError> { Ok(()) } //~ Aborted
 }
 
+#[derive(Serialize, Deserialize)]
+struct Plain;
+
+#[saga(name = "plain")]
+impl Plain {
+    async fn run(self, _: WorkflowContext<Self>) -> Result<(), Aborted> { Ok(()) } //~ Saga<Plain>
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Table;
 
@@ -41,7 +49,7 @@ async fn unclear_operations(mut cx: Saga<Job>) {
     pay().await; //~ is not a future
     cx.undoable(invoke("1", Claim), |_| pay()); //~ does not say whether the operation was done
     cx.irreversible(step("pay", 1, async |_, _| Ok(7_u64))); //~ does not say whether the step was done
-    cx.irreversible(step("pay", 1, async |_, _| Ok(Err::<(), _>(String::new())))); //~ FailureReason
+    cx.irreversible(step("pay", 1, async |_, _| Ok(Err::<(), _>(402_u16)))); //~ FailureReason
     cx.irreversible(pay().void(|_| pay())); //~ Only `undoable` takes a step with a void
     cx.undoable(cx.signal(Duration::MAX), |_| pay()); //~ is not an operation that can be undone
 }

@@ -1,6 +1,6 @@
-//! The attributes `#[actor]` and `#[workflow]`, which `vsr-actor` and `vsr-server` export and document.
+//! The attributes `#[actor]`, `#[workflow]` and `#[saga]`, which `vsr-actor` and `vsr-server` export and document.
 //!
-//! They leave the body of each method as it is, and implement the same public traits as hand-written code.
+//! They implement the same public traits as hand-written code. Only `shared_resources` changes the body of a method.
 
 mod actor;
 mod block;
@@ -8,6 +8,7 @@ mod direct_calls;
 mod method;
 mod options;
 mod reads;
+mod shared_resources;
 mod signature;
 mod tokens;
 mod transaction;
@@ -28,7 +29,12 @@ pub fn workflow(options: TokenStream, item: TokenStream) -> TokenStream {
     expand(Owner::Workflow, quote!(::vsr_actor), options, item)
 }
 
-// An attribute cannot see through which crate it was imported, so `vsr-server` has a pair of its own.
+#[proc_macro_attribute]
+pub fn saga(options: TokenStream, item: TokenStream) -> TokenStream {
+    expand(Owner::Saga, quote!(::vsr_actor), options, item)
+}
+
+// An attribute cannot see through which crate it was imported, so `vsr-server` has a set of its own.
 #[proc_macro_attribute]
 pub fn server_actor(options: TokenStream, item: TokenStream) -> TokenStream {
     expand(Owner::Actor, quote!(::vsr_server::vsr_actor), options, item)
@@ -39,7 +45,12 @@ pub fn server_workflow(options: TokenStream, item: TokenStream) -> TokenStream {
     expand(Owner::Workflow, quote!(::vsr_server::vsr_actor), options, item)
 }
 
-/// Marks a method inside an `#[actor]` or `#[workflow]` block. Anywhere else it is an error.
+#[proc_macro_attribute]
+pub fn server_saga(options: TokenStream, item: TokenStream) -> TokenStream {
+    expand(Owner::Saga, quote!(::vsr_server::vsr_actor), options, item)
+}
+
+/// Marks a method inside an `#[actor]`, `#[workflow]` or `#[saga]` block. Anywhere else it is an error.
 #[proc_macro_attribute]
 pub fn mark(_options: TokenStream, mut item: TokenStream) -> TokenStream {
     let advice = "this mark is outside its block: write `#[actor(name = \"…\")]` or \
@@ -57,7 +68,7 @@ fn expand(
     let block = Block::parse(owner, library.clone(), options.into(), item.clone().into());
     let expanded = block.and_then(|block| match owner {
         Owner::Actor => actor::expand(block),
-        Owner::Workflow => workflow::expand(block),
+        Owner::Workflow | Owner::Saga => workflow::expand(block, owner),
     });
 
     // The methods stay after an error, so that their callers add no errors of their own.

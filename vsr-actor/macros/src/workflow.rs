@@ -1,26 +1,29 @@
-//! What `#[workflow]` writes.
+//! What `#[workflow]` and `#[saga]` write.
 
 use crate::{
     block::Block,
-    options::Mark,
-    reads, signature,
+    options::{Mark, Owner},
+    reads, shared_resources, signature,
     tokens::{local, located_at, refuse, ungrouped, without_self},
 };
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote, quote_spanned};
 use syn::{FnArg, ReceiverKind, Result, Signature, Type, parse_quote, spanned::Spanned};
 
-const RUN: &str = "async fn run(self, cx: WorkflowContext<Self>) -> Result<Output, WorkflowError>";
-
-pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
-    let run = signature_of_run(&mut block)?;
+pub(crate) fn expand(mut block: Block, owner: Owner) -> Result<TokenStream> {
+    let run = signature_of_run(&mut block, owner)?;
     if block.options.state.is_none()
         && let Some(update) = block.methods.iter().find(|method| method.mark == Mark::Update)
     {
-        let advice =
-            "an update changes the workflow's state: add `state = YourState` to `#[workflow]`";
+        let advice = format!(
+            "an update changes the workflow's state: add `state = YourState` to `#[{}]`",
+            owner.name()
+        );
         return refuse(&update.ident, advice);
     }
+
+    block.unmarked("run").for_each(shared_resources::clone_into_closures);
+    let defaults = (owner == Owner::Saga).then(|| saga_defaults(&block));
 
     let Block { actors, own, .. } = &block;
     let actor = quote!(#actors::workflows::Run<#own>);
@@ -31,7 +34,7 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
     let declarations = block.declarations();
     let reads = reads::implementations(&block, &actor);
     let output = output(&block, &run);
-    let code = code(&block, &run);
+    let code = code(&block, &run, owner);
 
     let Block { actors, own, options, .. } = &block;
     let name = &options.name;
@@ -47,6 +50,7 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
             type Signal = #signal;
             type Output = #output;
 
+            #defaults
             #list
             #trait_items
         }
@@ -55,16 +59,36 @@ pub(crate) fn expand(mut block: Block) -> Result<TokenStream> {
     })
 }
 
-fn signature_of_run(block: &mut Block) -> Result<Signature> {
+/// Returns the constants that keep a saga from paying twice, unless the block sets them itself.
+fn saga_defaults(block: &Block) -> TokenStream {
+    let duration = quote!(::core::time::Duration);
+    let mut defaults = TokenStream::new();
+    if !block.has_constant("UNIQUE_KEYS") {
+        defaults.extend(quote!(
+            const UNIQUE_KEYS: bool = true;
+        ));
+    }
+    if !block.has_constant("KEY_RETENTION") {
+        defaults.extend(quote!(const KEY_RETENTION: #duration = #duration::MAX;));
+    }
+    defaults
+}
+
+fn signature_of_run(block: &mut Block, owner: Owner) -> Result<Signature> {
+    let expected = if owner == Owner::Saga {
+        "async fn run(self, mut cx: Saga<Self>) -> Result<Output, Aborted>"
+    } else {
+        "async fn run(self, cx: WorkflowContext<Self>) -> Result<Output, WorkflowError>"
+    };
     let Some(run) = block.unmarked("run").next().map(|function| function.sig.clone()) else {
-        return refuse(&block.ident, format!("this workflow has no code: add `{RUN}`"));
+        return refuse(&block.ident, format!("this workflow has no code: add `{expected}`"));
     };
 
     let owns_input = run.receiver().is_some_and(|input| matches!(input.kind, ReceiverKind::Value));
     let is_plain = run.asyncness.is_some() && run.generics.params.is_empty();
     if !(owns_input && is_plain && (2..=3).contains(&run.inputs.len())) {
         let advice =
-            format!("write `{RUN}`, with one more parameter for resources if it needs any");
+            format!("write `{expected}`, with one more parameter for resources if it needs any");
         return refuse(&run.ident, advice);
     }
     Ok(run)
@@ -77,11 +101,15 @@ fn output(block: &Block, run: &Signature) -> TokenStream {
 }
 
 /// Implements `WorkflowCode` for the resources that `run` takes, or else for any.
-fn code(block: &Block, run: &Signature) -> TokenStream {
+fn code(block: &Block, run: &Signature, owner: Owner) -> TokenStream {
     let span = run.ident.span();
     let actors = located_at(&block.actors, span);
     let own = &block.own;
     let context = run.inputs.iter().find_map(|input| match input {
+        // The compiler then refuses a `run` with any other context.
+        FnArg::Typed(_) if owner == Owner::Saga => {
+            Some(quote_spanned!(span=> #actors::workflows::saga::Saga<#own>))
+        }
         FnArg::Typed(taken) => Some(without_self(&taken.ty, own)),
         FnArg::Receiver(_) => None,
     });

@@ -76,5 +76,7 @@ pub use vsr_actor;
 pub use vsr_gateway;
 /// [`vsr_actor::actor`](macro@vsr_actor::actor), for a program that depends only on this crate.
 pub use vsr_macros::server_actor as actor;
+/// [`vsr_actor::saga`](macro@vsr_actor::saga), for a program that depends only on this crate.
+pub use vsr_macros::server_saga as saga;
 /// [`vsr_actor::workflow`](macro@vsr_actor::workflow), for a program that depends only on this crate.
 pub use vsr_macros::server_workflow as workflow;

@@ -2,7 +2,7 @@
 //!
 //! `Gateway`, `Access`, `Caller`, `Problem`, `Shutdown`, `JsonSchema` and `schemars` require the feature `gateway`.
 
-pub use crate::{EmbeddedReplica, ReplicaFlags, Server, actor, workflow};
+pub use crate::{EmbeddedReplica, ReplicaFlags, Server, actor, saga, workflow};
 pub use clap;
 #[cfg(feature = "gateway")]
 pub use schemars::{self, JsonSchema};

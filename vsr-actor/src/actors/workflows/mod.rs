@@ -7,8 +7,8 @@
 //!
 //! - **A workflow**: put [`#[workflow]`](macro@crate::workflow) on an `impl` block with an `async fn run`, which
 //!   implements [`Workflow`]. The function runs steps, calls actors and waits through its [`WorkflowContext`].
-//! - **A [saga]** is a workflow that undoes its earlier work after a failure. Its function takes a
-//!   [`Saga`](saga::Saga) instead.
+//! - **A [saga]** is a workflow that undoes its earlier work after a failure. Its attribute is
+//!   [`#[saga]`](macro@crate::saga), and its function takes a [`Saga`](saga::Saga).
 //!
 //! # Where to go
 //!

@@ -59,8 +59,8 @@ tuples!(A B C D E F G H I J K L);
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Returns [`Effects`] with the code of all listed workflows. It does not compile if one has none.
     ///
-    /// Each run gets a clone of `resources`, such as a database pool. Pass `()` if no workflow needs any. A
-    /// `&'static App` from `Box::leak` needs no clone for each step.
+    /// Each run gets a clone of `resources`, such as a database pool. Pass `()` if no workflow needs any. An
+    /// `Arc` needs [no clone for each step](macro@crate::workflow).
     pub fn workflows<R>(resources: R) -> Effects
     where
         T: WorkflowList<R>,

@@ -19,10 +19,10 @@ pub trait Answer: 'static {
     fn into_result(self) -> Result<Self::Value, WorkflowError>;
 }
 
-/// The [`Answer`] of a step. Its `Err` must be a [`FailureReason`], so that the text of a timeout cannot pass for a refusal.
+/// The [`Answer`] of a step. Its `Err` is the receiver's final refusal: a text, or a [`FailureReason`] that code can match.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not say whether the step was done",
-    label = "return `()` or a `Result` with a `FailureReason`, convert it with `.answer(…)`, or add `.done()` if it cannot refuse"
+    label = "return `()` or a `Result` with a `String` or a `FailureReason`, convert it with `.answer(…)`, or add `.done()` if it cannot refuse"
 )]
 pub trait StepAnswer: Answer {}
 
@@ -68,3 +68,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static, E: FailureReason> StepAns
     for Result<T, E>
 {
 }
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> StepAnswer for Result<T, String> {}
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> StepAnswer for Result<T, &'static str> {}
