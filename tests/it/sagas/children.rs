@@ -170,3 +170,35 @@ async fn another_start_of_a_failed_child_does_not_erase_its_unread_signal() {
     assert_eq!(group.result().await, Err("expired".into()));
     assert_eq!(group.job("payment").status().await.unwrap().unwrap().unread_signals, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_does_not_detach_a_child_that_a_caller_has_started() {
+    set("wire", Takes(20));
+    let code = saga(async |cx| match cx.key() {
+        "1" => cx.independent(child("payout", Job).deadline(SECOND)).await,
+        _ => payout(cx).await,
+    });
+    let group = JobGroup::new(1, code).await;
+    group.job("payout").start(Job).await.unwrap();
+    group.job("1").start(Job).await.unwrap();
+    assert_eq!(group.result().await, Ok(100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_batch_learns_what_its_children_have_paid() {
+    set("wire", Takes(10));
+    let code = saga(async |cx| {
+        if cx.key() != "1" {
+            return payout(cx).await;
+        }
+        for key in ["a", "b", "c"] {
+            let paid = cx.independent(child(key, Job)).catch().await?;
+            cx.state(|total| *total += paid.unwrap_or(0));
+        }
+        Ok(0)
+    });
+    let group = JobGroup::running(code, 15).await;
+    group.job("1").cancel().await.unwrap();
+    assert_eq!(group.result().await, Err(WorkflowError::Cancelled));
+    assert_eq!((group.job("1").state().await, sum("wire")), (Ok(Some(200)), 200));
+}

@@ -43,3 +43,137 @@ async fn another_role_or_kind_of_workflow_is_stuck_until_the_rollback() {
         assert_eq!(group.result().await, Ok(1));
     }
 }
+
+async fn check(group: &JobGroup, code: &Effects) -> WorkflowCheck {
+    let backup = group.backup().await;
+    code.check_backup::<(Account, Run<Job>), 0>(backup.join("backup"), |_, _| ()).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fee_that_rises_after_the_debit_is_stuck_until_the_rollback() {
+    let code = |cents: i64| {
+        saga(move |mut cx| async move {
+            cx.undoable(book(-cents), move |_| book(cents)).await?;
+            cx.signal(HOUR).await?;
+            cx.abort("not approved")
+        })
+    };
+    let mut group = JobGroup::running(code(110), 5).await;
+    assert_eq!(check(&group, &code(120)).await.stuck.len(), 1);
+
+    group.deploy(code(120));
+    group.job("1").signal(false).await.unwrap();
+    assert!(group.later().await.stuck.unwrap().contains("another input"));
+
+    group.deploy(code(110));
+    assert_eq!(group.result().await, Err("not approved".into()));
+    assert_eq!(group.balance().await, 0);
+}
+
+#[derive(Serialize, Deserialize)]
+struct Card {
+    cents: i64,
+    note: String,
+}
+
+impl Workflow for Card {
+    const NAME: &str = "card";
+    type Signal = ();
+    type Output = ();
+}
+
+async fn pay_by<C: Workflow<Output = ()>>(card: C, mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    cx.undoable(child("card", card), |()| bank("refund", 100)).await.and(Ok(0))
+}
+
+/// The journal keeps only a hash of a large input.
+#[test]
+fn another_input_of_an_undoable_child_is_stuck_at_any_size() {
+    for length in [0, 5000] {
+        let code = |cents| {
+            move |_, cx: WorkflowContext<Job>| {
+                cx.saga(Card { cents, note: "x".repeat(length) }, pay_by)
+            }
+        };
+        let mut test = TestWorkflow::start("1", Job, code(100));
+        test.deploy(code(120));
+        assert_eq!(test.status(), Stuck);
+
+        test.deploy(code(100));
+        assert_eq!(test.status(), Running);
+    }
+}
+
+#[test]
+fn a_new_field_with_its_default_is_the_same_input() {
+    #[derive(Default, Serialize, Deserialize)]
+    enum Currency {
+        #[default]
+        Euro,
+    }
+
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(default)]
+    struct NextCard {
+        cents: i64,
+        note: String,
+        currency: Currency,
+    }
+
+    impl Workflow for NextCard {
+        const NAME: &str = "card";
+        type Signal = ();
+        type Output = ();
+    }
+
+    let mut test = TestWorkflow::start_saga("1", Job, |_, cx| {
+        pay_by(Card { cents: 100, note: String::new() }, cx)
+    });
+    test.deploy(|_, cx| cx.saga(NextCard { cents: 100, ..NextCard::default() }, pay_by));
+    assert_eq!(test.status(), Running);
+}
+
+fn mail_after_commit(catches: bool) -> Effects {
+    saga(move |mut cx| async move {
+        cx.irreversible(bank("ship", 1)).await?;
+        let mail = cx.independent(bank("mail", 1).deadline(MINUTE));
+        if catches { mail.catch().await.and(Ok(1)) } else { mail.await }
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_question_can_be_answered_after_a_deploy_has_added_a_catch() {
+    for (choice, value) in [(Choice::Retry, None), (Choice::Done, Some(1)), (Choice::NotDone, None)]
+    {
+        set("mail", LosesAnswers);
+        let mut group = JobGroup::running(mail_after_commit(false), 180).await;
+        set("mail", Takes(1));
+        group.deploy(mail_after_commit(true));
+        group.answer("1", choice, value).await.unwrap();
+        assert_eq!(group.result().await, Ok(1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_question_can_be_answered_after_a_deploy_has_added_a_void() {
+    let charge = || bank("charge", 100).deadline(MINUTE);
+    let refund = |cents| bank("refund", cents);
+    set("charge", LosesAnswers);
+    let earlier = saga(move |mut cx| async move { cx.undoable(charge(), refund).await });
+    let mut group = JobGroup::running(earlier, 180).await;
+
+    group.deploy(saga(move |mut cx| async move {
+        cx.undoable(charge().void(|_| bank("void", 100)), refund).await
+    }));
+    group.answer("1", Choice::Done, Some(100)).await.unwrap();
+    assert_eq!(group.result().await, Ok(100));
+    assert_eq!(sum("void"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_check_refuses_code_that_does_not_match_a_saga_which_asks() {
+    set("mail", LosesAnswers);
+    let group = JobGroup::running(mail_after_commit(false), 180).await;
+    let found = check(&group, &saga(payout)).await;
+    assert_eq!((found.stuck.len(), found.still_stuck), (1, 0));
+}

@@ -1,5 +1,6 @@
 //! Sagas on the real engine. These are single cases, and `slow.rs` generates programs and faults.
 
+mod attribute;
 mod bank;
 mod children;
 mod costs;
@@ -8,7 +9,9 @@ mod deploys;
 mod group;
 mod mistakes;
 mod plain;
+mod planted;
 mod questions;
+mod released;
 mod restores;
 mod rules;
 mod stored;

@@ -144,3 +144,43 @@ async fn an_abort_after_the_commit_is_settled_by_hand_and_keeps_its_key() {
     assert_eq!(sum("refund"), 0);
     assert_eq!(group.job("1").start(Job).await, Ok(false));
 }
+
+async fn trip(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    let booking = |name, deadline| {
+        bank(name, 100).deadline(deadline).undone_by(|cents| bank("refund", cents))
+    };
+    cx.undoable_all((booking("flight", SECOND), booking("hotel", MINUTE))).await.and(Ok(0))
+}
+
+fn standing(question: &Question) -> Vec<String> {
+    question.standing.iter().map(ToString::to_string).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_question_lists_the_other_unknown_bookings() {
+    set("flight", LosesAnswers);
+    set("hotel", LosesAnswers);
+    let group = JobGroup::running(saga(trip), 30).await;
+    assert_eq!(group.timeline("1").await.question, None);
+    assert_eq!(standing(&group.question("1").await), ["step hotel"]);
+
+    // The retry waits for the second answer, so the flight is still unknown.
+    group.answer("1", Choice::Retry, None).await.unwrap();
+    assert_eq!(standing(&group.question("1").await), ["step flight"]);
+
+    group.answer("1", Choice::NotDone, None).await.unwrap();
+    assert_eq!(group.question("1").await.standing, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_question_does_not_list_a_booking_that_was_declined_later() {
+    set("flight", LosesAnswers);
+    set("hotel", Declines);
+    let group = JobGroup::new(1, saga(trip)).await;
+    group.system.hold_effects(Some("hotel")).await.unwrap();
+    group.job("1").start(Job).await.unwrap();
+    sleep(30 * SECOND).await;
+
+    group.system.resume_effects().await.unwrap();
+    assert_eq!(group.question("1").await.standing, []);
+}

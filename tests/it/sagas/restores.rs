@@ -18,18 +18,18 @@ async fn restore(group: &mut JobGroup) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timers_wait_and_signals_queue_while_new_sagas_run() {
+async fn timers_and_new_sagas_wait_and_signals_queue() {
     let mut group = JobGroup::running(saga(reviewed), 5).await;
     restore(&mut group).await;
     sleep(2 * MINUTE).await;
     group.job("1").signal(true).await.unwrap();
-    assert_refused(group.job("1").update(1).await, "held after a restore");
     group.job("new").signal_with_start(Job, true).await.unwrap();
 
     assert_eq!(group.later().await.status, Running);
-    assert_eq!([sum("wire"), sum("refund")], [100, 0]);
+    assert_eq!([sum("wire"), sum("refund")], [0, 0]);
     assert_eq!(group.system.release_sagas().await, Ok(true));
     assert_eq!(group.result().await, Ok(100));
+    assert_eq!(sum("wire"), 200);
     assert!(!group.system.stats().await.unwrap().sagas_held);
 }
 
@@ -181,4 +181,102 @@ async fn the_questions_show_a_wire_in_flight_and_then_its_decline() {
     assert_eq!(group.question("1").await.standing, []);
     group.answer("1", Choice::Failed, None).await.unwrap();
     assert_eq!(group.result().await, Err(Declined.into()));
+}
+
+async fn short_lived_wire(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    cx.signal(HOUR).await?;
+    cx.irreversible(bank("wire", 100).key_lifetime(10 * MINUTE)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lifetime_of_a_key_counts_from_the_backup_also_for_a_saga_that_starts_again() {
+    for is_in_backup in [true, false] {
+        let mut group = JobGroup::new(1, saga(short_lived_wire)).await;
+        group.system.actor::<Account>("ada").request(1).await.unwrap();
+        if is_in_backup {
+            group.job("1").start(Job).await.unwrap();
+        }
+        restore(&mut group).await;
+        sleep(10 * MINUTE).await;
+
+        group.job("1").signal_with_start(Job, true).await.unwrap();
+        sleep(MINUTE).await;
+        assert_eq!(group.system.question_saga("job", "1").await.unwrap().len(), 1);
+        group.system.release_sagas().await.unwrap();
+        group.answer("1", Choice::Retry, None).await.unwrap();
+        assert_eq!(lead(&group, Choice::Retry).await.0, "step wire");
+
+        assert_refused(group.answer("1", Choice::Retry, None).await, "forgotten the key");
+        group.answer("1", Choice::Done, Some(100)).await.unwrap();
+        lead(&group, Choice::Resume).await;
+        assert_eq!((group.result().await, sum("wire")), (Ok(100), 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_saga_in_a_fresh_backup_can_repeat_its_step() {
+    let mut group = JobGroup::running(saga(short_lived_wire), 1200).await;
+    group.system.actor::<Account>("ada").request(1).await.unwrap();
+    lose_the_end(&mut group, "1").await;
+    group.job("1").signal(true).await.unwrap();
+    lead(&group, Choice::Retry).await;
+    assert_eq!(lead(&group, Choice::Resume).await.0, "end as completed");
+}
+
+async fn stoppable(mut cx: Saga<Job>) -> Result<i64, Aborted> {
+    if cx.wait_until(MINUTE, |stop| *stop == 1).await? {
+        return cx.abort("stopped");
+    }
+    cx.irreversible(bank("wire", 100)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_updates_precede_an_overdue_timeout() {
+    for (asks, is_second) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut group = JobGroup::running(saga(stoppable), 5).await;
+        let backup = group.backup().await;
+        group.restore(backup).await;
+        group.set_deadline(5 * SECOND);
+        sleep(2 * MINUTE).await;
+        if asks {
+            group.system.question_saga("job", "1").await.unwrap();
+        }
+
+        if is_second {
+            assert_eq!(group.job("1").update(7).await, Ok(Ok(())));
+            assert_eq!(
+                group.job("1").update(1).await,
+                Err(vsr_actor::RequestError::UpdateUnanswered.into())
+            );
+        } else {
+            assert_eq!(group.job("1").update(1).await, Ok(Ok(())));
+        }
+        sleep(MINUTE).await;
+
+        group.system.resume_effects().await.unwrap();
+        group.system.release_sagas().await.unwrap();
+        if asks {
+            group.answer("1", Choice::Resume, None).await.unwrap();
+        }
+        assert_eq!(group.result().await, Err("stopped".into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_is_refused_if_work_has_ended_since_its_question_was_shown() {
+    let code = saga(async |mut cx| match cx.key() {
+        "1" => cx.irreversible(child("child", Job)).await,
+        _ => reviewed(cx).await,
+    });
+    let mut group = JobGroup::running(code, 5).await;
+    restore(&mut group).await;
+    group.system.question_saga("job", "1").await.unwrap();
+    group.system.release_sagas().await.unwrap();
+    let shown = group.question("1").await;
+    assert_eq!(shown.standing, []);
+
+    group.answer("child", Choice::Completed, Some(7)).await.unwrap();
+    assert_eq!(group.question("1").await.standing.len(), 1);
+    let outdated = OperatorAnswer::new(shown.number, Choice::Failed);
+    assert_refused(group.system.answer_saga("job", "1", outdated).await, "is not open");
 }

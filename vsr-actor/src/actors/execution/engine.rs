@@ -51,6 +51,7 @@ impl<'a> Engine<'a> {
             fork.versions = fork.head.versions(writer, commit.version);
         }
         fork.has_met_culprit = false;
+        let previous_time = fork.head.time;
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !fork.has_era && !Bug::KeepEra.is_planted();
         fork.has_era = true;
@@ -58,6 +59,7 @@ impl<'a> Engine<'a> {
         let mut engine = Self { fork, committed, commit, budget, cursor, has_new_key: false };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
+            engine.note_data_end(previous_time);
         }
         if begins_format_6 {
             engine.emit(&Step::BeginFormat6);
@@ -70,6 +72,20 @@ impl<'a> Engine<'a> {
         }
         engine.end_pauses_of_other_programs();
         engine
+    }
+
+    /// Records the time of the previous operation, if this is the first after a restore or a force.
+    #[cold]
+    fn note_data_end(&mut self, previous_time: u64) {
+        let Some(sagas) = &self.fork.head.sagas else { return };
+        if sagas.restored_op == self.commit.op.0 {
+            let note = ActorId {
+                type_name: sagas.note_of_data_end(previous_time),
+                key: Default::default(),
+            };
+            self.emit(&Step::Visited((&note).into()));
+            self.emit(&Step::FirstSaga);
+        }
     }
 
     /// Records a step. Returns the count of a command, and 0 for any other step.

@@ -236,8 +236,11 @@ pub(in crate::actors) type RunQuery =
 
 fn keys<I: Index>(key: &str, actor: &dyn Any) -> Vec<Vec<u8>> {
     let actor = actor.downcast_ref().expect("the actor's own type has declared the index");
-    let keys = I::keys(key, actor);
+    if !I::Actor::IS_INDEXED(actor) {
+        return Vec::new();
+    }
 
+    let keys = I::keys(key, actor);
     let encoded = |key: I::Key| {
         let mut bytes = Vec::with_capacity(32);
         key.encode(&mut bytes);

@@ -125,6 +125,10 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
         Reads::new()
     }
 
+    /// Whether the indexes list this actor.
+    #[doc(hidden)]
+    const IS_INDEXED: fn(&Self) -> bool = |_| true;
+
     #[doc(hidden)]
     fn visit_reply_type(_message: &Self::Message, visitor: &mut impl VisitReply) {
         visitor.visit::<Self::Reply>();

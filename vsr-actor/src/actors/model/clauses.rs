@@ -29,6 +29,9 @@ pub enum Clause {
     RetryWithNewKey,
     HoldAfterRestore,
     DoubtAfterRestore,
+    CompareMessages,
+    KeepQuestions,
+    ListUnknownWork,
 }
 
 impl Clause {

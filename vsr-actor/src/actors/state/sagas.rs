@@ -2,16 +2,16 @@
 
 use crate::actors::model::{clauses::Clause, workflow::WorkflowCounts};
 use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
+use smol_str::{SmolStr, format_smolstr};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct SagaTable {
-    /// The types of workflows that have had a saga.
+    /// The types of workflows that have had a saga, and a [note](Self::note_of_data_end) for each restore.
     pub(in crate::actors) types: BTreeSet<SmolStr>,
     /// The number of the first operation after the last restore or force, or 0.
     pub(in crate::actors) restored_op: u64,
-    /// Whether the sagas that started before that are held.
+    /// Whether sagas are held since then.
     pub(in crate::actors) is_held: bool,
     /// Whether one of the types had an unfinished workflow then.
     pub(in crate::actors) had_unfinished: bool,
@@ -24,5 +24,27 @@ impl SagaTable {
         self.restored_op = op;
         // Even without a known saga, a workflow may turn out to be one in its first turn.
         self.is_held = Clause::HoldAfterRestore.holds();
+    }
+
+    /// Returns a name for `types` that records when the restored data ends. Replicas of 0.1.5 store it like any other,
+    /// whereas a new field would keep a restored group from rolling back to that release.
+    pub(in crate::actors) fn note_of_data_end(&self, time: u64) -> SmolStr {
+        format_smolstr!("{}{time}", self.note_prefix())
+    }
+
+    /// Returns the time of the last operation before the last restore, unless release 0.1.5 has made that restore.
+    pub(in crate::actors) fn data_end(&self) -> Option<u64> {
+        let prefix = self.note_prefix();
+        self.types.iter().find_map(|name| name.strip_prefix(prefix.as_str())?.parse().ok())
+    }
+
+    fn note_prefix(&self) -> SmolStr {
+        format_smolstr!("(restored) {} ", self.restored_op)
+    }
+
+    /// Whether a saga that this operation has started is held.
+    pub(in crate::actors) fn holds(&self, start_op: u64) -> bool {
+        // Release 0.1.5 held no later saga, so its operator may have had no reason to end the hold.
+        self.is_held && (start_op < self.restored_op || self.data_end().is_some())
     }
 }

@@ -61,7 +61,8 @@ pub(in crate::actors) enum Entry {
     StartOp(u64),
 
     // Only sagas have the next six.
-    /// Precedes all operations.
+    /// Precedes all operations. It comes twice, unless release 0.1.5 has begun the saga, under which a deploy could change
+    /// the input of a binding call or child.
     Saga,
     /// Precedes `Issued` for a step, a call or a child.
     Terms(Terms),

@@ -2,52 +2,97 @@
 
 use super::{
     error::WorkflowError,
-    journal::Entry,
-    question::Choice,
+    journal::{Entry, Kind, Label, Outcome, is_err},
+    question::{Choice, QuestionKind},
     terms::{Role, Terms},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use crate::actors::model::clauses::Clause;
+use smol_str::SmolStr;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 #[derive(Default)]
 pub(in crate::actors) struct Standing {
-    /// Those of the next operation.
-    next: Option<Terms>,
-    terms: BTreeMap<u32, Terms>,
-    /// The operations that were done, or that await their voids.
+    /// The terms of the next operation, and the number of its key.
+    next_terms: Option<Terms>,
+    next_number: u64,
+    operations: BTreeMap<u32, (Kind, Terms)>,
+    /// The last step with each key.
+    by_key: BTreeMap<(SmolStr, u64), u32>,
     done: BTreeSet<u32>,
+    unknown: BTreeSet<u32>,
+    /// Those with the answer `Err`, until the code has had a turn to say whether that is a refusal.
+    unread: BTreeSet<u32>,
 }
 
 impl Standing {
     pub(in crate::actors) fn read(&mut self, entry: &Entry) {
         match entry {
-            Entry::Terms(terms) => self.next = Some(terms.clone()),
-            Entry::Issued(label) => {
-                self.terms.extend(self.next.take().map(|terms| (label.id, terms)))
+            Entry::Terms(terms) => self.next_terms = Some(terms.clone()),
+            Entry::Details(details) => self.next_number = details.number,
+            Entry::Issued(label) => self.issue(label),
+            Entry::Done(id, outcome, _) => self.finish(*id, outcome),
+            Entry::ChildCommitted(id) => _ = self.unknown.insert(*id),
+            Entry::Asked(doubt) if doubt.kind == QuestionKind::Unknown => {
+                self.unknown.extend(doubt.subject)
             }
-            Entry::Done(id, outcome, _) => {
-                let Some(terms) = self.terms.get(id) else { return };
-                let awaits_void =
-                    terms.has_void && matches!(outcome, Err(WorkflowError::GaveUp { .. }));
-                if outcome.is_ok() || awaits_void {
-                    self.done.insert(*id);
-                }
+            Entry::Refusal(id, _) => _ = self.done.remove(id),
+            Entry::Answered(Some(id), answer) => self.answer(*id, answer.choice),
+            Entry::Answered(None, answer) if answer.choice == Choice::Failed => {
+                self.done.clear();
+                self.unknown.clear();
             }
-            Entry::Answered(Some(id), answer) if answer.choice == Choice::Done => {
-                _ = self.done.insert(*id)
-            }
-            Entry::Answered(Some(id), _) | Entry::Refusal(id, _) => _ = self.done.remove(id),
-            Entry::Answered(None, answer) if answer.choice == Choice::Failed => self.done.clear(),
             _ => {}
+        }
+    }
+
+    fn issue(&mut self, label: &Label) {
+        self.done.extend(mem::take(&mut self.unread));
+        let number = mem::take(&mut self.next_number);
+        let Some(terms) = self.next_terms.take() else { return };
+        self.operations.insert(label.id, (label.kind, terms));
+
+        // A repeat with the same key takes the place of the unknown step.
+        if label.kind == Kind::Step
+            && let Some(earlier) = self.by_key.insert((label.name.clone(), number), label.id)
+        {
+            self.unknown.remove(&earlier);
+        }
+    }
+
+    fn finish(&mut self, id: u32, outcome: &Outcome) {
+        let Some((kind, _)) = self.operations.get(&id) else { return };
+        let set = match outcome {
+            Ok(value) if is_err(value) && *kind != Kind::Child => &mut self.unread,
+            Ok(_) => &mut self.done,
+            Err(WorkflowError::GaveUp { .. }) if *kind == Kind::Step => &mut self.unknown,
+            Err(_) => return,
+        };
+        set.insert(id);
+    }
+
+    fn answer(&mut self, id: u32, choice: Choice) {
+        if choice == Choice::Done {
+            self.done.insert(id);
+        } else {
+            self.done.remove(&id);
+        }
+        // A retry may wait behind other questions, and the outcome stays unknown until then.
+        if choice != Choice::Retry {
+            self.unknown.remove(&id);
         }
     }
 
     /// Returns the number and the role of each operation, and whether it stands.
     pub(in crate::actors) fn operations(&self) -> impl Iterator<Item = (u32, Role, bool)> {
         let undone: BTreeSet<_> =
-            self.done.iter().filter_map(|id| self.terms.get(id)?.undoes).collect();
-        self.terms.iter().map(move |(id, Terms { role, .. })| {
-            let counts = matches!(role, Role::Undoable | Role::Irreversible);
-            (*id, *role, counts && self.done.contains(id) && !undone.contains(id))
+            self.done.iter().filter_map(|id| self.operations.get(id)?.1.undoes).collect();
+        self.operations.iter().map(move |(id, (_, Terms { role, .. }))| {
+            let counts = role.is_binding();
+            let is_unknown = self.unknown.contains(id) && Clause::ListUnknownWork.holds();
+            (*id, *role, counts && (self.done.contains(id) || is_unknown) && !undone.contains(id))
         })
     }
 }

@@ -21,6 +21,13 @@ pub enum Role {
     Undo,
 }
 
+impl Role {
+    /// Whether the saga's result vouches for the operation, which is why it may move money.
+    pub(in crate::actors) fn is_binding(self) -> bool {
+        matches!(self, Self::Undoable | Self::Irreversible)
+    }
+}
+
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -40,7 +47,8 @@ pub(in crate::actors) struct Terms {
     pub(in crate::actors) has_void: bool,
     pub(in crate::actors) deadline: Option<u64>,
     pub(in crate::actors) key_lifetime: u64,
-    /// If it repeats a step with an unknown outcome, when that was first requested.
+    /// If it repeats a step with an unknown outcome, when that was first requested. After a restore, the earliest
+    /// time at which the lost run may have sent it.
     pub(in crate::actors) first_requested_at: Option<u64>,
     /// The operation that it takes back, and the key of that if it is a step.
     pub(in crate::actors) undoes: Option<u32>,

@@ -43,7 +43,8 @@ pub struct TimelineEntry {
     pub is_undo: bool,
     /// Its role in a saga.
     pub role: Option<Role>,
-    /// Whether it is an undoable or irreversible operation that was done or awaits its void, and is not undone.
+    /// Whether it is an undoable or irreversible operation that was or may have been done, and is not undone. Its outcome is
+    /// unknown if it also [has failed](Self::has_failed).
     pub stands: bool,
 }
 

@@ -40,7 +40,7 @@ impl ActorSystem {
     /// since the backup. Returns those that now ask. It is safe to repeat.
     ///
     /// # Errors
-    /// [`Failure::NoWorkflow`], as for one that started after the backup.
+    /// [`Failure::NoWorkflow`], as for one that started after the backup. Start that again during the hold, and repeat this.
     pub async fn question_saga(&self, name: &str, key: &str) -> Result<Vec<ActorId>, ActorError> {
         let topmost = ActorId { key: key.into(), type_name: name.into() };
         let mut found = BTreeSet::from([topmost.clone()]);
@@ -70,7 +70,7 @@ impl ActorSystem {
     }
 
     /// Ends the hold of sagas after a restore or a force, and returns whether any were held. First redeliver the
-    /// signals since the backup, and [question](Self::question_saga) the sagas that have gone on since then.
+    /// signals and updates since the backup, and [question](Self::question_saga) the sagas that have gone on since then.
     pub async fn release_sagas(&self) -> Result<bool, ActorError> {
         if !self.stats().await?.has_format_7 {
             return Ok(false);

@@ -21,7 +21,7 @@ pub struct WorkflowCheck {
     pub replayed: u64,
     /// Those that would become stuck, each with the reason.
     pub stuck: Vec<(ActorId, String)>,
-    /// The number of those that are stuck already, and would stay so.
+    /// The number of those that are stuck already, and would stay so. A saga that only awaits an answer is not among them.
     pub still_stuck: u64,
     /// What the check cannot prove about the workflows that would continue, such as that a changed message is harmless.
     pub warnings: Vec<(ActorId, String)>,
@@ -76,7 +76,10 @@ impl Effects {
         check: &mut WorkflowCheck,
     ) {
         let stored = Stored::in_record(record);
-        let was_stuck = stored.as_ref().is_ok_and(|stored| stored.progress.stuck.is_some());
+        // A saga that asks needs matching code once it has its answer.
+        let was_stuck = stored.as_ref().is_ok_and(|stored| {
+            stored.progress.stuck.is_some() && stored.safeguards.declared.question().is_none()
+        });
         let replayed = match (stored, self.workflows.get(actor.type_name())) {
             (Err(failure), _) => Err(failure.to_string()),
             (Ok(stored), _) if !stored.progress.is_unfinished() => return,

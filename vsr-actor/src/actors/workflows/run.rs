@@ -221,6 +221,8 @@ impl<W: Workflow> Actor for Run<W> {
     const IS_WORKFLOW: bool = true;
     const WORKFLOW_RETENTION: Option<Retention> = Some(retention::<W>());
     const COMPARE_MESSAGES: Option<Compare> = Some(compare_message::<W>);
+    // The actor of an expired or deleted workflow may remain, to remember its key.
+    const IS_INDEXED: fn(&Self) -> bool = |run| run.status().is_some();
     type Message = WorkflowMessage<W>;
     type Reply = bool;
 

@@ -20,7 +20,7 @@ fn meaning(choice: Choice, kind: QuestionKind) -> &'static str {
     match (choice, kind) {
         (Choice::Retry, QuestionKind::Unknown) => "Sends it again, with the same key.",
         (Choice::Retry, QuestionKind::Restored) => {
-            "Runs what is in flight or next, and asks again. That must match what its receivers have done, and they must still know its keys."
+            "Runs what is in flight or next, and asks again. That must match what its receivers have done."
         }
         (Choice::Resume, _) => {
             "Its timeline has all that its receivers have done. It goes on without asking."
@@ -87,7 +87,7 @@ fn describe(entry: &TimelineEntry) -> String {
         Some(json::harmless(&entry.to_string())),
         entry.input.as_ref().map(|input| format!("input {}", json::value(input))),
         entry.key.as_ref().map(|key| format!("key {key}")),
-        (entry.stands && entry.has_failed).then(|| "unknown, and not voided yet".into()),
+        (entry.stands && entry.has_failed).then(|| "outcome unknown".into()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

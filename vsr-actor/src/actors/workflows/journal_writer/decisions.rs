@@ -12,7 +12,7 @@ use crate::actors::{
             Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value, step_key,
         },
         stored::{Drain, PendingOperation},
-        terms::{NOT_IN_TIME, Role, Terms},
+        terms::{NOT_IN_TIME, Terms},
     },
     workflows::WorkflowError,
 };
@@ -23,9 +23,13 @@ const NO_ROOM: &str =
 const NO_ROOM_TO_UNDO: &str =
     "its journal has no room for the next undo action: raise state_bytes_max";
 
-/// No limit can be raised for it, so the code gets the error.
-fn is_invalid_key(failure: &Failure) -> bool {
-    matches!(failure, Failure::TooLarge { limit, .. } if limit == "KEY_BYTES_MAX")
+/// No limit can be raised for these failures, so the code gets the error.
+fn is_final(failure: &Failure) -> bool {
+    match failure {
+        Failure::TooLarge { limit, .. } => limit == "KEY_BYTES_MAX",
+        Failure::NotApplicable { .. } => true,
+        _ => false,
+    }
 }
 
 impl JournalWriter<'_, '_> {
@@ -103,7 +107,7 @@ impl JournalWriter<'_, '_> {
             let command = self.checked(command);
             if let Command::Refused(failure) = &command
                 && self.format().waits_at_limits()
-                && !is_invalid_key(failure)
+                && !is_final(failure)
             {
                 if decision.accepts_refusal && self.progress.is_cancelled && !label.uses_reserve() {
                     self.feed(&Entry::Full);
@@ -325,8 +329,8 @@ impl JournalWriter<'_, '_> {
 
     /// Ends a timer or the retries of a step, or cancels a child. Returns `false` for any other operation.
     pub(super) fn interrupt(&mut self, id: u32, needs_result: bool) -> bool {
-        let needs_result =
-            needs_result || self.role_of(id).is_some_and(|role| role != Role::Independent);
+        // A child that a saga may not cancel can still pay, so the saga must learn its result.
+        let needs_result = needs_result || self.is_saga();
         let waiter = self.waiter(id);
         let has_succeeded = self.safeguards.succeeded.contains(&id);
         match self.open(id) {

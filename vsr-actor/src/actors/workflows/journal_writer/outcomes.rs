@@ -123,6 +123,7 @@ impl JournalWriter<'_, '_> {
         let Some(index) = self.progress.open.iter().position(|(open, _)| *open == id) else {
             return;
         };
+        let changes_work = self.role_of(id).is_some_and(|role| role != Role::Independent);
         self.progress.open.remove(index);
         self.safeguards.blocked.remove(&id);
         self.safeguards.repeats.remove(&id);
@@ -139,6 +140,9 @@ impl JournalWriter<'_, '_> {
             }
         }
         self.feed(&Entry::Done(id, outcome, attempts));
+        if changes_work {
+            self.renew_question(id);
+        }
         if !self.has_queue() {
             self.note_end_of_drain(id);
         }

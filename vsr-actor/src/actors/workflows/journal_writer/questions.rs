@@ -16,16 +16,29 @@ impl JournalWriter<'_, '_> {
     pub(super) fn ask(&mut self, id: Option<u32>, doubt: Doubt) {
         self.append(&Entry::Asked(Box::new(doubt.clone())));
 
-        // No number of the log returns after a restore, or for a later workflow with this key.
+        let number = self.next_question_number();
         let declared = &mut self.safeguards.declared;
-        let number = self.call.commit.op.0.max(declared.last_question + 1);
-        declared.last_question = number;
         tracing::warn!(target: "vsr::actors", actor = %self.call.actor, number, question = doubt.text, "a saga asks an operator");
 
         let question = OpenQuestion { number, id, since: self.now, doubt, proposal: None };
         // After a restore, the earlier questions may have been answered already.
         let place = if id.is_some() { declared.questions.len() } else { 0 };
         declared.questions.insert(place, question);
+    }
+
+    /// No number of the log returns after a restore, or for a later workflow with this key.
+    fn next_question_number(&mut self) -> u64 {
+        let last = &mut self.safeguards.declared.last_question;
+        *last = self.call.commit.op.0.max(*last + 1);
+        *last
+    }
+
+    /// Adds an outcome to the open question. Its new number refuses the answer of an operator who has not seen that.
+    pub(super) fn renew_question(&mut self, ended: u32) {
+        let Some(mut question) = self.safeguards.declared.questions.pop_front() else { return };
+        question.number = self.next_question_number();
+        self.safeguards.declared.questions.push_front(question);
+        self.release_outcome(ended);
     }
 
     /// A question goes before any other reason to be stuck.
@@ -80,7 +93,7 @@ impl JournalWriter<'_, '_> {
         let open = self.safeguards.declared.question().filter(|open| open.number == *number);
         let Some(OpenQuestion { doubt, .. }) = open else {
             return Err(Failure::not_applicable(format!(
-                "question {number} is not open, and may have been answered: see `workflows show`"
+                "question {number} is not open, and may have been answered or replaced: see `workflows show`"
             )));
         };
 

@@ -6,10 +6,11 @@
 use super::JournalWriter;
 use crate::actors::{
     model::clauses::Clause,
+    state::sagas::SagaTable,
     workflow_data::{
         control::{Command, Control, Decision},
         declarations::PlannedOperation,
-        journal::{Details, Entry, Label, entries},
+        journal::{Details, Entry, Label, MILLISECOND, entries},
         question::{Doubt, QuestionKind},
         stored::PendingOperation,
         terms::{Role, Terms},
@@ -23,8 +24,7 @@ impl JournalWriter<'_, '_> {
     }
 
     pub(super) fn is_under_hold(&self) -> bool {
-        self.is_restored()
-            && self.call.sagas.is_some_and(|sagas| sagas.is_held)
+        self.call.sagas.is_some_and(|sagas| sagas.holds(self.safeguards.declared.start_op))
             && self.progress.is_unfinished()
     }
 
@@ -32,7 +32,25 @@ impl JournalWriter<'_, '_> {
         self.is_saga() && self.is_under_hold()
     }
 
-    /// A held saga takes signals and commands, but no timer, outcome or turn.
+    /// Whether it waits for an operator only because of a restore, so that lost input can be repeated.
+    pub(super) fn awaits_lost_input(&self) -> bool {
+        match self.safeguards.declared.questions.len() {
+            0 => self.is_held() && self.progress.stuck.is_none(),
+            1 => self.asks_about_restore(),
+            _ => false,
+        }
+    }
+
+    /// Makes a step a repeat if the lost run may have sent it, so that its key's lifetime counts from the backup.
+    pub(super) fn date_back(&self, terms: &mut Terms) {
+        if self.safeguards.declared.may_have_run && terms.role != Role::Independent {
+            let data_end = self.call.sagas.and_then(SagaTable::data_end);
+            let earliest = data_end.map_or(self.progress.started_at, |time| time / MILLISECOND);
+            terms.first_requested_at.get_or_insert(earliest);
+        }
+    }
+
+    /// A held saga takes signals, updates and commands, but no timer, outcome or turn.
     pub(super) fn must_wait(&self, control: &Control) -> bool {
         let declares_saga = || matches!(control, Control::Decided { decision: Ok(decision), .. } if decision.saga.is_some());
         self.is_under_hold() && (self.is_saga() || declares_saga())
@@ -53,7 +71,9 @@ impl JournalWriter<'_, '_> {
 
     /// Returns whether the workflow now asks because of the restore.
     pub(super) fn question_restored(&mut self) -> bool {
-        if !self.is_restored() || self.progress.end.is_some() {
+        // A timer or a caller may have started it again during the hold.
+        let may_have_run = self.is_restored() || self.is_under_hold() || self.asks_about_restore();
+        if !may_have_run || self.progress.end.is_some() {
             return false;
         }
         // A plain workflow passes this on to its children.

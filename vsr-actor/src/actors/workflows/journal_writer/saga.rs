@@ -32,6 +32,8 @@ impl JournalWriter<'_, '_> {
             self.call.outputs.is_first_saga =
                 self.call.sagas.is_some_and(|sagas| !sagas.types.contains(type_name));
             self.safeguards.declared.is_saga = true;
+            // The second entry marks the current rules, in a way that release 0.1.5 can read.
+            self.append_uncounted(&Entry::Saga, 0);
             self.append_uncounted(&Entry::Saga, 0);
         }
 
@@ -43,7 +45,10 @@ impl JournalWriter<'_, '_> {
         terms
     }
 
-    pub(super) fn declare(&mut self, id: u32, terms: Terms, command: &Command) {
+    pub(super) fn declare(&mut self, id: u32, mut terms: Terms, command: &Command) {
+        if matches!(command, Command::Step(_)) {
+            self.date_back(&mut terms);
+        }
         self.append_uncounted(&Entry::Terms(terms.clone()), 0);
         if matches!(command, Command::Refused(_)) {
             return;

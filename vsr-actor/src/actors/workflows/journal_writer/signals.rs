@@ -19,8 +19,7 @@ impl JournalWriter<'_, '_> {
 
         // After an outage, the actor's timer may wait behind thousands of others.
         self.end_due_timers();
-        let stands_still = self.is_held() || self.safeguards.declared.question().is_some();
-        if self.has_overdue_timer() && !stands_still {
+        if self.has_overdue_timer() {
             // The timer waits for a blocked result, and the signal must not overtake it.
             return Err(Failure::overloaded("a limit that makes this workflow stuck"));
         }
@@ -52,7 +51,11 @@ impl JournalWriter<'_, '_> {
         Ok(())
     }
 
+    /// No timer is overdue while a saga waits for an operator, so input that arrives meanwhile is in time.
     pub(super) fn has_overdue_timer(&self) -> bool {
+        if self.is_held() || self.safeguards.declared.question().is_some() {
+            return false;
+        }
         self.progress
             .open
             .iter()

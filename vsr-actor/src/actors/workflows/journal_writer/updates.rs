@@ -44,7 +44,9 @@ impl JournalWriter<'_, '_> {
         let reply = if self.has_caught_up() && !self.has_overdue_timer() && !self.has_queue() {
             self.apply_update(name, &value, self.now)?
         } else if let Some((wanted, most)) = patience.zip(self.patience_max()) {
-            self.queue_update(name, value, wanted.min(most))?
+            // The release takes longer than any caller waits, and a timeout would overtake a later repeat.
+            let patience = if self.awaits_lost_input() { u64::MAX } else { wanted.min(most) };
+            self.queue_update(name, value, patience)?
         } else {
             return Err(Failure::WorkflowBusy { needs_turn: !self.awaits_turn() });
         };
@@ -113,16 +115,18 @@ impl JournalWriter<'_, '_> {
             return refused("it was cancelled");
         } else if self.safeguards.has_returned {
             return refused("it undoes its work, or is about to end");
-        } else if progress.stuck.is_some() {
+        } else if progress.stuck.is_some() && !self.awaits_lost_input() {
             return refused("it is stuck");
-        } else if self.is_held() {
-            return refused("it is held after a restore");
         }
         Ok(())
     }
 
     /// Whether the stored state is the one that the code reaches with the whole journal.
     pub(super) fn has_caught_up(&self) -> bool {
+        if self.awaits_lost_input() {
+            // No turn can confirm the state now. If the code has changed it since, the replay finds the conflict.
+            return !self.progress.is_in_turn && !self.progress.needs_turn;
+        }
         !self.awaits_turn() && !self.is_state_stale()
     }
 

@@ -4,14 +4,19 @@ use super::{
     history::Signature,
     operations::{Operations, Start},
 };
-use crate::actors::workflow_data::{
-    journal::{Details, Kind, Label},
-    terms::{Role, Terms},
+use crate::actors::{
+    model::clauses::Clause,
+    workflow_data::{
+        journal::{Details, Kind, Label},
+        terms::{Role, Terms},
+    },
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 const ADVICE: &str = "roll back, and guard the change with `cx.version()`. If the code has not changed, it is not \
     deterministic";
+
+const OTHER_INPUT: &str = "gives it another input";
 
 /// The messages that the code now sends with other values, each with the hash that the journal has.
 ///
@@ -39,9 +44,11 @@ pub(super) struct Issued {
 }
 
 pub(super) fn saga_mark(operations: &mut Operations) -> Result<(), String> {
-    let saga = operations.saga.as_mut();
-    saga.ok_or_else(|| format!("it has begun as a saga, but the code is none: {ADVICE}"))?
-        .is_recorded = true;
+    let Some(saga) = &mut operations.saga else {
+        return Err(format!("it has begun as a saga, but the code is none: {ADVICE}"));
+    };
+    saga.has_fixed_inputs = saga.is_recorded;
+    saga.is_recorded = true;
     Ok(())
 }
 
@@ -78,17 +85,42 @@ pub(super) fn issue(
     let Some(details) = details else { return Ok(()) };
     if let Some(record) = operations.history.get_mut(&id) {
         record.number = details.number;
-        record.issued_at = time;
+        record.issued_at =
+            terms.as_ref().and_then(|terms| terms.first_requested_at).unwrap_or(time);
     }
     if is_action {
         return Ok(());
     }
 
     compare_details(&start, &details).map_err(|how| differs(how.into()))?;
-    if recorded.kind.is_message() && start.details.hash != details.hash {
-        changed.0.push((id, details.hash));
+    if !recorded.kind.is_message() || has_same_message(&start, &details) {
+        return Ok(());
     }
+
+    // The undo action and the later operations come from today's code, so they would move another amount.
+    if let Some(saga) = &mut operations.saga
+        && start.is_binding()
+        && Clause::CompareMessages.holds()
+    {
+        if saga.has_fixed_inputs {
+            return Err(differs(OTHER_INPUT.into()));
+        }
+        saga.changed.insert(id);
+    }
+    changed.0.push((id, details.hash));
     Ok(())
+}
+
+fn has_same_message(start: &Start, recorded: &Details) -> bool {
+    let own = start.details.hash;
+    match (start.rehash, &recorded.input) {
+        _ if own == recorded.hash => true,
+        // Its type may have gained a field since.
+        (Some(rehash), Some(input)) => own == rehash(input),
+        // Release 0.1.5 has recorded nothing of a child's large input.
+        (_, None) => start.is_binding() && recorded.hash.is_none(),
+        (None, Some(_)) => false,
+    }
 }
 
 fn compare_terms(own: &Terms, recorded: &Terms) -> Result<(), String> {
@@ -123,7 +155,7 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
     }
 
     match (start.rehash, &recorded.input) {
-        // A saga records these inputs only for operators.
+        // `has_same_message` compares these inputs.
         _ if start.terms.is_some() && start.label.kind.is_message() => Ok(()),
         (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => {
             Ok(())
@@ -132,7 +164,7 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
         (None, None) => {
             Err("gives it another key, because an undo action was added or removed before its own")
         }
-        _ => Err("gives it another input"),
+        _ => Err(OTHER_INPUT),
     }
 }
 

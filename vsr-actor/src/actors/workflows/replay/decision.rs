@@ -43,10 +43,7 @@ impl Replay {
         };
         decision.tied_children = decision.stops.iter().copied().filter(is_tied_child).collect();
 
-        if decision
-            .starts
-            .last()
-            .is_some_and(|(label, _)| matches!(label.kind, Kind::End | Kind::Question))
+        if decision.starts.iter().any(|(label, _)| matches!(label.kind, Kind::End | Kind::Question))
         {
             decision.leftovers = self.leftovers(&operations);
         }
@@ -134,7 +131,8 @@ fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
     for Start { label, command, details, .. } in &operations.starts {
         let needs_place = label.kind.has_effect()
             && (label.kind != Kind::Child || !operations.format.tracks_children());
-        if needs_place && places.next().is_none() {
+        let is_early = label.kind == Kind::Question && operations.is_question_early(label.id);
+        if is_early || needs_place && places.next().is_none() {
             // The others follow once an operation in flight has ended.
             return;
         }

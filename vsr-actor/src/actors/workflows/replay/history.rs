@@ -51,7 +51,7 @@ pub(super) struct Record {
     pub(super) has_committed: bool,
     /// `None` while it is in flight, and if it was refused before it began.
     pub(super) outcome: Option<Outcome>,
-    /// When the journal got it, in milliseconds since the Unix epoch.
+    /// When its key may first have been used, in milliseconds since the Unix epoch.
     pub(super) issued_at: u64,
     pub(super) created_at: Moment,
     pub(super) first_polled_at: Option<Moment>,

@@ -11,6 +11,7 @@ mod end;
 mod finish;
 mod history;
 pub(super) mod inferred;
+mod late_work;
 pub(super) mod operations;
 mod outcomes;
 mod playing;
@@ -34,6 +35,7 @@ use crate::{
             value::{append, encoded_checked},
         },
         workflow_data::{
+            control::Command,
             journal::{Attempts, Details, Entry, Outcome},
             stored::Stored,
             terms::Terms,
@@ -42,6 +44,7 @@ use crate::{
     util::caught,
 };
 use compare::ChangedMessages;
+use late_work::LateWork;
 use operations::Boxed;
 use outcomes::Arrival;
 use std::{
@@ -97,6 +100,7 @@ pub(super) struct Origin {
     pub(super) run: u64,
     /// The bytes that were fed.
     journal: Mutex<Vec<u8>>,
+    late_work: LateWork,
 }
 
 impl Origin {
@@ -153,6 +157,7 @@ impl Replay {
             actor: actor.clone(),
             run,
             journal: Mutex::default(),
+            late_work: LateWork::default(),
         };
         Self::at_start(Arc::new(origin), None)
     }
@@ -207,7 +212,8 @@ impl Replay {
     /// Continues with the next bytes of the journal. After an error, the replay is at its beginning again.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.origin.journal().extend_from_slice(bytes);
-        let fed = self.play(bytes).and_then(|()| match self.workflow() {
+        let played = self.play(bytes).or_else(|mismatch| self.try_other_rule(mismatch));
+        let fed = played.and_then(|()| match self.workflow() {
             Some(workflow) => self.changed.check(&workflow.lock()),
             None => Ok(()),
         });
@@ -219,6 +225,7 @@ impl Replay {
 
     fn start_over(&mut self) {
         self.origin.journal().clear();
+        self.origin.late_work.reset();
         *self = Self::at_start(self.origin.clone(), None);
     }
 
@@ -266,6 +273,22 @@ impl Replay {
 
         let operations = self.workflow()?.lock();
         operations.open.get(&id).filter(|operation| operation.label.name == name)?.code.clone()
+    }
+
+    /// Whether a saga takes any answer of this step for done.
+    pub(super) fn is_always_done(&self, step: u32) -> bool {
+        let Some(workflow) = self.workflow() else { return false };
+        workflow.lock().saga.as_ref().is_some_and(|saga| saga.always_done.contains(&step))
+    }
+
+    /// Whether a saga has just taken an answer of this step for a refusal.
+    pub(super) fn is_refused(&self, step: u32) -> bool {
+        let Some(workflow) = self.workflow() else { return false };
+        workflow
+            .lock()
+            .starts
+            .iter()
+            .any(|start| matches!(start.command, Command::Refusal(id, _) if id == step))
     }
 
     /// Returns what this replay cannot prove, although it matches its journal.

@@ -132,6 +132,7 @@ pub(in crate::actors::workflows) struct Operations {
 pub(super) struct Operation {
     pub(super) label: Label,
     pub(super) code: Option<StepCode>,
+    pub(super) is_binding: bool,
     pub(super) is_issued: bool,
     /// Whether the code still waits for its outcome.
     pub(super) is_wanted: bool,
@@ -151,6 +152,11 @@ pub(super) struct Start {
 }
 
 impl Start {
+    /// Whether it is undoable or irreversible.
+    pub(super) fn is_binding(&self) -> bool {
+        self.terms.as_ref().is_some_and(|terms| terms.role.is_binding())
+    }
+
     /// Whether it is new work, which a cancellation or an abort keeps from beginning.
     pub(super) fn can_be_withdrawn(&self) -> bool {
         !self.label.uses_reserve() && !self.terms.as_ref().is_some_and(Terms::is_repeat)

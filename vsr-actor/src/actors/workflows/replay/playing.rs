@@ -38,9 +38,12 @@ impl Replay {
     pub(super) fn play(&mut self, bytes: &[u8]) -> Result<(), String> {
         let entries: Vec<_> = entries(bytes).collect::<Result<_, _>>()?;
         let mut late_signals = BTreeMap::new();
+        let mut questions = BTreeMap::<_, Vec<_>>::new();
         for (_, entry) in &entries {
-            if let Entry::LateSignal(wait, signal) = entry {
-                late_signals.insert(*wait, signal.clone());
+            match entry {
+                Entry::LateSignal(wait, signal) => _ = late_signals.insert(*wait, signal.clone()),
+                Entry::Asked(doubt) => questions.entry(doubt.subject).or_default().push(doubt.kind),
+                _ => {}
             }
         }
         if !late_signals.is_empty() && self.started.is_some() {
@@ -56,6 +59,12 @@ impl Replay {
                     && let Some(signal) = late_signals.remove(id)
                 {
                     self.play_entry(time, Entry::Signal(signal))?;
+                }
+                if let Entry::Done(id, ..) = &entry
+                    && let Some((kinds, workflow)) =
+                        questions.remove(&Some(*id)).zip(self.workflow())
+                {
+                    workflow.lock().note_asked(*id, kinds);
                 }
                 self.play_entry(time, entry)?;
             }

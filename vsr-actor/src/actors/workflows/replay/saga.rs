@@ -2,13 +2,17 @@
 
 use super::{Returned, Signature, operations::Operations, saga_state::SagaState};
 use crate::actors::{
-    model::{ActorId, clauses::Clause},
+    model::{ActorId, Failure, clauses::Clause},
     workflow_data::{
         control::{Command, Control, Decision, SagaDecision, Turn},
         journal::Kind,
+        question::QuestionKind,
     },
     workflows::{WorkflowError, stated_value::CheckValue},
 };
+
+const CHANGED: &str = "a deploy has changed the input of the operation that it undoes. Retry only if its own input takes \
+    back exactly what stands. Otherwise take that back by hand, and answer done";
 
 /// What the journal says about an operation that has ended.
 pub(in crate::actors::workflows) struct Recorded {
@@ -134,6 +138,34 @@ impl Operations {
 
     pub(in crate::actors::workflows) fn note_question(&mut self, id: u32, check: CheckValue) {
         self.saga_mut().checks.insert(id, check);
+    }
+
+    pub(super) fn note_asked(&mut self, id: u32, kinds: Vec<QuestionKind>) {
+        self.saga_mut().asked.insert(id, kinds);
+    }
+
+    /// Whether the journal has this question. It stays, even if a deploy has added a `catch` or a void since.
+    pub(in crate::actors::workflows) fn has_asked(&self, id: u32, kind: QuestionKind) -> bool {
+        let kinds = self.saga.as_ref().and_then(|saga| saga.asked.get(&id));
+        kinds.is_some_and(|kinds| kinds.contains(&kind)) && Clause::KeepQuestions.holds()
+    }
+
+    /// Whether an earlier part of `undoable_all` is in flight, so that this question could not show all work yet.
+    pub(super) fn is_question_early(&self, id: u32) -> bool {
+        self.open.range(..id).any(|(_, operation)| operation.is_binding)
+    }
+
+    /// Lets the undo action that was just queued fail unsent, and so ask, if it may not fit the operation `undone`.
+    pub(in crate::actors::workflows) fn refuse_if_changed(&mut self, undone: u32) {
+        if self.saga_mut().changed.contains(&undone)
+            && let Some(action) = self.starts.back_mut()
+        {
+            action.command = Command::Refused(Failure::not_applicable(CHANGED));
+        }
+    }
+
+    pub(in crate::actors::workflows) fn note_always_done(&mut self, id: u32) {
+        self.saga_mut().always_done.insert(id);
     }
 
     pub(in crate::actors::workflows) fn is_caught(&self, id: u32) -> bool {

@@ -1,13 +1,24 @@
 //! What a replay knows about a saga.
 
 use super::Returned;
-use crate::actors::workflows::{WorkflowError, stated_value::CheckValue};
+use crate::actors::{
+    workflow_data::question::QuestionKind,
+    workflows::{WorkflowError, stated_value::CheckValue},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(super) struct SagaState {
     /// Whether the journal says that this is a saga.
     pub(super) is_recorded: bool,
+    /// Whether another input of a binding call or child is a mismatch. That holds unless 0.1.5 has begun the saga.
+    pub(super) has_fixed_inputs: bool,
+    /// Otherwise, the operations that have run with another input than the code now has.
+    pub(super) changed: BTreeSet<u32>,
+    /// The questions about each operation that the journal has, perhaps ahead of the code.
+    pub(super) asked: BTreeMap<u32, Vec<QuestionKind>>,
+    /// The steps that count as done with any answer.
+    pub(super) always_done: BTreeSet<u32>,
     /// Why it has aborted.
     pub(super) cause: Option<WorkflowError>,
     /// Whether an irreversible operation is in flight, whose success would lift a cancellation.

@@ -31,6 +31,8 @@ pub(in crate::actors::workflows) struct Ticket {
     pub(in crate::actors::workflows) number: u64,
     pub(in crate::actors::workflows) code: Option<StepCode>,
     pub(in crate::actors::workflows) input: Option<(Encoded, Rehash)>,
+    /// The hash of a child's input. It is not in the signature, because the child's seed must not depend on it.
+    pub(in crate::actors::workflows) input_hash: Option<u64>,
     pub(in crate::actors::workflows) stand_in: StandIn,
     terms: Option<Terms>,
     signature: Signature,
@@ -63,6 +65,7 @@ impl Operations {
             number: 0,
             code: None,
             input: None,
+            input_hash: None,
             stand_in: || None,
             terms: None,
             signature,
@@ -98,6 +101,7 @@ impl Operations {
             number: number.unwrap_or_else(|| self.next_number(&signature)),
             code: None,
             input: None,
+            input_hash: None,
             stand_in: || None,
             refusal: self.refusal().filter(|_| !self.is_undoing() && !terms.is_repeat()),
             terms: Some(terms),
@@ -164,6 +168,7 @@ impl Operations {
         }
 
         let label = Label { id, kind, name, is_undo: self.is_undoing() && !kind.is_bookkeeping() };
+        let hash = hash.or(ticket.input_hash);
         let (input, rehash) = ticket.input.clone().unzip();
         let details =
             Details { number: ticket.number, hash, random_numbers: self.random_numbers, input };
@@ -199,7 +204,14 @@ impl Operations {
         let label = start.label.clone();
         self.open.insert(
             label.id,
-            Operation { label, code, is_issued: false, is_wanted, is_stopped: false },
+            Operation {
+                label,
+                code,
+                is_binding: start.is_binding(),
+                is_issued: false,
+                is_wanted,
+                is_stopped: false,
+            },
         );
         self.starts.push_back(start);
     }

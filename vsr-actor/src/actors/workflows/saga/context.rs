@@ -70,7 +70,7 @@ impl<W: Workflow> Saga<W> {
             guard.finish();
             verdict
         });
-        Planned { workflow, id, verdict }
+        Planned { workflow, id, role: Role::Irreversible, verdict }
     }
 
     /// Runs an operation that stays however the saga ends, such as a lookup, a mail or one payout of a batch. An unknown
@@ -79,7 +79,7 @@ impl<W: Workflow> Saga<W> {
         let mut running = self.start(operation, Role::Independent);
         let id = running.first_id;
         let verdict = Box::pin(async move { running.settle().await });
-        Planned { workflow: &self.scope.workflow, id, verdict }
+        Planned { workflow: &self.scope.workflow, id, role: Role::Independent, verdict }
     }
 
     fn start<O: Operation>(&self, operation: O, role: Role) -> Running<O::Value> {

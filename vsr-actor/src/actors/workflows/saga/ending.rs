@@ -93,6 +93,7 @@ impl Scope {
         let number = mix(mix(undone.number) ^ checksum(undone.signature.name.as_bytes()));
         let terms = Terms { undoes: Some(id), undone_key: key, ..work.terms(Role::Undo) };
         let mut action = Running::start(&self.workflow, work, terms, Some(number));
+        self.workflow.lock().refuse_if_changed(id);
         action.settle().await;
 
         // The two cancel out.

@@ -100,7 +100,8 @@ fn call_as<A: Actor, R: Serialize + DeserializeOwned + 'static>(
 ) -> Call<R> {
     let to = ActorId::of::<A>(key);
     let signature = message_signature(Kind::Call, &to, content_hash(message));
-    Call(Work::new(signature, Receiver::Actor(to), encoded_checked(message), Box::new(decoded)))
+    let receiver = Receiver::Actor(to, rehash::<A::Message>);
+    Call(Work::new(signature, receiver, encoded_checked(message), Box::new(decoded)))
 }
 
 /// Describes another workflow. A saga that fails is not done, and the failure of a plain workflow is unknown.
@@ -112,7 +113,7 @@ pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
     let signature = message_signature(Kind::Child, &to, None);
     Child(Work::new(
         signature,
-        Receiver::Child(to, start_for::<C>),
+        Receiver::Child(to, start_for::<C>, rehash::<C>),
         encoded_checked(&input),
         Box::new(decoded),
     ))
@@ -120,6 +121,9 @@ pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
 
 impl<A: 'static> Step<A> {
     /// Ends the retries after this time. The attempt in flight is awaited, so the step may still succeed.
+    ///
+    /// An outage that outlasts it leaves the outcome unknown. So give a payment a deadline only together with a
+    /// [void](Self::void), or if late work does harm.
     pub fn deadline(mut self, after: Duration) -> Self {
         self.0.deadline = Some(milliseconds(after));
         self
@@ -138,7 +142,8 @@ impl<A: 'static> Step<A> {
     }
 
     /// Says that any value means done.
-    pub fn done(self) -> Step<Done<A>> {
+    pub fn done(mut self) -> Step<Done<A>> {
+        self.0.is_always_done = true;
         Step(self.0.map(Done))
     }
 
@@ -179,7 +184,8 @@ impl<A: 'static> Call<A> {
 }
 
 impl<T> Child<T> {
-    /// Cancels the child after this time. Its result is awaited, so it may still complete.
+    /// Cancels the child after this time. Its result is awaited, so it may still complete. A child that another has
+    /// started or awaits is not cancelled.
     pub fn deadline(mut self, after: Duration) -> Self {
         self.0.deadline = Some(milliseconds(after));
         self

@@ -3,6 +3,7 @@
 use super::running::Verdict;
 use crate::actors::{
     model::clauses::Clause,
+    workflow_data::terms::Role,
     workflows::{WorkflowError, replay::LoadedWorkflow},
 };
 use futures_util::{FutureExt, future::BoxFuture};
@@ -25,6 +26,7 @@ pub struct Aborted;
 pub struct Planned<'a, T> {
     pub(super) workflow: &'a LoadedWorkflow,
     pub(super) id: u32,
+    pub(super) role: Role,
     pub(super) verdict: BoxFuture<'a, Verdict<T>>,
 }
 
@@ -33,13 +35,19 @@ impl<'a, T: 'a> Planned<'a, T> {
     /// outcome, that is [`GaveUp`](WorkflowError::GaveUp).
     ///
     /// # Errors
-    /// If the saga has aborted for another reason, such as a cancellation.
+    /// If the saga has aborted for another reason, such as a cancellation. An independent operation that was done
+    /// returns its value even then, because its work stays.
     pub fn catch(
         self,
     ) -> impl Future<Output = Result<Result<T, WorkflowError>, Aborted>> + Send + Unpin + 'a {
-        let Self { workflow, id, verdict } = self;
+        let Self { workflow, id, role, verdict } = self;
         workflow.lock().note_caught(id);
-        verdict.map(|verdict| unless_aborted(workflow, verdict))
+        verdict.map(move |verdict| match verdict {
+            Verdict::Done(value) if role == Role::Independent && workflow.shows_lasting_work() => {
+                Ok(Ok(value))
+            }
+            _ => unless_aborted(workflow, verdict),
+        })
     }
 }
 

@@ -128,11 +128,15 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
     /// Returns the question that keeps this verdict from the code.
     fn doubt_about(&self, verdict: &Verdict<T>) -> Option<Doubt> {
         let asks_if_unknown = self.terms.asks_if_unknown() && Clause::AskIfUnknown.holds();
+        let must_ask =
+            |kind| !self.may_fail() || self.workflow().lock().has_asked(self.pending.id, kind);
         match verdict {
-            Verdict::Unknown(error) if asks_if_unknown || !self.may_fail() => {
+            Verdict::Unknown(error) if asks_if_unknown || must_ask(QuestionKind::Unknown) => {
                 Some(self.unknown(error))
             }
-            Verdict::NotDone(error) if !self.may_fail() => Some(self.not_done(error)),
+            Verdict::NotDone(error) if must_ask(QuestionKind::NotDone) => {
+                Some(self.not_done(error))
+            }
             _ => None,
         }
     }

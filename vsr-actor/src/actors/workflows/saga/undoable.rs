@@ -98,7 +98,7 @@ impl<T: Clone + Serialize + DeserializeOwned + Send + 'static> Undoable<T> {
             guard.finish();
             verdict
         });
-        Planned { workflow, id, verdict }
+        Planned { workflow, id, role: Role::Undoable, verdict }
     }
 }
 

@@ -17,7 +17,7 @@ use std::{fmt, sync::Arc};
 /// Stripe may forget a key after 24 hours.
 const KEY_LIFETIME: u64 = 23 * 3600 * 1000;
 
-/// The largest message of a call, or input of a child, that the journal keeps for operators.
+/// The largest message of a call, or input of a child, that the journal keeps. A larger one leaves only its hash.
 const SHOWN_BYTES_MAX: usize = 1024;
 
 /// Makes a value from its bytes in the journal.
@@ -25,9 +25,9 @@ type Read<T> = Box<dyn Fn(Encoded, &LoadedWorkflow) -> T + Send + Sync>;
 
 pub(super) enum Receiver {
     Step(StepCode, Rehash),
-    Actor(ActorId),
+    Actor(ActorId, Rehash),
     /// The function makes its start from its input.
-    Child(ActorId, fn(&Encoded, Parent) -> Result<Encoded, Failure>),
+    Child(ActorId, fn(&Encoded, Parent) -> Result<Encoded, Failure>, Rehash),
 }
 
 /// Times are in milliseconds.
@@ -37,6 +37,7 @@ pub struct Work<T> {
     input: Result<Encoded, Failure>,
     pub(super) deadline: Option<u64>,
     pub(super) key_lifetime: u64,
+    pub(super) is_always_done: bool,
     pub(super) read: Read<T>,
 }
 
@@ -50,13 +51,22 @@ impl<T: 'static> Work<T> {
         input: Result<Encoded, Failure>,
         read: Read<T>,
     ) -> Self {
-        Self { signature, receiver, input, deadline: None, key_lifetime: KEY_LIFETIME, read }
+        Self {
+            signature,
+            receiver,
+            input,
+            deadline: None,
+            key_lifetime: KEY_LIFETIME,
+            is_always_done: false,
+            read,
+        }
     }
 
     pub(super) fn map<U>(self, convert: impl Fn(T) -> U + Send + Sync + 'static) -> Work<U> {
-        let Self { signature, receiver, input, deadline, key_lifetime, read } = self;
+        let Self { signature, receiver, input, deadline, key_lifetime, is_always_done, read } =
+            self;
         let read: Read<U> = Box::new(move |value, workflow| convert(read(value, workflow)));
-        Work { signature, receiver, input, deadline, key_lifetime, read }
+        Work { signature, receiver, input, deadline, key_lifetime, is_always_done, read }
     }
 
     pub(super) fn terms(&self, role: Role) -> Terms {
@@ -82,6 +92,9 @@ impl<T: 'static> Work<T> {
         let role = terms.role;
         let mut ticket =
             workflow.lock_for_code().prepare_declared(self.signature.clone(), terms, number);
+        if self.is_always_done {
+            workflow.lock().note_always_done(ticket.id);
+        }
 
         let command = match (&self.receiver, self.input.clone()) {
             (_, Err(failure)) => Command::Refused(failure),
@@ -90,13 +103,14 @@ impl<T: 'static> Work<T> {
                 ticket.input = Some((input, *rehash));
                 Command::Step(ticket.number)
             }
-            (Receiver::Actor(to), Ok(message)) => {
-                ticket.input = shown(&message);
+            (Receiver::Actor(to, rehash), Ok(message)) => {
+                ticket.input = shown(&message, *rehash);
                 sending(to.clone(), Ok(message))
             }
-            (Receiver::Child(to, start_for), Ok(input)) => {
+            (Receiver::Child(to, start_for, rehash), Ok(input)) => {
                 // A batch must not fill its journal with what each child has too.
-                ticket.input = shown(&input).filter(|_| role != Role::Independent);
+                ticket.input = shown(&input, *rehash).filter(|_| role != Role::Independent);
+                ticket.input_hash = role.is_binding().then(|| rehash(&input)).flatten();
                 let parent = Parent {
                     waiter: Waiter { run: workflow.origin.run, id: ticket.id },
                     seed: child_seed(workflow.seed.unwrap_or_default(), to, ticket.number),
@@ -111,9 +125,8 @@ impl<T: 'static> Work<T> {
     }
 }
 
-fn shown(value: &Encoded) -> Option<(Encoded, Rehash)> {
-    let never_compared: Rehash = |_| None;
-    (value.len() <= SHOWN_BYTES_MAX).then(|| (value.clone(), never_compared))
+fn shown(value: &Encoded, rehash: Rehash) -> Option<(Encoded, Rehash)> {
+    (value.len() <= SHOWN_BYTES_MAX).then(|| (value.clone(), rehash))
 }
 
 impl<T: 'static> Decisive<T> {

@@ -7,7 +7,8 @@ use crate::actors::{
     test_actor::group::Requested,
     workflow_data::{
         control::{Control, LibraryMessage, Step, Turn, Waiter},
-        journal::{Attempts, MILLISECOND, no_value},
+        journal::{Attempts, Entry, MILLISECOND, entries, no_value},
+        terms::Terms,
     },
     workflows::{Run, Timeline, Workflow, WorkflowError, replay::Replay},
 };
@@ -87,6 +88,7 @@ impl<W: Workflow> Driver<W> {
         let line =
             self.timeline().entries.into_iter().rfind(|line| line.effect == Some(requested.id));
         let input = line.and_then(|line| line.input);
+        let hidden_refusal = self.hidden_refusal(&requested.name, step.operation.id);
         let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
             (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),
             (Some(mock), Some(Fault::LostAnswer)) => {
@@ -94,11 +96,12 @@ impl<W: Workflow> Driver<W> {
             }
             // A step with a mock has had its attempt before the code could drop it.
             (Some(mock), _) if step.expiry.is_some() => {
-                self.faults.attempt(&requested.name, &step, || mock(input, attempt))
+                self.faults.attempt(&requested.name, &step, hidden_refusal, || mock(input, attempt))
             }
             (Some(mock), _) => mock(input, attempt),
             (None, _) => Err("its actor has cancelled it".into()),
         };
+        self.follow_reversal(&step);
 
         let attempts = Attempts {
             count: self.steps.contains_key(requested.name.as_str()).into(),
@@ -108,13 +111,32 @@ impl<W: Workflow> Driver<W> {
         Some(step.done(result.map_err(gave_up).flatten(), attempts))
     }
 
-    fn take_turn(&mut self, turn: &Turn) -> Control {
-        let replay = Replay::of(
+    pub(super) fn replay(&self) -> Result<Replay, String> {
+        let workflow = &self.actor.member;
+        Replay::of(
             &self.code,
-            self.actor.member.conditions().deployed,
-            &self.actor.member.id,
+            workflow.conditions().deployed,
+            &workflow.id,
             &self.actor.state().stored,
-        );
+        )
+    }
+
+    /// Returns what a saga has declared about an operation.
+    pub(super) fn terms_of(&self, id: u32) -> Option<Terms> {
+        let mut terms = None;
+        for (_, entry) in entries(&self.actor.state().stored.journal).flatten() {
+            match entry {
+                Entry::Terms(next) => terms = Some(next),
+                Entry::Issued(label) if label.id == id => return terms,
+                Entry::Issued(_) => terms = None,
+                _ => {}
+            }
+        }
+        None
+    }
+
+    fn take_turn(&mut self, turn: &Turn) -> Control {
+        let replay = self.replay();
         self.warnings.extend(replay.iter().flat_map(Replay::warnings));
 
         let decision = replay.map(|replay| replay.decision(turn));

@@ -3,6 +3,8 @@
 mod actors;
 mod driver;
 mod interruptions;
+mod late_requests;
+mod refusals;
 mod saga_faults;
 mod sagas;
 
@@ -26,6 +28,7 @@ use crate::{
 };
 use actors::AnyActor;
 use interruptions::Interruption;
+use refusals::{Refuse, refusal_of};
 use saga_faults::SagaFaults;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -85,6 +88,8 @@ struct Driver<W> {
     actor: TestActor<Run<W>>,
     code: Code,
     steps: BTreeMap<&'static str, StepMock>,
+    /// For each mock of a step, makes a refusal of the type that it returns.
+    answer_types: BTreeMap<&'static str, Refuse>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
     /// The actor to which [`TestWorkflow::actor`] has last returned a reference.
@@ -132,6 +137,7 @@ impl<W: Workflow> TestWorkflow<W> {
             actor,
             code,
             steps: BTreeMap::new(),
+            answer_types: BTreeMap::new(),
             calls: BTreeMap::new(),
             children: BTreeMap::new(),
             lent: None,
@@ -162,6 +168,7 @@ impl<W: Workflow> TestWorkflow<W> {
         name: &'static str,
         mut mock: impl FnMut(Attempt) -> Result<T, String> + 'static,
     ) -> &mut Self {
+        self.driver().answer_types.insert(name, refusal_of::<T>);
         self.driver().steps.insert(
             name,
             Box::new(move |_, attempt| {
@@ -190,6 +197,7 @@ impl<W: Workflow> TestWorkflow<W> {
                     .ok_or_else(|| ErrorChain(&*error).to_string()),
             }
         };
+        self.driver().answer_types.insert(name, refusal_of::<T>);
         self.driver().steps.insert(name, Box::new(erased));
         self.run()
     }

@@ -1,6 +1,8 @@
 //! The faults that `check_saga` adds to one run, and the memory of the receivers behind the mocks.
 
+use super::late_requests::Reversal;
 use crate::actors::{
+    model::Encoded,
     workflow_data::{
         control::Step,
         journal::{Kind, Label, Outcome},
@@ -16,6 +18,7 @@ pub(super) enum Fault {
     Refusal,
     LostRequest,
     LostAnswer,
+    LateRequest,
 }
 
 impl Fault {
@@ -36,6 +39,7 @@ impl Fault {
             Self::Refusal => "a refusal",
             Self::LostRequest => "a lost request",
             Self::LostAnswer => "a lost answer",
+            Self::LateRequest => "a request that arrives after its void",
         }
     }
 }
@@ -50,6 +54,10 @@ pub(super) struct SagaFaults {
     pub(super) refusals: BTreeMap<&'static str, WorkflowError>,
     /// What the receivers have answered for each key.
     answers: BTreeMap<String, Outcome>,
+    /// The undo actions that this run has seen.
+    pub(super) undo_actions: Vec<Reversal>,
+    /// A step whose request was lost, and whose void has only repeated its amount.
+    pub(super) blind_void: Option<(u32, Reversal)>,
 }
 
 impl SagaFaults {
@@ -81,12 +89,25 @@ impl SagaFaults {
         .map(|next| Self { planned: [&self.planned[..], &[next]].concat(), ..Self::default() })
     }
 
+    /// Returns a run in which the request of the [blind void](Self::blind_void) is late, and not lost.
+    pub(super) fn with_late_request(&self) -> Option<(Reversal, Self)> {
+        let (id, void) = self.blind_void.clone()?;
+        let mut planned = self.planned.clone();
+        let (_, fault) = planned.last_mut().filter(|(label, _)| label.id == id)?;
+        *fault = Fault::LateRequest;
+        Some((void, Self { planned, ..Self::default() }))
+    }
+
+    pub(super) fn has_late_request(&self) -> bool {
+        matches!(self.planned.last(), Some((_, Fault::LateRequest)))
+    }
+
     pub(super) fn note_issued<'a>(&mut self, labels: impl Iterator<Item = &'a Label>) {
         self.issued.extend(labels.map(|label| (label.id, label.clone())));
     }
 
     /// Returns the fault of the operation's receiver.
-    fn at(&self, id: u32) -> Option<Fault> {
+    pub(super) fn at(&self, id: u32) -> Option<Fault> {
         let mut faults =
             self.planned.iter().filter(|(label, _)| label.id == id).map(|(_, fault)| *fault);
         faults.find(|fault| *fault != Fault::Cancellation)
@@ -108,15 +129,18 @@ impl SagaFaults {
         &mut self,
         name: &str,
         step: &Step,
+        hidden_refusal: Option<Encoded>,
         mock: impl FnOnce() -> Result<Outcome, String>,
     ) -> Result<Outcome, String> {
         let fault = self.at(step.operation.id);
         let answer = match (self.answers.get(&step.key), fault) {
-            (_, Some(Fault::LostRequest)) => return Err("the test has lost its request".into()),
-            (Some(stored), _) => stored.clone(),
-            (None, Some(Fault::Refusal)) => {
-                Err(self.refusals.get(name).cloned().unwrap_or("the test has refused it".into()))
+            (_, Some(Fault::LostRequest | Fault::LateRequest)) => {
+                return Err("the test has lost its request".into());
             }
+            (Some(stored), _) => stored.clone(),
+            (None, Some(Fault::Refusal)) => hidden_refusal.ok_or_else(|| {
+                self.refusals.get(name).cloned().unwrap_or("the test has refused it".into())
+            }),
             (None, _) => match mock()? {
                 Err(rejection) if step.is_repeat && self.planned.is_empty() => {
                     return Err(rejection.to_string());

@@ -13,7 +13,7 @@ use crate::{
     },
     util::caught,
 };
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The second fault reaches the fallbacks and the undo actions that the first has caused.
 const FAULTS_MAX: usize = 2;
@@ -40,6 +40,13 @@ impl<W: Workflow> TestWorkflow<W> {
     /// The saga is cancelled during each operation. Each step, call and child is refused without reaching its mock, also in
     /// undo actions. Each step loses its request, and its answer. A truthful operator answers the questions that this causes.
     ///
+    /// It also looks for three mistakes that these faults alone would not show:
+    ///
+    /// - An undoable or irreversible step with `.done()` is refused with an `Err` of its mock's type, if that has one.
+    /// - An independent step after the commit needs `.catch()`, if it has a deadline or its mock's type has an `Err`.
+    /// - A void counts as a plain refund if it is the same step as the undo action, and its input only repeats the amount.
+    ///   The lost request then reaches its mock after the void. Any other void is trusted to block that request.
+    ///
     /// `test` sets the mocks, drives the saga to its end, and asserts that the books of its mocks and
     /// [actors](Self::with_actor) agree with the result. A signal fails once the saga has aborted, so ignore that error.
     ///
@@ -57,43 +64,59 @@ impl<W: Workflow> TestWorkflow<W> {
     {
         let input = expect(encoded_checked(&input));
         let code = Code::new(move |input: W, cx| cx.saga(input, code.clone()));
-        let mut remaining = VecDeque::from([SagaFaults::default()]);
-        let mut runs = 0;
+        let mut run = |faults| {
+            let actor = TestActor::new(&key);
+            Self::start_with(actor, decoded(input.clone()), code.clone(), None, faults)
+                .judge(&mut test)
+        };
 
+        let mut remaining = VecDeque::from([SagaFaults::default()]);
+        let mut undo_actions = BTreeSet::new();
+        let mut late_runs = Vec::new();
+        let mut runs = 0;
         while let Some(faults) = remaining.pop_front() {
             runs += 1;
-            let mut saga = Self::start_with(
-                TestActor::new(&key),
-                decoded(input.clone()),
-                code.clone(),
-                None,
-                faults,
-            );
-            let tested = caught(|| {
-                test(&mut saga);
-                saga.driver.get_mut().end_adding();
-            });
-            let problems: Vec<_> = tested
-                .err()
-                .map(|panic| panic.to_string())
-                .into_iter()
-                .chain(saga.why_unfinished())
-                .collect();
-            let faults = saga.driver.into_inner().faults;
-            assert!(problems.is_empty(), "with {}: {}", faults.describe(), problems.join("\n"));
+            let faults = match run(faults) {
+                Ok(faults) => faults,
+                Err(problem) => panic!("{problem}"),
+            };
 
             let room = match faults.count() {
+                _ if faults.has_late_request() => 0,
                 0 => usize::MAX,
                 FAULTS_MAX => 0,
                 _ => RUNS_MAX.saturating_sub(runs + remaining.len()),
             };
             remaining.extend(faults.successors().take(room));
+
+            // Only another run shows whether a void is the same step as the undo action.
+            late_runs.extend(faults.with_late_request());
+            undo_actions.extend(faults.undo_actions);
+            let refunds = late_runs.extract_if(.., |(void, _)| undo_actions.contains(void));
+            remaining.extend(refunds.map(|(_, faults)| faults));
         }
         runs
     }
 
-    /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. Call
-    /// it before you set their mock.
+    /// Runs the test once. Returns what its faults have met, or else what is wrong.
+    fn judge(mut self, test: impl FnOnce(&mut Self)) -> Result<SagaFaults, String> {
+        let tested = caught(|| {
+            test(&mut self);
+            self.driver.get_mut().end_adding();
+        });
+        let panic = tested.err().map(|panic| panic.to_string());
+        let problems: Vec<_> = panic.into_iter().chain(self.why_unfinished()).collect();
+
+        let faults = self.driver.into_inner().faults;
+        if problems.is_empty() {
+            Ok(faults)
+        } else {
+            Err(format!("with {}: {}", faults.describe(), problems.join("\n")))
+        }
+    }
+
+    /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. That also
+    /// tests a conversion with `.answer(…)`. Call it before you set their mock.
     pub fn refuse_with(&mut self, step: &'static str, reason: impl FailureReason) -> &mut Self {
         self.driver().faults.refusals.insert(step, reason.into());
         self
@@ -140,7 +163,13 @@ impl<W: Workflow> Driver<W> {
         let stored = (self.faults.count() > 0).then(|| self.actor.state().stored)?;
         let open = stored.safeguards.declared.question()?;
         let question = self.timeline().question?;
-        let choice = self.faults.choice_for(&open.doubt, question.operation?.key.as_deref())?;
+        let operation = question.operation?;
+        let choice = self.faults.choice_for(&open.doubt, operation.key.as_deref())?;
+        assert!(
+            !self.lacks_catch(open.doubt.subject?),
+            "the independent `{operation}` asks an operator whenever it fails after the commit: add `.catch()`, or \
+             make it irreversible if it must be done"
+        );
         question.choices.contains(&choice).then(|| OperatorAnswer::new(open.number, choice))
     }
 }

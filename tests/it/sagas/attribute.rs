@@ -1,0 +1,140 @@
+//! What `#[saga]` adds to `#[workflow]`, and the resources of both.
+
+use crate::{bank::*, group::SagaGroup};
+use std::sync::Arc;
+use vsr_actor::actors::TestActor;
+
+struct Provider;
+
+impl Provider {
+    async fn post(
+        &self,
+        name: &'static str,
+        cents: i64,
+        attempt: Attempt,
+    ) -> Result<Result<i64, String>, EffectError> {
+        Ok(post(name, cents, attempt).await?.map_err(|_| format!("no {name}")))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Order;
+
+#[vsr_actor::saga(name = "order")]
+impl Order {
+    const RETENTION: std::time::Duration = HOUR;
+
+    #[index]
+    fn by_constant(_run: &Run<Self>) -> Option<u64> {
+        Some(0)
+    }
+
+    async fn run(self, mut cx: Saga<Self>, app: Arc<Provider>) -> Result<i64, Aborted> {
+        for cents in [40, 60] {
+            let charge = step("charge", cents, async move |cents, attempt| {
+                app.post("charge", cents, attempt).await
+            });
+            let refund = |cents| {
+                step("refund", cents, async move |cents, attempt| {
+                    app.post("refund", cents, attempt).await
+                })
+            };
+            cx.undoable(charge, refund).await?;
+        }
+
+        let mail = move |name| {
+            step(name, 1, move |cents, attempt| async move { app.post(name, cents, attempt).await })
+        };
+        tokio::try_join!(
+            cx.independent(mail("mail")),
+            cx.independent(mail("text")),
+            cx.independent(step("call", 1, async move |cents, attempt| app
+                .post("call", cents, attempt)
+                .await)),
+        )?;
+        cx.irreversible(step("ship", 1, async move |cents, attempt| {
+            app.post("ship", cents, attempt).await
+        }))
+        .await
+    }
+}
+
+async fn shop() -> SagaGroup<Run<Order>> {
+    SagaGroup::new(1, Actors::<Run<Order>>::workflows(Arc::new(Provider))).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_saga_keeps_its_key_and_leaves_its_indexes_when_it_expires() {
+    set("ship", Declines);
+    let group = shop().await;
+    let order = group.system.workflow("1");
+    let count_indexed =
+        async || group.system.find::<ByConstant>(..).keys().await.unwrap().rows.len();
+    order.start(Order).await.unwrap();
+    assert_eq!(order.result().await, Ok(Err("no ship".into())));
+    assert_eq!(count_indexed().await, 1);
+
+    sleep(HOUR + MINUTE).await;
+    assert_eq!(order.start(Order).await, Ok(false));
+    assert_eq!([sum("charge"), sum("refund")], [100, 100]);
+    assert_eq!(count_indexed().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_a_restore_has_lost_repeats_its_keys() {
+    let mut group = shop().await;
+    group.system.resume_effects().await.unwrap();
+    let backup = group.backup().await;
+    group.system.workflow("1").start(Order).await.unwrap();
+    sleep(MINUTE).await;
+    assert_eq!(sum("charge"), 100);
+
+    group.restore(backup).await;
+    group.system.resume_effects().await.unwrap();
+    group.system.release_sagas().await.unwrap();
+    let order = group.system.workflow("1");
+    assert_eq!(order.start(Order).await, Ok(true));
+    assert_eq!(order.result().await, Ok(Ok(1)));
+    assert_eq!(sum("charge"), 100);
+}
+
+/// The same stored type with the other attribute.
+#[derive(Serialize, Deserialize)]
+struct EarlierOrder;
+
+#[vsr_actor::workflow(name = "order")]
+impl EarlierOrder {
+    /// A second variable named `app` need not be `Clone`.
+    async fn run(self, mut cx: Saga<Self>, app: Arc<Provider>) -> Result<i64, Aborted> {
+        drop(app);
+        let app = Provider;
+        let undo = move |cents| {
+            let _owned = app;
+            bank("refund", cents)
+        };
+        cx.undoable(bank("charge", 100), undo).await
+    }
+}
+
+/// Starts a saga as the type `Old`, and returns the key of the step that it then runs as `New`.
+fn key_after_switch<Old: Workflow, New: Workflow<Output = i64>>(old: Old, new: New) -> String {
+    let mut before = TestActor::<Run<Old>>::new("1");
+    before.request(WorkflowMessage::Start(old)).unwrap();
+    let mut after = TestActor::<Run<New>>::new("1");
+    after.set_state(&before.state());
+
+    let mut test = TestWorkflow::start_in(after, new, |_, cx| {
+        cx.saga((), async |(), mut cx| cx.irreversible(bank("wire", 100)).await)
+    });
+    test.retry();
+    test.timeline().entries.remove(0).key.unwrap()
+}
+
+#[test]
+fn a_running_saga_keeps_its_keys_under_the_other_attribute() {
+    let of_workflow = key_after_switch(EarlierOrder, EarlierOrder);
+    let of_saga = key_after_switch(Order, Order);
+    assert_ne!(of_workflow, of_saga);
+    assert_eq!(key_after_switch(EarlierOrder, Order), of_workflow);
+    assert_eq!(key_after_switch(Order, EarlierOrder), of_saga);
+}
