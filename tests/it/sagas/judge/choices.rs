@@ -14,16 +14,17 @@ pub(super) struct Choices {
     /// The names of the options of each choice so far.
     offered: Vec<Vec<String>>,
     pub(super) faults: Vec<String>,
+    pub(super) has_deploys: bool,
 }
 
 impl Choices {
     pub(super) fn planned(plan: Plan) -> Self {
-        Self { plan, ..Self::default() }
+        Self { plan, has_deploys: true, ..Self::default() }
     }
 
-    pub(super) fn drawn(mut random: Random) -> Self {
+    pub(super) fn drawn(mut random: Random, has_deploys: bool) -> Self {
         let faults_max = 2 + random.below(10) as usize;
-        Self { random: Some((random, faults_max)), ..Self::default() }
+        Self { random: Some((random, faults_max)), has_deploys, ..Self::default() }
     }
 
     pub(super) fn pick<T: Copy + Debug>(&mut self, subject: &str, options: &[T]) -> T {

@@ -1,6 +1,7 @@
 //! Runs a program as a saga. Its output names the work that it believes to stand.
 
 use super::{
+    deploys::Release,
     program::{Part, Program},
     world::{DAY, Request, send, world},
 };
@@ -64,7 +65,8 @@ impl Actor for Ledger {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Job {
-    Run(Program),
+    /// A child gets its price from its parent.
+    Run(Program, Option<char>),
     Refund(Vec<String>),
 }
 
@@ -74,6 +76,16 @@ impl Workflow for Job {
     type Output = Vec<String>;
 }
 
+/// The name of each piece of work has one of these, so that a refund of another amount leaves the books wrong.
+const PRICES: [char; 2] = ['¢', '$'];
+
+/// What a deploy can change in the code.
+#[derive(Clone, Copy)]
+struct Edition {
+    release: Release,
+    price: char,
+}
+
 pub(super) fn effects() -> Effects {
     let config = EffectConfig::new().backoff(SECOND, 8 * SECOND);
     Effects::new().saga(job).step_config::<Job>("send", config)
@@ -81,9 +93,11 @@ pub(super) fn effects() -> Effects {
 
 async fn job(job: Job, mut cx: Saga<Job>) -> Result<Vec<String>, Aborted> {
     match job {
-        Job::Run(program) => {
+        Job::Run(program, price) => {
+            let release = world(|world| world.deploys.release_for(cx.key()));
+            let price = price.unwrap_or(PRICES[usize::from(release == Release::RaisesPrices)]);
             let place = format!("{}:", cx.key());
-            run(&mut cx, &program, &place, &[]).await
+            run(&mut cx, Edition { release, price }, &program, &place, &[]).await
         }
         Job::Refund(names) => {
             cx.irreversible(request(Request::Refund(names))).await.map(|()| Vec::new())
@@ -120,6 +134,7 @@ fn credit(name: &str) -> impl FnOnce(()) -> Call<Result<(), String>> + use<> {
 /// `basis` is the earlier work of this saga.
 fn run<'a>(
     cx: &'a mut Saga<Job>,
+    edition: Edition,
     program: &'a [Part],
     place: &'a str,
     basis: &'a [String],
@@ -128,7 +143,7 @@ fn run<'a>(
         let mut done = Vec::new();
         for (index, part) in program.iter().enumerate() {
             let basis = [basis, &done].concat();
-            done.extend(run_part(cx, part, &format!("{place}{index}."), &basis).await?);
+            done.extend(run_part(cx, edition, part, &format!("{place}{index}."), &basis).await?);
         }
         Ok(done)
     })
@@ -136,15 +151,18 @@ fn run<'a>(
 
 async fn run_part(
     cx: &mut Saga<Job>,
+    edition: Edition,
     part: &Part,
     place: &str,
     basis: &[String],
 ) -> Result<Vec<String>, Aborted> {
     match part {
-        Part::Catch(first, fallback) => match operate(cx, first, place, basis, true).await? {
-            Some(done) => Ok(done),
-            None => run(cx, fallback, place, basis).await,
-        },
+        Part::Catch(first, fallback) => {
+            match operate(cx, edition, first, place, basis, true).await? {
+                Some(done) => Ok(done),
+                None => run(cx, edition, fallback, place, basis).await,
+            }
+        }
         Part::Approval => {
             let wait = cx.signal(10 * SECOND);
             let id = (cx.key().into(), cx.random());
@@ -152,7 +170,8 @@ async fn run_part(
             if wait.await? == Some(true) { Ok(Vec::new()) } else { cx.abort("not approved") }
         }
         Part::Split => {
-            let names = ["charge", "authorise", "debit"].map(|kind| format!("{place}{kind}"));
+            let names = ["charge", "authorise", "debit"]
+                .map(|kind| format!("{place}{}{kind}", edition.price));
             let [first, second, third] = &names;
             let steps = vec![
                 work(first).undone_by(refund(first)),
@@ -163,42 +182,60 @@ async fn run_part(
         }
         Part::Race(body) => {
             let mail = cx.independent(request(Request::Mail(place.into())));
-            let apart = cx.independent(child(format!("{place}{APART}"), Job::Run(body.clone())));
+            let apart = cx.independent(child(
+                format!("{place}{APART}"),
+                Job::Run(body.clone(), Some(edition.price)),
+            ));
             tokio::select! {
                 both = try_join(mail, apart) => both.map(|_| Vec::new()),
                 _ = cx.sleep(DEADLINE) => cx.abort("too slow"),
             }
         }
-        Part::Swallow(body) => Ok(run(cx, body, place, basis).await.unwrap_or_default()),
+        Part::Swallow(body) => Ok(run(cx, edition, body, place, basis).await.unwrap_or_default()),
         Part::Mistake => {
             _ = cx.irreversible(book("dropped book", 1));
             Ok(Vec::new())
         }
-        _ => operate(cx, part, place, basis, false).await.map(Option::unwrap),
+        _ => {
+            let catches = edition.release == Release::AddsCatch;
+            operate(cx, edition, part, place, basis, catches).await.map(Option::unwrap_or_default)
+        }
     }
 }
 
 /// Returns `None` for a failure that is caught.
 async fn operate(
     cx: &mut Saga<Job>,
+    edition: Edition,
     part: &Part,
     place: &str,
     basis: &[String],
     catches: bool,
 ) -> Result<Option<Vec<String>>, Aborted> {
     if let Part::Child(role, body) = part {
-        return run_child(cx, *role, Job::Run(body.clone()), place, catches).await;
+        return run_child(
+            cx,
+            edition,
+            *role,
+            Job::Run(body.clone(), Some(edition.price)),
+            place,
+            catches,
+        )
+        .await;
     }
 
-    let name = format!("{place}{part:?}").to_lowercase();
+    let name = format!("{place}{}{part:?}", edition.price).to_lowercase();
     world(|world| world.basis.insert(name.clone(), basis.into()));
     let planned = match part {
+        Part::Charge if edition.release == Release::AddsVoid => {
+            cx.undoable(work(&name).void(|key| request(Request::Void(key))), refund(&name))
+        }
         Part::Charge => cx.undoable(work(&name), refund(&name)),
         Part::Authorise => cx.undoable(authorise(&name), refund(&name)),
         Part::Debit => cx.undoable(book(&name, 1), credit(&name)),
         Part::Wire => cx.irreversible(work(&name).deadline(DEADLINE)),
         Part::Book => cx.irreversible(book(&name, 1)),
-        _ => cx.independent(request(Request::Mail(name.clone())).deadline(DEADLINE)),
+        _ => cx.independent(request(Request::Mail(place.into())).deadline(DEADLINE)),
     };
 
     let done = if *part == Part::Mail { Vec::new() } else { vec![name] };
@@ -207,6 +244,7 @@ async fn operate(
 
 async fn run_child(
     cx: &mut Saga<Job>,
+    edition: Edition,
     role: Role,
     job: Job,
     place: &str,
@@ -216,11 +254,12 @@ async fn run_child(
     let undo_key = format!("{place}undo");
     match role {
         Role::Undoable => {
-            finish(
-                cx.undoable(child(key, job), |names| child(undo_key, Job::Refund(names))),
-                catches,
-            )
-            .await
+            let at_own_price =
+                move |name: &String| name.replace(PRICES, &edition.price.to_string());
+            let undo = move |names: Vec<String>| {
+                child(undo_key, Job::Refund(names.iter().map(at_own_price).collect()))
+            };
+            finish(cx.undoable(child(key, job), undo), catches).await
         }
         Role::Irreversible => {
             let done =

@@ -3,7 +3,7 @@
 use super::{
     choices::Choices,
     code::{APART, Job, Types, effects},
-    operator,
+    deploys, operator,
     program::{Part, is_well_formed},
     world::{WORLD, World, world},
 };
@@ -51,7 +51,7 @@ const EVENTS: [Event; 10] = [
 
 pub(super) struct History {
     pub(super) world: World,
-    /// The kinds of its questions, and its end.
+    /// Its deploy, the kinds of its questions, and its end.
     pub(super) situations: Vec<String>,
 }
 
@@ -64,11 +64,13 @@ pub(super) async fn play(program: &[Part], choices: Choices, replicas: usize) ->
     let mut group = SagaGroup::<Types>::new(replicas, effects()).await;
     // Events then also meet turns and calls in flight.
     let _latency = group.cluster.rule(|_, _, _| Verdict::Delay(SECOND / 100));
-    group.system.workflow(ROOT).start(Job::Run(program.into())).await.unwrap();
+    group.system.workflow(ROOT).start(Job::Run(program.into(), None)).await.unwrap();
 
     let mut situations = Vec::new();
-    let sagas = drive(&mut group, &mut situations).await;
-    let has_asked = !situations.is_empty();
+    let mut questions = Vec::new();
+    let sagas = drive(&mut group, &mut questions, &mut situations).await;
+    let has_asked = !questions.is_empty();
+    situations.extend(questions);
 
     world(World::deliver_late_requests);
     let is_right = operator::standing(&group.system).await == believed(&sagas);
@@ -102,11 +104,16 @@ fn has_dropped(saga: &WorkflowInfo) -> bool {
 }
 
 /// Returns all sagas with their results.
-async fn drive(group: &mut SagaGroup<Types>, questions: &mut Vec<String>) -> Vec<WorkflowInfo> {
+async fn drive(
+    group: &mut SagaGroup<Types>,
+    questions: &mut Vec<String>,
+    situations: &mut Vec<String>,
+) -> Vec<WorkflowInfo> {
     let mut last_choice = None;
     for round in 0..ROUNDS_MAX {
         // While nothing else happens, one moment is as good as the next.
         if last_choice != Some(world(|world| (world.choices.count(), world.approvals.len()))) {
+            deploys::draw(group, situations).await;
             let event = world(|world| world.choices.pick(&format!("round {round}"), &EVENTS));
             last_choice = Some(world(|world| (world.choices.count(), world.approvals.len())));
             cause(group, event).await;
@@ -118,6 +125,7 @@ async fn drive(group: &mut SagaGroup<Types>, questions: &mut Vec<String>) -> Vec
         if counts.running + counts.stuck == 0 {
             break;
         } else if counts.stuck > 0 {
+            deploys::draw(group, situations).await;
             operator::attend(&group.system, questions).await;
         }
     }

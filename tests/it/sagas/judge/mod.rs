@@ -4,6 +4,7 @@
 
 mod choices;
 mod code;
+mod deploys;
 mod history;
 mod operator;
 mod program;
@@ -57,7 +58,16 @@ fn assert_right(histories: impl Iterator<Item = (String, History)>, expected: &[
     }
 }
 
-const COMMON: &[&str] = &["completed", "failed", "cancelled", "Unknown", "Restored"];
+const COMMON: &[&str] = &[
+    "completed",
+    "failed",
+    "cancelled",
+    "Unknown",
+    "Restored",
+    "RaisesPrices",
+    "AddsCatch",
+    "AddsVoid",
+];
 
 #[test]
 fn small_and_realistic_sagas_are_right_after_any_fault() {
@@ -81,11 +91,20 @@ fn small_sagas_are_right_after_any_two_faults() {
     assert_right(programs.into_iter().flat_map(|program| explore(program, 2, &[])), COMMON);
 }
 
+#[test]
+fn a_saga_that_asks_is_right_after_any_deploy() {
+    let faults = &["Refused", "FailsAfterActing", "RaisesPrices", "AddsCatch", "AddsVoid"];
+    let programs = [vec![Debit, Charge], vec![Wire, Mail]];
+    let histories = programs.into_iter().flat_map(|program| explore(program, 2, faults));
+    assert_right(histories, &["a deploy during a question"]);
+}
+
 fn play_seed(seed: u64) -> (String, History) {
     let mut random = Random(seed);
     let program = program::draw(&mut random, 2);
     let replicas = random.pick(&[1, 1, 3]);
-    (format!("seed {seed}, {program:?}"), play(&program, Choices::drawn(random), replicas))
+    let choices = Choices::drawn(random, seed.is_multiple_of(2));
+    (format!("seed {seed}, {program:?}"), play(&program, choices, replicas))
 }
 
 /// After a restore, the operator takes a child's work back, and its committed parent starts it again.
@@ -112,7 +131,7 @@ fn the_judge_fails_without_any_one_clause() {
     const BOOKS: &str = "wrong books";
 
     // The faults are named only to shorten the search.
-    let cases: [(_, Program, &[&str], _); 20] = [
+    let cases: [(_, Program, &[&str], _); 24] = [
         (AskIfUnknown, vec![Debit, Wire], &["FailsAfterActing"], BOOKS),
         (VoidIfUnknown, vec![Authorise], &["Late", "Cancellation"], BOOKS),
         (VoidAfterSuccess, vec![catch(Authorise, &[Charge])], &["FailsAfterActing"], BOOKS),
@@ -143,6 +162,15 @@ fn the_judge_fails_without_any_one_clause() {
         (RetryWithNewKey, vec![Wire, Charge], &["Refused"], "retries a declined key"),
         (HoldAfterRestore, vec![Debit, Approval, Wire], &["Restore(4)"], BOOKS),
         (DoubtAfterRestore, vec![Charge, Approval, Wire], &["Restore(4)"], BOOKS),
+        (CompareMessages, vec![Debit, Mail], &["RaisesPrices", "Refused"], BOOKS),
+        (
+            CompareMessages,
+            vec![Child(Role::Undoable, vec![Charge]), Approval],
+            &["RaisesPrices", "Denies"],
+            BOOKS,
+        ),
+        (KeepQuestions, vec![Charge], &["Fails", "AddsVoid"], "stuck after a harmless deploy"),
+        (ListUnknownWork, vec![Split], &["Fails", "FailsAfterActing"], "a question omits work"),
     ];
 
     for (clause, program, faults, violation) in cases {

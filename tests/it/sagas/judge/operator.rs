@@ -2,6 +2,7 @@
 
 use super::{
     code::{APART, Job, Ledger},
+    deploys,
     world::{DAY, Request, world},
 };
 use std::collections::BTreeMap;
@@ -66,12 +67,40 @@ pub(super) async fn attend(system: &ActorSystem, questions: &mut Vec<String>) {
             questions.push(format!("{:?}", question.kind));
             // A cancellation waits for the answer.
             world(|world| world.may_go_on = true);
+            check_completeness(system, &saga.key, &question).await;
             answer(system, &saga.key, question).await;
         } else {
+            deploys::guard(&saga.key, &timeline.info.stuck.unwrap_or_default());
             system.set_limits(ActorLimits::default()).await.unwrap();
             system.retry_workflow(Job::NAME, &saga.key).await.unwrap();
         }
     }
+}
+
+/// Checks that a question names all of the saga's own work that stands, apart from that of a lost run.
+async fn check_completeness(system: &ActorSystem, key: &str, question: &Question) {
+    let entries = question.standing.iter().chain(&question.operation);
+    let name_in = |entry: &TimelineEntry| match entry.input.as_ref()?.decode() {
+        Ok(Request::Do(name)) => Some(name),
+        _ => entry.input.as_ref()?.decode::<(String, i64)>().ok().map(|(name, _)| name),
+    };
+    let shown: Vec<_> = entries.filter_map(name_in).collect();
+
+    let is_own = |name: &String| name.rsplit_once(':').is_some_and(|(saga, _)| saga == key);
+    let mut own = standing(system).await.into_keys().filter(is_own);
+    world(|world| {
+        let is_lost = |name: String| {
+            world
+                .lost
+                .iter()
+                .any(|sent| matches!(&sent.request, Request::Do(lost) if *lost == name))
+        };
+        if question.kind != QuestionKind::Restored
+            && own.any(|name| !shown.contains(&name) && !is_lost(name))
+        {
+            world.violations.insert("a question omits work");
+        }
+    });
 }
 
 async fn answer(system: &ActorSystem, key: &str, question: Question) {
@@ -118,6 +147,13 @@ async fn answer(system: &ActorSystem, key: &str, question: Question) {
     }
     match system.answer_saga(Job::NAME, key, answer).await {
         Err(ActorError::Failed(Failure::NotApplicable { .. })) if choice == Choice::Retry => {}
+        // Only matching code can check a value.
+        Err(error) if deploys::guard(key, &error.to_string()) => {
+            _ = system.retry_workflow(Job::NAME, key).await.unwrap()
+        }
+        Err(error)
+            if question.kind == QuestionKind::Restored
+                && error.to_string().contains("replaced") => {}
         answered => answered.unwrap(),
     }
 }

@@ -1,6 +1,6 @@
 //! The provider, and all that is seen from outside of the group. A day lasts 48 seconds here.
 
-use super::choices::Choices;
+use super::{choices::Choices, deploys::Deploys};
 use crate::{bank::Declined, group::SECOND};
 use std::{
     cell::RefCell,
@@ -59,6 +59,7 @@ pub(super) struct Sent {
 #[derive(Default)]
 pub(super) struct World {
     pub(super) choices: Choices,
+    pub(super) deploys: Deploys,
     /// How often each piece of work stands.
     pub(super) books: BTreeMap<String, i64>,
     /// By their keys. `None` is a 500. They are forgotten after a day.
@@ -78,7 +79,7 @@ pub(super) struct World {
 
     /// The keys that were not done when an operator asked for a retry.
     pub(super) spent_keys: BTreeSet<String>,
-    /// The attempts after the backup. An operator repeats them only while the provider knows their keys, so it forgets none.
+    /// The attempts after the backup.
     pub(super) lost: Vec<Sent>,
     pub(super) cancelled_at: Option<Instant>,
     /// Whether a commit or a delay lets work go on after a cancellation.
@@ -141,7 +142,7 @@ impl World {
         let sent = Sent { saga: actor.key().into(), key: key.clone(), request: request.clone() };
         self.attempts.push(sent.clone());
         if let Some((stored_at, answer)) = self.answers.get(&key) {
-            if stored_at.elapsed() >= DAY && !self.lost.iter().any(|sent| sent.key == key) {
+            if stored_at.elapsed() >= DAY {
                 self.answers.remove(&key);
             } else if answer.is_none() {
                 return (Fails, None);
