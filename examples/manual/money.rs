@@ -1,6 +1,6 @@
 //! The example of docs/money.md.
 
-use std::{error::Error, fmt, time::Duration};
+use std::{cell::Cell, error::Error, time::Duration};
 use vsr_server::prelude::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -26,45 +26,33 @@ impl Account {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Declined;
-
-impl FailureReason for Declined {
-    const REASON: &str = "declined";
-}
-
-impl fmt::Display for Declined {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the bank has declined")
-    }
-}
-
-#[derive(Serialize, Deserialize)]
 struct Payout {
     account: String,
     cents: u64,
 }
 
-#[workflow(name = "payout")]
+#[saga(name = "payout")]
 impl Payout {
-    const UNIQUE_KEYS: bool = true;
-    const KEY_RETENTION: Duration = Duration::MAX;
-
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
         let Self { account, cents } = self;
         let debit = invoke(&account, Debit { cents });
         cx.undoable(debit, move |()| invoke(account, Deposit { cents })).await?;
 
-        cx.irreversible(step("wire", cents, wire).deadline(HOUR)).await
+        cx.irreversible(step("wire", cents, wire)).await
     }
 }
 
-async fn wire(cents: u64, attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+async fn wire(cents: u64, attempt: Attempt) -> Result<Result<String, String>, EffectError> {
     let reference = attempt.actor.key(); // the key of the workflow
     match post_transfer(cents, reference, &attempt.key).await? {
         (200, transfer_id) => Ok(Ok(transfer_id)),
-        (402, _) => Ok(Err(Declined)),
+        (402, reason) => Ok(Err(reason)),
         (status, _) => Err(format!("status {status}").into()),
     }
+}
+
+thread_local! {
+    static BANK_STATUS: Cell<u16> = const { Cell::new(200) };
 }
 
 /// Stands for the bank's client, and returns the status and the body.
@@ -73,7 +61,7 @@ async fn post_transfer(
     reference: &str,
     idempotency_key: &str,
 ) -> Result<(u16, String), EffectError> {
-    Ok((200, format!("{reference} {idempotency_key}")))
+    Ok((BANK_STATUS.get(), format!("{reference} {idempotency_key}")))
 }
 
 type Bank = Actors<(Account, Run<Payout>)>;
@@ -105,6 +93,17 @@ async fn a_group_that_has_lost_a_payout_repeats_its_key() -> Result<(), Box<dyn 
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_payout_needs_no_operator_after_an_outage_of_an_hour() -> Result<(), Box<dyn Error>> {
+    BANK_STATUS.set(503);
+    let mut payout = std::pin::pin!(pay_in_new_group("17"));
+    assert!(tokio::time::timeout(HOUR, &mut payout).await.is_err());
+
+    BANK_STATUS.set(200);
+    assert!(tokio::time::timeout(HOUR / 30, payout).await??.starts_with("17 "));
+    Ok(())
+}
+
 #[test]
 fn the_account_pays_for_exactly_what_is_wired() {
     let payout = Payout { account: "ada".into(), cents: 500 };
@@ -113,7 +112,7 @@ fn the_account_pays_for_exactly_what_is_wired() {
         test.with_actor("ada", Account { cents: 5000 });
         test.on_step_with("wire", move |cents: u64, attempt| {
             bank.send(cents)?;
-            Ok(Ok::<_, Declined>(attempt.key))
+            Ok(Ok::<_, String>(attempt.key))
         });
 
         let wired: u64 = wires.try_iter().sum();

@@ -73,24 +73,24 @@ struct Order {
     cents: u64,
 }
 
-#[workflow(name = "order")]
+#[saga(name = "order")]
 impl Order {
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
         let Self { product, cents } = self;
         let reservation = invoke(&product, Reserve);
         cx.undoable(reservation, move |()| invoke(product, Release)).await?;
 
-        let payment = step("charge", cents, charge).deadline(MINUTE);
+        let payment = step("charge", cents, charge);
         cx.undoable(payment, |charge_id| step("refund", charge_id, refund)).await?;
 
-        cx.irreversible(step("ship", (), ship).deadline(HOUR)).await
+        cx.irreversible(step("ship", (), ship)).await
     }
 }
 
 #[derive(Serialize, Deserialize)]
 struct Trip;
 
-#[workflow(name = "trip", signal = bool)]
+#[saga(name = "trip", signal = bool)]
 impl Trip {
     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
         cx.after_abort(|error| step("apologize", error.to_string(), mail).deadline(HOUR));
@@ -114,7 +114,7 @@ struct Payment {
     cents: u64,
 }
 
-#[workflow(name = "payment")]
+#[saga(name = "payment")]
 impl Payment {
     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
         let first = step("charge a", self.cents, charge)
@@ -123,7 +123,7 @@ impl Payment {
         let paid = cx.undoable(first, |id| step("refund a", id, refund)).catch().await?;
 
         if paid.is_err() {
-            let second = step("charge b", self.cents, charge).deadline(MINUTE);
+            let second = step("charge b", self.cents, charge);
             cx.undoable(second, |id| step("refund b", id, refund)).await?;
         }
         Ok(())
@@ -136,7 +136,7 @@ struct Gift {
     cents: u64,
 }
 
-#[workflow(name = "gift")]
+#[saga(name = "gift")]
 impl Gift {
     async fn run(self, cx: Saga<Self>) -> Result<bool, Aborted> {
         let Self { product, cents } = self;
@@ -212,7 +212,8 @@ fn a_parcel_in_flight_wins_against_a_cancellation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_charge_without_an_answer_asks_at_its_deadline() -> Result<(), Box<dyn Error>> {
+async fn a_charge_without_an_answer_asks_once_an_operator_gives_it_up() -> Result<(), Box<dyn Error>>
+{
     type Shop = Actors<(Product, Run<Order>)>;
     let cluster = Cluster::in_process(3, Shop::default).await?;
     tokio::spawn(Shop::workflows(()).run_in(&cluster));
@@ -222,6 +223,10 @@ async fn a_charge_without_an_answer_asks_at_its_deadline() -> Result<(), Box<dyn
     let order = system.workflow::<Order>("17");
     order.start(Order { cents: UNANSWERED, ..lamp() }).await?;
     assert!(tokio::time::timeout(2 * MINUTE, order.result()).await.is_err());
+
+    let charge = system.effects(None).await?.remove(0);
+    system.discard_effects(Some(charge.id)).await?;
+    tokio::time::sleep(MINUTE).await;
 
     let number = order.status().await?.unwrap().question.unwrap();
     system.answer_saga("order", "17", OperatorAnswer::new(number, Choice::NotDone)).await?;
@@ -346,7 +351,7 @@ mod undo_actions {
         let reservation = invoke(&product, Reserve);
         cx.undoable(reservation, move |()| invoke(product, Release)).await?;
 
-        cx.irreversible(step("ship", (), ship).deadline(HOUR)).await?;
+        cx.irreversible(step("ship", (), ship)).await?;
         Ok(())
     }
 

@@ -31,10 +31,8 @@ struct Payout {
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-#[workflow(name = "payout", signal = bool)] // the signal is the reviewer's verdict
+#[saga(name = "payout", signal = bool)] // the signal is the reviewer's verdict
 impl Payout {
-    const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never pays again
-
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
         let Self { account, cents } = self;
         let debit = invoke(&account, Debit { cents });
@@ -43,24 +41,11 @@ impl Payout {
         if cents > 1000 && cx.signal(3 * DAY).await? != Some(true) {
             return cx.abort("not approved");
         }
-        cx.irreversible(step("wire", cents, wire).deadline(DAY / 2)).await
+        cx.irreversible(step("wire", cents, wire)).await
     }
 }
 
-#[derive(Serialize, Deserialize)]
-struct Declined;
-
-impl FailureReason for Declined {
-    const REASON: &str = "declined";
-}
-
-impl std::fmt::Display for Declined {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the bank has declined")
-    }
-}
-
-async fn wire(cents: u64, _attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+async fn wire(cents: u64, _attempt: Attempt) -> Result<Result<String, String>, EffectError> {
     Ok(Ok(format!("transfer of {cents}"))) // a real one calls the bank, and passes `attempt.key`
 }
 
@@ -101,17 +86,30 @@ fn a_payout_without_a_verdict_is_undone() {
 
 #[test]
 fn the_account_pays_for_exactly_what_is_wired() {
-    let payout = Payout { account: "ada".into(), cents: 500 };
-    TestWorkflow::check_saga("17", payout, Payout::run, |test| {
-        let (bank, wires) = std::sync::mpsc::channel();
-        test.with_actor("ada", Account { cents: 5000 });
-        test.on_step_with("wire", move |cents: u64, _| {
-            bank.send(cents)?;
-            Ok(Ok::<_, Declined>(String::new()))
-        });
+    for verdict in [true, false] {
+        let payout = Payout { account: "ada".into(), cents: 2000 };
+        TestWorkflow::check_saga("17", payout, Payout::run, |test| {
+            let (bank, wires) = std::sync::mpsc::channel();
+            test.with_actor("ada", Account { cents: 5000 });
+            test.on_step_with("wire", move |cents: u64, _| {
+                bank.send(cents)?;
+                Ok(Ok::<_, String>(String::new()))
+            });
+            _ = test.signal(verdict); // it fails if a fault has aborted the saga
 
-        let wired: u64 = wires.try_iter().sum();
-        assert_eq!(wired, if test.result().unwrap().is_ok() { 500 } else { 0 });
-        assert_eq!(test.actor::<Account>("ada").state().cents, 5000 - wired);
-    });
+            let wired: u64 = wires.try_iter().sum();
+            assert_eq!(wired, if test.result().unwrap().is_ok() { 2000 } else { 0 });
+            assert_eq!(test.actor::<Account>("ada").state().cents, 5000 - wired);
+        });
+    }
+}
+
+#[test]
+fn a_payout_outlasts_an_outage_of_the_bank() {
+    let payout = Payout { account: "ada".into(), cents: 500 };
+    let mut test = TestWorkflow::start_saga("17", payout, Payout::run);
+    test.with_actor("ada", Account { cents: 5000 });
+    test.advance(DAY * 3 / 4);
+    test.on_step("wire", |_| Ok(Ok::<_, String>("late".to_owned())));
+    assert_eq!(test.result(), Some(Ok("late".into())));
 }
