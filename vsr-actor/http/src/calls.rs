@@ -123,7 +123,7 @@ fn fallible_route<A: Actor, B, R>(
 ) -> Route
 where
     B: DeserializeOwned + JsonSchema,
-    R: sealed::Fallible + DeserializeOwned + Send + 'static,
+    R: sealed::Fallible + Serialize + DeserializeOwned + Send + 'static,
 {
     let answer = |reply: R| match reply.into_result() {
         Ok(value) => ok(&value),
@@ -160,7 +160,11 @@ mod sealed {
     }
 }
 
-fn route<A: Actor, B: DeserializeOwned + JsonSchema, R: DeserializeOwned + Send + 'static>(
+fn route<
+    A: Actor,
+    B: DeserializeOwned + JsonSchema,
+    R: Serialize + DeserializeOwned + Send + 'static,
+>(
     name: &str,
     message: impl Fn(Caller, B) -> A::Message + Send + Sync + 'static,
     answer: fn(R) -> Answer,
