@@ -32,8 +32,8 @@ pub mod codec {
         Difference, Ignored, MARK, Marker, Rewrite, are_permutations, changed_field,
         decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
         encode_unmarked_leniently, lost_field, lost_field_except, lost_variant, lost_zero,
-        map_entries, sample, unknown_field, unread_field, with_unknown_fields,
-        without_unknown_defaults, write_bincode,
+        map_entries, narrowed_field, renamed_field, sample, unknown_field, unread_field,
+        with_unknown_fields, without_unknown_defaults, write_bincode,
     };
 
     /// Returns the error for bytes that are not a `T`.

@@ -23,7 +23,10 @@ use super::{
         connection::{Commits, READ_INTERVAL, is_temporary},
         watch::feed::read_events,
     },
-    model::{ActorError, Position, Publish, bugs::Bug, command::Command, limits::PAGE_MAX},
+    model::{
+        ActorError, Position, Publish, bugs::Bug, command::Command, limits::PAGE_MAX,
+        losses::decode_received,
+    },
     reads::Page,
     state::{
         events::{Batch, Event, Filter},
@@ -334,7 +337,8 @@ fn event_items<A: Publish>(
         items.push(if event.is_deletion() {
             FeedItem::Deleted { key, position, time }
         } else {
-            FeedItem::Event { key, event: event.bytes.decode()?, position, time }
+            let event = decode_received(&event.bytes, A::MIGRATION)?;
+            FeedItem::Event { key, event, position, time }
         });
     }
     Ok(items)

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::common::Directory;
-use std::{ops::RangeInclusive, path::Path};
+use std::{collections::BTreeSet, ops::RangeInclusive, path::Path};
 use vsr_actor::{ErrorChain, actors::MigrationRules};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -130,4 +130,78 @@ async fn a_value_is_kept_only_if_it_is_written_again() {
     release!(Unwritten(Hidden, Both), CHECKED);
     assert_trial::<WithAlias, 2>(None).await;
     assert_trial::<Unwritten, 2>(Some("`credit`")).await;
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Order<Rate, Sizes, Line> {
+    rate: Rate,
+    sizes: Sizes,
+    lines: Vec<Line>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Noted<T> {
+    note: Option<String>,
+    #[serde(flatten)]
+    rest: T,
+}
+
+type OldOrder = Noted<Order<f64, Vec<u32>, Noted<Neither>>>;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Shop(OldOrder);
+
+impl Actor for Shop {
+    const NAME: &str = "account";
+    type Message = OldOrder;
+    type Reply = ();
+
+    fn handle_commit(&mut self, _: &mut ActorContext<Self>, order: OldOrder) {
+        self.0 = order;
+    }
+}
+
+/// Stores an order, and returns the finding of the trial of `A`, which is empty if it passes.
+async fn finding<A: Actor>(rate: f64, sizes: &[u32]) -> String {
+    let lines = vec![Noted { note: Some("fragile".into()), rest: Neither {} }];
+    let order =
+        Noted { note: Some("urgent".into()), rest: Order { rate, sizes: sizes.into(), lines } };
+
+    let directory = Directory::new();
+    let backups = vsr_test_support::Directory::default();
+    let replica: vsr_actor::Handle<Actors<Shop, 1>> = started(&directory, false).await;
+    ActorSystem::new(replica.client()).actor::<Shop>("ada").request(order).await.unwrap();
+    replica.backup(backups.join("before"), |_| ()).await.unwrap();
+
+    let checked = Effects::new().check_backup::<A, 2>(backups.join("before"), |_, _| ());
+    checked.err().map(|error| ErrorChain(&error).to_string()).unwrap_or_default()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_narrower_type_must_keep_the_stored_values() {
+    type Narrow = Noted<Order<f32, BTreeSet<u32>, Noted<Neither>>>;
+    release!(Silent(Narrow, ()), CHECKED);
+    release!(Declared(Narrow, ()), CHECKED.removes(&["rate", "sizes"]));
+
+    assert_eq!(finding::<Silent>(0.5, &[2, 1]).await, "");
+    assert!(finding::<Silent>(0.1, &[]).await.contains("`rate`"));
+    assert!(finding::<Silent>(0.5, &[0, 0]).await.contains("`sizes`"));
+    assert_eq!(finding::<Declared>(0.1, &[0, 0]).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_does_not_cover_a_renamed_field_of_the_same_name() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Line {
+        remark: Option<String>,
+    }
+
+    type With<Line> = Order<f64, Vec<u32>, Line>;
+    release!(Renamed(With<Line>, ()), CHECKED.removes(&["note"]));
+    release!(Replaced(With<Line>, ()), CHECKED.removes(&["note", "lines.note"]));
+    release!(Removed(With<Neither>, ()), CHECKED.removes(&["note"]));
+
+    assert!(finding::<Renamed>(0.5, &[]).await.contains("`lines.note`"));
+    assert_eq!(finding::<Replaced>(0.5, &[]).await, "");
+    assert_eq!(finding::<Removed>(0.5, &[]).await, "");
 }

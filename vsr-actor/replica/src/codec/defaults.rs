@@ -5,14 +5,12 @@
 //! counts as unset if it is nil, zero, `false` or empty, because released data has no marks for those.
 
 use super::{
-    lost_fields::{Rewrite, are_permutations, encoded, is_empty, parse, shown, text_of},
+    field_paths::{Field, Path, fields_of, is_removed, parent, paths_of, place_of, shown_path},
+    lost_fields::{Rewrite, are_permutations, encoded, is_empty, parse},
     nesting::with_stack_for,
 };
 use rmpv::ValueRef;
-use std::{
-    collections::{BTreeMap, HashSet},
-    ops::Range,
-};
+use std::{collections::HashSet, ops::Range};
 
 /// The most fields of one value whose defaults are looked up. Each lookup decodes the whole value.
 const LOOKUPS_MAX: usize = 128;
@@ -151,7 +149,7 @@ fn with_marks(bytes: &[u8], mut marks: Vec<(Range<usize>, Mark)>) -> Vec<u8> {
 }
 
 /// Removes the fields that `known` lacks, and that their writer would fill in again. Returns `None` if there are none.
-pub fn without_unknown_defaults(stored: &[u8], known: &[u8]) -> Option<Vec<u8>> {
+pub fn without_unknown_defaults(removed: &[&str], stored: &[u8], known: &[u8]) -> Option<Vec<u8>> {
     if !Mark::Default.may_be_in(stored) {
         return None;
     }
@@ -164,10 +162,12 @@ pub fn without_unknown_defaults(stored: &[u8], known: &[u8]) -> Option<Vec<u8>> 
         // Where the reader misses a field, an unknown one may be its new name, with another default.
         let missed = known_paths.iter().filter(|path| !stored_fields.contains_key(*path));
         let incomplete: HashSet<_> = missed.map(|path| parent(path)).collect();
+        let may_be_renamed =
+            |path: &Path<'_>| incomplete.contains(parent(path)) && !is_removed(removed, path);
 
         let unknown = stored_fields
             .iter()
-            .filter(|(path, _)| !known_paths.contains(*path) && !incomplete.contains(parent(path)));
+            .filter(|(path, _)| !known_paths.contains(*path) && !may_be_renamed(path));
         let names = unknown.flat_map(|(_, fields)| fields).map(|field| field.name.clone());
         let unset: HashSet<_> = names.filter(|name| Mark::Default.is_on(name, stored)).collect();
         if unset.is_empty() {
@@ -216,67 +216,15 @@ pub fn lost_zero(stored: &[u8], known: &[u8]) -> Option<String> {
         let lost = fields
             .keys()
             .find(|path| is_unknown_with(Mark::Set, path) && !is_part_of_default(path))?;
-        Some(shown(&String::from_utf8_lossy(&lost.join(&b'.'))))
+        Some(shown_path(lost))
     })
 }
 
-/// The names that lead to a field. All elements of a collection have the same path.
-type Path<'b> = Vec<&'b [u8]>;
-
-fn parent<'p, 'b>(path: &'p [&'b [u8]]) -> &'p [&'b [u8]] {
-    &path[..path.len() - 1]
-}
-
-struct Field<'v, 'b> {
-    name: Range<usize>,
-    value: &'v ValueRef<'b>,
+/// Whether a field is empty, and its writer has marked that as its default.
+pub(super) fn is_empty_default(field: &Field<'_, '_>, bytes: &[u8]) -> bool {
+    is_empty(field.value) && Mark::Default.is_on(&field.name, bytes)
 }
 
 fn have_same_values(some: &[Field<'_, '_>], others: &[Field<'_, '_>]) -> bool {
     some.iter().map(|field| field.value).eq(others.iter().map(|field| field.value))
-}
-
-fn paths_of(bytes: &[u8]) -> HashSet<Path<'_>> {
-    let paths = parse(bytes).map(|value| fields_of(&value, bytes, &|_| true).into_keys().collect());
-    paths.unwrap_or_default()
-}
-
-/// `value` must be parsed from `bytes`.
-fn fields_of<'v, 'b>(
-    value: &'v ValueRef<'b>,
-    bytes: &'b [u8],
-    is_name: &dyn Fn(&str) -> bool,
-) -> BTreeMap<Path<'b>, Vec<Field<'v, 'b>>> {
-    let mut found: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let mut open = vec![(Path::new(), value)];
-    while let Some((path, value)) = open.pop() {
-        let entries = match value {
-            ValueRef::Map(entries) => entries,
-            ValueRef::Array(elements) => {
-                let nested = elements
-                    .iter()
-                    .filter(|element| matches!(element, ValueRef::Map(_) | ValueRef::Array(_)));
-                open.extend(nested.map(|element| (path.clone(), element)));
-                continue;
-            }
-            _ => continue,
-        };
-
-        for (key, value) in entries {
-            let mut path = path.clone();
-            if let Some(name) = place_of(key, bytes).filter(|_| text_of(key).is_some_and(is_name)) {
-                path.push(&bytes[name.clone()]);
-                found.entry(path.clone()).or_default().push(Field { name, value });
-            }
-            open.push((path, value));
-        }
-    }
-    found
-}
-
-/// Returns where the text of a key is, if that can have a mark.
-fn place_of(key: &ValueRef<'_>, bytes: &[u8]) -> Option<Range<usize>> {
-    let name = text_of(key).filter(|name| (1..=u8::MAX.into()).contains(&name.len()))?;
-    let start = name.as_ptr().addr() - bytes.as_ptr().addr();
-    Some(start..start + name.len())
 }

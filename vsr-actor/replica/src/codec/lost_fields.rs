@@ -6,10 +6,14 @@
 
 use super::{
     Ignored,
+    field_paths::is_removed,
     nesting::{READ_MAX, with_stack_for},
 };
 use rmpv::{ValueRef, decode::read_value_ref_with_max_depth, encode::write_value_ref};
-use std::{collections::HashSet, fmt::Write};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt::Write,
+};
 
 /// Decodes a value as some type, and encodes it again.
 pub type Rewrite = fn(&[u8]) -> Option<Vec<u8>>;
@@ -19,6 +23,9 @@ pub(super) const TRIALS_MAX: usize = 32;
 
 /// `[[nil], true, ""]`, which a type either refuses or writes back.
 const NONSENSE: [u8; 5] = [0x93, 0x91, 0xc0, 0xc3, 0xa0];
+
+/// The leaf that a list has for each of its elements.
+const ELEMENT: [u8; 1] = [0x90];
 
 /// A value without parts: its path, in which all elements of a list are `[]`, and its encoding.
 type Leaf = (String, Vec<u8>);
@@ -50,9 +57,64 @@ pub fn lost_field_except(
         let is_lost = |(path, value): &&Leaf| {
             !value.is_empty() && !new_paths.contains(path.as_str()) && !moved.contains(value)
         };
-        let counts = |(path, _): &&Leaf| !path.split(['.', '[']).any(|name| names.contains(&name));
+        let counts = |(path, _): &&Leaf| !is_within(names, path);
         before.iter().filter(is_lost).find(counts).map(|(path, _)| shown(path))
     })
+}
+
+fn is_within(removed: &[&str], path: &str) -> bool {
+    let names = path.split('.').map(|name| name.trim_end_matches("[]").as_bytes());
+    is_removed(removed, &Vec::from_iter(names))
+}
+
+/// Returns the path of a number in `stored` that `rewritten` has rounded, or of a list that has lost elements, unless it
+/// is within one of the `removed`.
+pub fn narrowed_field(removed: &[&str], stored: &[u8], rewritten: &[u8]) -> Option<String> {
+    let [before, after] = [stored, rewritten]
+        .map(|bytes| with_stack_for(bytes.len(), || leaves(bytes)).unwrap_or_default());
+    let old_lengths = list_lengths(&before);
+    let new_lengths = list_lengths(&after);
+    let kept: HashSet<_> = after.iter().collect();
+
+    let is_narrowed = |leaf: &&Leaf| {
+        let (path, value) = leaf;
+        if *value == ELEMENT {
+            return new_lengths.get(path).is_some_and(|length| *length < old_lengths[path]);
+        }
+        !kept.contains(leaf)
+            && roundings(value).any(|rounded| kept.contains(&(path.clone(), rounded)))
+    };
+    let mut paths = before.iter().filter(is_narrowed).map(|(path, _)| path);
+    paths.find(|path| !is_within(removed, path)).map(|path| shown(path))
+}
+
+fn list_lengths(leaves: &[Leaf]) -> HashMap<&String, usize> {
+    let mut lengths = HashMap::new();
+    for (path, _) in leaves.iter().filter(|(_, value)| *value == ELEMENT) {
+        *lengths.entry(path).or_default() += 1;
+    }
+    lengths
+}
+
+/// Encodes a number as each type of float that cannot hold it.
+fn roundings(value: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let of_integer = |number: i128| {
+        let single = Some(number as f32).filter(|float| *float as i128 != number);
+        (single, Some(number as f64).filter(|float| *float as i128 != number))
+    };
+    let (single, double) = match parse(value) {
+        Some(ValueRef::F64(number)) if !number.is_nan() => {
+            (Some(number as f32).filter(|float| f64::from(*float) != number), None)
+        }
+        Some(ValueRef::Integer(number)) => {
+            let wide = number.as_i64().map(i128::from).or(number.as_u64().map(i128::from));
+            wide.map(of_integer).unwrap_or_default()
+        }
+        _ => (None, None),
+    };
+
+    let floats = [single.map(ValueRef::F32), double.map(ValueRef::F64)];
+    floats.into_iter().flatten().map(|float| encoded(&float))
 }
 
 /// Returns the name of a field in `rewritten` that occurs nowhere in `stored`, even if it is empty.
@@ -228,9 +290,7 @@ fn leaves(bytes: &[u8]) -> Option<Vec<Leaf>> {
         match value {
             ValueRef::Array(elements) => {
                 // The length of a list is a value too: `[0]` is not empty.
-                if !elements.is_empty() {
-                    all.push((path.clone(), vec![0x90]));
-                }
+                all.extend(elements.iter().map(|_| (path.clone(), ELEMENT.to_vec())));
                 path.push_str("[]");
                 elements.iter().for_each(|element| visit(element, path, all));
             }

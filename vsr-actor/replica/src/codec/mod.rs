@@ -14,6 +14,7 @@ mod description;
 mod deserializer;
 mod difference;
 mod error;
+mod field_paths;
 mod formats;
 mod ignored;
 mod in_place;
@@ -48,7 +49,7 @@ pub(crate) use layout::Layout;
 pub(crate) use lost_fields::missing_field;
 pub use lost_fields::{
     Rewrite, are_permutations, changed_field, lost_field, lost_field_except, lost_variant,
-    map_entries, unknown_field,
+    map_entries, narrowed_field, unknown_field,
 };
 pub use named::{
     MARK, decode_unmarked, encode_unmarked, encode_unmarked_checked, encode_unmarked_leniently,
@@ -61,4 +62,4 @@ pub use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
-pub use unread_fields::unread_field;
+pub use unread_fields::{renamed_field, unread_field};

@@ -55,6 +55,8 @@ pub trait Guarded {
     fn set_guard(&mut self, guard: Arc<Guard>);
     /// Whether the stored values are being brought into the shape of the active version.
     fn is_migrating(&self) -> bool;
+    /// Returns whether a survey would check more types than at the last call.
+    fn take_new_types(&mut self) -> bool;
     /// Returns a job that decodes some values of each type.
     fn sample(&self) -> Inspection;
     /// Returns a job that decodes the next values.

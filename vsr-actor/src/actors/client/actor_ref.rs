@@ -6,11 +6,11 @@ use super::{
     watch::Watch,
 };
 use crate::actors::{
-    model::{Actor, ActorError, ActorId, ActorMethod, Position, Publish, value::decode},
+    model::{Actor, ActorError, ActorId, ActorMethod, Position, Publish, losses::decode_received},
     state::events::Filter,
     wire::operation::encode_call,
 };
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, time::Duration};
 
@@ -86,7 +86,7 @@ impl<A: Actor> ActorRef<A> {
 
     #[doc(hidden)]
     #[inline]
-    pub async fn request_as<R: DeserializeOwned>(
+    pub async fn request_as<R: Serialize + DeserializeOwned>(
         &self,
         message: A::Message,
     ) -> Result<R, ActorError> {
@@ -95,7 +95,7 @@ impl<A: Actor> ActorRef<A> {
         // A parsed value can be a hundred times as large as its bytes.
         drop(message);
 
-        Ok(decode(&self.system.connection.execute(call, bytes).await?)?)
+        Ok(decode_received(&self.system.connection.execute(call, bytes).await?, A::MIGRATION)?)
     }
 
     /// Returns a copy of the actor, and the position from which a [watch](Self::watch) sees all later events.
@@ -107,7 +107,8 @@ impl<A: Actor> ActorRef<A> {
     /// The errors of a linearizable read, and [`Unreadable`](ActorError::Unreadable).
     pub async fn state(&self) -> Result<(A, Position), ActorError> {
         let (stored, position) = self.system.read_actor(self.id.clone()).await?;
-        Ok((stored.map(|stored| stored.state.decode()).transpose()?.unwrap_or_default(), position))
+        let actor = stored.map(|stored| decode_received(&stored.state, A::MIGRATION));
+        Ok((actor.transpose()?.unwrap_or_default(), position))
     }
 
     /// Waits until the actor's state meets a condition, and returns that state. An actor that does not exist counts
@@ -147,7 +148,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A: Publish,
     {
-        Watch::new(self.system.feed.clone(), Filter::Actor(self.id.clone()), position)
+        Watch::new::<A>(self.system.feed.clone(), Filter::Actor(self.id.clone()), position)
     }
 }
 

@@ -132,7 +132,7 @@ impl ActorSystem {
     /// Returns the events of all actors of one type after `position`.
     #[must_use]
     pub fn watch<A: Publish>(&self, position: Position) -> Watch<A::Event> {
-        Watch::new(self.feed.clone(), Filter::Type(A::NAME.into()), position)
+        Watch::new::<A>(self.feed.clone(), Filter::Type(A::NAME.into()), position)
     }
 
     /// Returns the latest position, for a watch that starts now.

@@ -3,10 +3,11 @@
 use super::{Attempt, EffectError, scheduler::Job, shared::Shared};
 use crate::{
     actors::{
-        handler::sites,
+        handler::{catalog::TryEffect, sites},
         model::{
-            Effect, Failure, GaveUp,
-            value::{decode_whole, decode_written, encode_checked},
+            Actor, Effect, Failure, GaveUp,
+            losses::{check_written, decode_written},
+            value::{decode_stored, encode_checked},
         },
         state::effects::PendingEffect,
     },
@@ -40,6 +41,11 @@ pub(in crate::actors) trait Function: Send + Sync {
     ) -> Result<Outcome, Unfinished>;
 
     fn give_up(&self, effect: &PendingEffect, version: u32, gave_up: GaveUp) -> Outcome;
+
+    /// Returns the check for the trial of a version, if its effects have a type of the application.
+    fn trial(&self) -> Option<TryEffect> {
+        None
+    }
 
     /// Whether its messages have only the library's own types, which need no check.
     fn is_of_library(&self) -> bool {
@@ -91,13 +97,12 @@ where
     ) -> Result<Outcome, Unfinished> {
         let writer = job.effect.writer;
         let effect = &job.effect.effect;
-        let running = match decode_whole(effect) {
-            Ok((_, Some(field))) if writer >= version => {
-                return Err(Unfinished::Unable(
-                    Failure::unknown_field::<E>(&field, writer).to_string(),
-                ));
+        let running = match decode_stored::<E>(effect) {
+            Ok(decoded) => {
+                check_written(&decoded, effect, writer, version, E::Actor::MIGRATION)
+                    .map_err(|failure| Unfinished::Unable(failure.to_string()))?;
+                (self.0)(decoded.0, attempt)
             }
-            Ok((effect, _)) => (self.0)(effect, attempt),
             Err(failure) if writer > version => {
                 return Err(Unfinished::Unable(failure.to_string()));
             }
@@ -111,6 +116,14 @@ where
     fn give_up(&self, effect: &PendingEffect, version: u32, gave_up: GaveUp) -> Outcome {
         outcome::<E>(effect, version, Err(gave_up))
     }
+
+    fn trial(&self) -> Option<TryEffect> {
+        Some(|effect, version| decode_effect::<E>(effect, version).map(drop))
+    }
+}
+
+fn decode_effect<E: Effect>(effect: &PendingEffect, version: u32) -> Result<E, Failure> {
+    Ok(decode_written(&effect.effect, effect.writer, version, E::Actor::MIGRATION)?.0)
 }
 
 fn outcome<E: Effect>(
@@ -119,7 +132,7 @@ fn outcome<E: Effect>(
     result: Result<E::Output, GaveUp>,
 ) -> Outcome {
     let encode = || -> Result<_, EffectError> {
-        let (effect, _) = decode_written::<E>(&effect.effect, effect.writer, version)?;
+        let effect = decode_effect::<E>(effect, version)?;
         let Some(message) = effect.into_message(result) else { return Ok(None) };
         let mut bytes = Vec::with_capacity(64);
         encode_checked(&message, &mut bytes)?;

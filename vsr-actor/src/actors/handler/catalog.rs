@@ -1,4 +1,4 @@
-//! The indexes and queries that this binary declares.
+//! The indexes, queries and effects that this binary declares.
 
 use super::{
     declared::{Declared, DeclaredIndex},
@@ -6,9 +6,10 @@ use super::{
 };
 use crate::{
     actors::{
-        model::{value::append, workflow::WorkflowStatus},
+        model::{Failure, value::append, workflow::WorkflowStatus},
         state::{
             ResidentState,
+            effects::{Kind, PendingEffect},
             indexes::{Definitions, Migration, TypeDefinition},
         },
     },
@@ -16,8 +17,14 @@ use crate::{
 };
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
+
+/// Checks that this binary, whose version it takes, could run a pending effect.
+pub(in crate::actors) type TryEffect = fn(&PendingEffect, u32) -> Result<(), Failure>;
 
 /// The declarations of all types.
 #[derive(Default)]
@@ -35,9 +42,23 @@ pub(in crate::actors) struct Catalog {
     pub(in crate::actors) repeats_pass: AtomicBool,
     /// Keys are compared only in the first survey, because those that depend on the time would differ for ever.
     pub(in crate::actors) has_compared_keys: AtomicBool,
+    /// An actor type does not list its effects, so they are known only once they have functions.
+    effects: Mutex<BTreeMap<Kind, TryEffect>>,
+    /// Whether the trial must begin again, because it did not know one of them.
+    pub(in crate::actors) has_new_effects: AtomicBool,
 }
 
 impl Catalog {
+    pub(in crate::actors) fn effects(&self) -> MutexGuard<'_, BTreeMap<Kind, TryEffect>> {
+        self.effects.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(in crate::actors) fn add_effect(&self, kind: Kind, trial: TryEffect) {
+        if self.effects().insert(kind, trial).is_none() {
+            self.has_new_effects.store(true, Relaxed);
+        }
+    }
+
     pub(in crate::actors) fn add(&mut self, actor_type: &ActorType, version: u32) {
         self.version = version;
         if !actor_type.is_workflow {

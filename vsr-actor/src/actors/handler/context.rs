@@ -8,10 +8,11 @@ use crate::actors::model::{
     Actor, ActorId, ActorMethod, Effect, Encoded, Failure, Position, Publish,
     ask::AskHeader,
     limits::{at_most, check_key, nanoseconds},
+    losses::decode_written,
     outputs::Output,
     returned::NoReply,
     summary::Summary,
-    value::{decode, decode_written, encode_checked, mark_message},
+    value::{decode, encode_checked, mark_message},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
@@ -187,7 +188,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// message fails instead, and becomes a dead letter.
     #[must_use]
     pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
-        self.reply_from(B::NAME)
+        self.reply_from::<B, _>()
     }
 
     /// Like [`reply`](Self::reply), as the reply to the method `M`.
@@ -195,22 +196,21 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// A reply does not name its method. So give each method that you ask its own `then`, which reads that reply.
     #[must_use]
     pub fn reply_to<M: ActorMethod>(&self) -> Option<Result<M::Reply, Failure>> {
-        self.reply_from(M::Actor::NAME)
+        self.reply_from::<M::Actor, _>()
     }
 
-    fn reply_from<R: Serialize + DeserializeOwned>(
-        &self,
-        type_name: &str,
-    ) -> Option<Result<R, Failure>> {
-        if self.sender()?.type_name != type_name {
+    fn reply_from<B: Actor, R: Serialize + DeserializeOwned>(&self) -> Option<Result<R, Failure>> {
+        if self.sender()?.type_name != B::NAME {
             return None;
         }
 
         let answer = self.answer.clone()?;
         let binary = self.call.writer.unwrap_or_default();
-        Some(answer.and_then(|reply| match decode_written(&reply, self.answered_by, binary) {
-            Ok((reply, _)) => Ok(reply),
-            Err(failure) => Err(self.unread_reply.get_or_init(|| failure).clone()),
+        Some(answer.and_then(|reply| {
+            match decode_written(&reply, self.answered_by, binary, B::MIGRATION) {
+                Ok((reply, _)) => Ok(reply),
+                Err(failure) => Err(self.unread_reply.get_or_init(|| failure).clone()),
+            }
         }))
     }
 

@@ -6,9 +6,11 @@ use super::{
     sites,
 };
 use crate::{
+    PayloadError,
     actors::{
         model::{
             Actor, ActorId, Encoded, Failure,
+            losses::decode_received,
             value::{decode, encoded_checked},
         },
         state::{
@@ -99,11 +101,31 @@ impl<A: Actor> Reads<A> {
     ///
     /// # Panics
     /// If another query has the same name.
-    pub fn query<Q: DeserializeOwned>(mut self) -> Self
+    pub fn query<Q: DeserializeOwned>(self) -> Self
     where
         A: ActorQuery<Q>,
     {
-        let is_new = self.0.queries.insert(A::QUERY, run_query::<A, Q>).is_none();
+        self.add_query::<Q>(|id, record, versions, query| {
+            run_query::<A, Q>(id, record, versions, decode(query))
+        })
+    }
+
+    /// Like [`query`](Self::query), and refuses an argument with a renamed field. Finding that needs `Serialize`.
+    #[doc(hidden)]
+    pub fn __checked_query<Q: Serialize + DeserializeOwned>(self) -> Self
+    where
+        A: ActorQuery<Q>,
+    {
+        self.add_query::<Q>(|id, record, versions, query| {
+            run_query::<A, Q>(id, record, versions, decode_received(query, A::MIGRATION))
+        })
+    }
+
+    fn add_query<Q>(mut self, run: RunQuery) -> Self
+    where
+        A: ActorQuery<Q>,
+    {
+        let is_new = self.0.queries.insert(A::QUERY, run).is_none();
         assert!(
             is_new,
             "two queries of {:?} are named {:?}: change one `QUERY`",
@@ -249,13 +271,13 @@ fn keys<I: Index>(key: &str, actor: &dyn Any) -> Vec<Vec<u8>> {
     keys.into_iter().take(KEYS_MAX + 1).map(encoded).collect()
 }
 
-fn run_query<A: ActorQuery<Q>, Q: DeserializeOwned>(
+fn run_query<A: ActorQuery<Q>, Q>(
     id: &ActorId,
     record: &ActorRecord<'_>,
     versions: Versions,
-    query: &[u8],
+    query: Result<Q, PayloadError>,
 ) -> Result<Encoded, Failed> {
-    let query = decode(query).map_err(|error| Failure::InvalidRead {
+    let query = query.map_err(|error| Failure::InvalidRead {
         reason: format!("the query {:?} takes another argument: {}", A::QUERY, error.why),
     })?;
 

@@ -7,6 +7,7 @@ use crate::{
     actors::{
         model::{
             Actor, Failure,
+            losses::Comparison,
             value::{
                 decode, decode_stored, decode_whole, encode, encode_stored, known_part, lost_part,
                 rewrite,
@@ -39,6 +40,14 @@ pub(in crate::actors) fn read<A: Actor>(
     versions: Versions,
 ) -> Result<A, Failure> {
     let (actor, ignored) = decode_stored(record.state)?;
+    if let Ok(Some(comparison)) =
+        Comparison::if_ignored(&actor, record.state, ignored, A::MIGRATION)
+    {
+        let source = source_of(record, versions.binary);
+        comparison
+            .check_read(source.cmp(&versions.binary))
+            .map_err(|loss| loss.into_failure::<A>(source))?;
+    }
     bring_up_to_date(actor, ignored, record, versions)
 }
 
@@ -56,13 +65,13 @@ pub(in crate::actors) fn load<A: Actor>(
     let is_foreign =
         record.carried_from.is_some() || (other_may_return && record.writer() != versions.binary);
 
-    let known = if ignored != Ignored::Nothing || is_foreign {
-        known_part(&actor, record.state)?
+    let comparison = if ignored != Ignored::Nothing || is_foreign {
+        Comparison::of(&actor, record.state, ignored, A::MIGRATION)?
     } else {
         None
     };
-    let difference = match known {
-        Some(known) => compare::<A>(known, ignored, record, versions, unknown)?,
+    let difference = match comparison {
+        Some(comparison) => compare::<A>(comparison, ignored, record, versions, unknown)?,
         None => Difference::default(),
     };
     Ok((bring_up_to_date(actor, ignored, record, versions)?, difference))
@@ -70,36 +79,39 @@ pub(in crate::actors) fn load<A: Actor>(
 
 /// Decides whether the unknown part of a stored actor is refused, dropped or carried along.
 fn compare<A: Actor>(
-    known: Vec<u8>,
+    comparison: Comparison<'_>,
     ignored: Ignored,
     record: &ActorRecord<'_>,
     Versions { binary, active, .. }: Versions,
     unknown: &mut Option<String>,
 ) -> Result<Difference, Failure> {
     let writer = record.writer();
-    // What an older binary has carried for this one is known here, so the unknown fields are that binary's own.
-    let is_known = |from: &u32| writer < *from && *from <= binary;
-    let source =
-        record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer);
+    let source = source_of(record, binary);
 
-    let mut lost = lost_part(record.state, &known, ignored, rewrite::<A>);
-    if lost.is_none() && writer > binary {
-        lost = changed_field(record.state, &known);
-    }
+    let lost = comparison.lost();
     if lost.is_some() && writer <= binary {
         unknown.clone_from(&lost);
     }
 
-    if source >= binary
-        && let Some(field) = &lost
+    comparison.check(source.cmp(&binary)).map_err(|loss| loss.into_failure::<A>(source))?;
+    if writer > binary
+        && let Some(field) = changed_field(record.state, &comparison.known)
     {
-        return Err(Failure::unknown_field::<A>(field, source));
+        return Err(Failure::unknown_field::<A>(&field, source));
     }
 
     // Once this version is active, the older one that knows the fields cannot return.
     let may_drop = source < binary && binary == active;
-    let known = if may_drop { None } else { Some(known) };
+    let known = if may_drop { None } else { Some(comparison.known) };
     Ok(Difference { known, lost, source, ignored })
+}
+
+/// Returns the version that has written the fields which this binary does not know.
+fn source_of(record: &ActorRecord<'_>, binary: u32) -> u32 {
+    let writer = record.writer();
+    // What an older binary has carried for this one is known here, so the unknown fields are that binary's own.
+    let is_known = |from: &u32| writer < *from && *from <= binary;
+    record.carried_from.filter(|from| writer <= binary && !is_known(from)).unwrap_or(writer)
 }
 
 #[inline]
@@ -117,7 +129,7 @@ fn bring_up_to_date<A: Actor>(
     let mut known = Vec::new();
     encode(&actor, &mut known)?;
     if ignored != Ignored::Nothing
-        && let Some(field) = lost_part(record.state, &known, ignored, rewrite::<A>)
+        && let Some(field) = lost_part(&[], record.state, &known, ignored, rewrite::<A>)
     {
         let problem = format!("would lose its field `{field}`");
         return Err(not_migrated::<A>(record, versions, &problem));
@@ -149,12 +161,14 @@ impl Difference {
         record: &mut ActorRecord<'_>,
         binary: u32,
     ) -> Result<(), Failure> {
+        let writer = record.writer();
         record.set_writer(binary);
         record.carried_from = None;
         let Some(known) = &self.known else { return Ok(()) };
 
-        let reduced =
-            without_unknown_defaults(record.state, known).filter(|_| self.source > binary);
+        // A carried field loses its mark, and would then count as set.
+        let reduced = without_unknown_defaults(A::MIGRATION.declared(), record.state, known)
+            .filter(|_| self.source.max(writer) >= binary);
         let stored = reduced.as_deref().unwrap_or(record.state);
 
         let is_valid = |carried: &[u8]| read_alike(carried, bytes, rewrite::<A>);

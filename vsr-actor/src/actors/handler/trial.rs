@@ -1,15 +1,9 @@
 //! Tries the migration to this binary's version on one stored value, while that version is not active yet.
 
 use super::loading::migrate;
-use crate::{
-    actors::{
-        model::{
-            Actor, Failure,
-            value::{decode_stored, known_part, rewrite},
-        },
-        state::{indexes::Migration, record::ActorRecord, versions::Versions},
-    },
-    codec::{Ignored, lost_field_except, unread_field},
+use crate::actors::{
+    model::{Actor, Failure, losses::Comparison, value::decode_stored},
+    state::{indexes::Migration, record::ActorRecord, versions::Versions},
 };
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -36,14 +30,17 @@ pub(super) fn of_actor<A: Actor>(
 pub(super) fn check_losses<A: Actor, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(), Failure> {
-    let Some(removed) = A::MIGRATION.removed else { return Ok(()) };
-    let (value, _) = decode_stored::<T>(bytes)?;
-    let Some(known) = known_part(&value, bytes)? else { return Ok(()) };
+    if A::MIGRATION.removed.is_none() {
+        return Ok(());
+    }
 
-    let unwritten = || lost_field_except(removed, bytes, &known, Ignored::Unknown);
-    let lost = unread_field(removed, bytes, &known, rewrite::<T>).or_else(unwritten);
-    let Some(field) = lost else { return Ok(()) };
+    let (value, ignored) = decode_stored::<T>(bytes)?;
+    let comparison = Comparison::of(&value, bytes, ignored, A::MIGRATION)?;
+    let Some(field) = comparison.and_then(|comparison| comparison.undeclared()) else {
+        return Ok(());
+    };
     Err(Failure::unencodable::<T>(format!(
-        "this version would drop its field `{field}`. If that is intended, list the field's name with `removes` in the type's `MIGRATION`"
+        "this version would drop its field `{field}`, or a part of its value. If that is intended, list the field \
+         with `removes` in the type's `MIGRATION`"
     )))
 }

@@ -7,7 +7,7 @@ use super::Actors;
 use crate::{
     actors::{
         handler::{
-            catalog::Catalog,
+            catalog::{Catalog, TryEffect},
             failed::{Failed, guarded},
             sites,
             type_list::ActorTypes,
@@ -16,6 +16,7 @@ use crate::{
         model::{ActorId, Encoded, Failure, ask::AskHeader},
         state::{
             State,
+            effects::Kind,
             indexes::FAILED,
             record::ActorRecord,
             resident::shortened,
@@ -31,6 +32,7 @@ use crate::{
 };
 use smol_str::SmolStr;
 use std::{
+    collections::BTreeMap,
     fmt::Display,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
@@ -59,6 +61,10 @@ impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
         let is_about_to =
             || head.version == VERSION && head.result_version.is_some_and(|last| last < VERSION);
         VERSION > 0 && (head.indexes.migrating().next().is_some() || is_about_to())
+    }
+
+    fn take_new_types(&mut self) -> bool {
+        self.catalog.has_new_effects.swap(false, Relaxed)
     }
 
     fn sample(&self) -> Inspection {
@@ -96,6 +102,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             && !self.catalog.redefines(&self.state.head);
         Survey {
             catalog: compares_keys.then(|| self.catalog.clone()),
+            effects: self.catalog.effects().clone(),
             state: self.state.clone(),
             find: Self::BINARY.find,
             versions: self.versions(),
@@ -134,7 +141,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
             }
         }
 
-        survey.check_messages();
+        survey.check_pending();
         self.check_findings(survey.findings)
     }
 
@@ -155,6 +162,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
 struct Survey {
     /// `None` unless the keys of the indexes are compared.
     catalog: Option<Arc<Catalog>>,
+    effects: BTreeMap<Kind, TryEffect>,
     state: State,
     find: Find,
     versions: Versions,
@@ -176,11 +184,11 @@ impl Survey {
                 self.state.head.indexes.passes.get(name).and_then(|pass| pass.after.clone());
             self.check_actors(name, after, &mut (SAMPLE_MAX / names.len()))?;
         }
-        self.check_messages();
+        self.check_pending();
         Ok(self.findings)
     }
 
-    /// Checks up to `count` more actors, and the messages after the last.
+    /// Checks up to `count` more actors, and the messages and effects after the last.
     fn advance(mut self, mut count: usize) -> Result<Findings, ReadError> {
         let (first, after) = self.findings.place.take().unwrap_or_default();
         for name in self.type_names().into_iter().filter(|name| *name >= first) {
@@ -190,7 +198,7 @@ impl Survey {
                 return Ok(Findings { place: Some((name, last)), ..self.findings });
             }
         }
-        self.check_messages();
+        self.check_pending();
         Ok(self.findings)
     }
 
@@ -297,16 +305,44 @@ impl Survey {
         if self.upgrades && versions.binary.saturating_sub(versions.active) > 1 {
             (actor_type.check_jump)(record, versions)?;
         }
-        if !self.upgrades || !actor_type.is_outdated(record, versions) {
-            return (actor_type.check_state)(record.state).map_err(Failure::undecodable);
+
+        let decode = || (actor_type.check_state)(record.state).map_err(Failure::undecodable);
+        let read = || (actor_type.load)(record, versions, versions.active).map(drop);
+        if !self.upgrades || actor_type.is_workflow {
+            return decode();
+        }
+        if !actor_type.is_outdated(record, versions) {
+            // A finding has its own advice, so it prefers the decoder's bare error.
+            return read().or_else(|failure| decode().and(Err(failure)));
         }
         if versions.binary > versions.active {
-            return (actor_type.load)(record, versions, versions.active).map(drop);
+            return read();
         }
 
         (actor_type.migrate)(&mut record.clone(), versions, &mut Vec::new())?;
         self.findings.has_outdated = true;
         Ok(())
+    }
+
+    fn check_pending(&mut self) {
+        self.check_messages();
+        if self.is_trial() {
+            self.try_effects();
+        }
+    }
+
+    fn try_effects(&mut self) {
+        let state = self.state.clone();
+        let binary = self.versions.binary;
+
+        for effect in state.head.effects.iter().filter(|effect| effect.writer <= binary) {
+            let Some(trial) = self.effects.get(&effect.kind()) else { continue };
+            let tried = guarded(sites::of_effect(Code::Message, effect), || trial(effect, binary));
+            self.note(
+                format_args!("the pending effect {:?} of {}", effect.name, effect.actor),
+                tried,
+            );
+        }
     }
 
     fn check_messages(&mut self) {

@@ -14,7 +14,8 @@ pub enum ActorError {
     /// The group did not answer. See [`outcome`](Self::outcome).
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// This binary cannot decode a reply, a state or an event. A newer binary may have written it.
+    /// This binary cannot decode a reply, a state or an event, or would show a default for a renamed field. Another
+    /// binary may have written it.
     #[error(transparent)]
     Unreadable(#[from] PayloadError),
 }

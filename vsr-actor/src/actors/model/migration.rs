@@ -19,12 +19,16 @@ pub struct MigrationRules {
 
 impl MigrationRules {
     /// A version drops no stored value, and skips no number. This is the default of [`#[actor]`](macro@crate::actor).
+    ///
+    /// A call, a message, an effect or a read also fails if one struct has both an unknown field with a value and a missing
+    /// field, because that field may have been renamed.
     pub const CHECKED: Self = Self { removed: Some(&[]), oldest: None };
 
     /// A version drops the fields that it does not know, and may skip numbers if it drops none.
     pub const LENIENT: Self = Self { removed: None, oldest: Some(0) };
 
-    /// Names the only fields that may be dropped, at any depth of the actor and of its stored messages.
+    /// Names the only fields that may be dropped or narrowed, at any depth of the actor and of its messages, queries,
+    /// replies, effects and events. A path such as `lines.note` names only the `note` within `lines`.
     pub const fn removes(self, fields: &'static [&'static str]) -> Self {
         Self { removed: Some(fields), ..self }
     }
@@ -32,5 +36,9 @@ impl MigrationRules {
     /// Declares that [`upgrade`](super::Actor::upgrade) still has all the code for data of this version and later ones.
     pub const fn upgrades_from(self, version: u32) -> Self {
         Self { oldest: Some(version), ..self }
+    }
+
+    pub(in crate::actors) fn declared(self) -> &'static [&'static str] {
+        self.removed.unwrap_or_default()
     }
 }

@@ -8,6 +8,7 @@ pub(super) mod clauses;
 pub(super) mod command;
 pub(super) mod error;
 pub(super) mod limits;
+pub(super) mod losses;
 pub(super) mod method;
 mod migration;
 pub(super) mod outputs;

@@ -45,36 +45,8 @@ pub(in crate::actors) fn decode_whole<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<String>), Failure> {
     let (value, ignored) = decode_stored(bytes)?;
-    let lost = lost_in(&value, bytes, ignored)?;
-    Ok((value, lost))
-}
-
-/// Decodes a message, a reply or an effect that the version `writer` has stored. Only a later `binary` may drop one of
-/// its fields, which is then returned.
-pub(in crate::actors) fn decode_written<T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-    writer: u32,
-    binary: u32,
-) -> Result<(T, Option<String>), Failure> {
-    match decode_whole(bytes)? {
-        (_, Some(field)) if writer >= binary => Err(Failure::unknown_field::<T>(&field, writer)),
-        decoded => Ok(decoded),
-    }
-}
-
-/// Returns a field that was lost when `value` was decoded from `bytes`.
-#[inline]
-pub(in crate::actors) fn lost_in<T: Serialize + DeserializeOwned>(
-    value: &T,
-    bytes: &[u8],
-    ignored: Ignored,
-) -> Result<Option<String>, Failure> {
-    if ignored == Ignored::Nothing {
-        return Ok(None);
-    }
-
-    let Some(known) = known_part(value, bytes)? else { return Ok(None) };
-    Ok(lost_part(bytes, &known, ignored, rewrite::<T>))
+    let known = if ignored == Ignored::Nothing { None } else { known_part(&value, bytes)? };
+    Ok((value, known.and_then(|known| lost_part(&[], bytes, &known, ignored, rewrite::<T>))))
 }
 
 /// Encodes a value again, unless that gives the `bytes` which it was decoded from.
@@ -87,14 +59,16 @@ pub(in crate::actors) fn known_part<T: Serialize>(
     Ok((!codec::are_permutations(bytes, &known)).then_some(known))
 }
 
-/// Names a field or a variant of `bytes` that is missing from their [`known_part`].
+/// Names a field or a variant of `bytes` that is missing from their [`known_part`]. A field that is
+/// declared as `removed` counts too, unless it has its default.
 pub(in crate::actors) fn lost_part(
+    removed: &[&str],
     bytes: &[u8],
     known: &[u8],
     ignored: Ignored,
     rewrite: Rewrite,
 ) -> Option<String> {
-    let reduced = codec::without_unknown_defaults(bytes, known);
+    let reduced = codec::without_unknown_defaults(removed, bytes, known);
     let set = reduced.as_deref().unwrap_or(bytes);
     codec::lost_field(set, known, ignored)
         .or_else(|| codec::lost_zero(bytes, known))

@@ -5,7 +5,7 @@ use crate::actors::{
     handler::declared::{ActorQuery, Index},
     model::{
         Actor, ActorError, Encoded, Failure, Position, command::Command, limits::check_key,
-        value::encode,
+        losses::decode_received, value::encode,
     },
     state::index_key::IndexKey,
     wire::{
@@ -156,7 +156,7 @@ impl<A: Actor> ActorRef<A> {
     {
         let (answer, position) =
             self.system.query_one(A::NAME, self.id.key(), A::QUERY, query).await?;
-        Ok((answer.decode()?, position))
+        Ok((decode_received(&answer, A::MIGRATION)?, position))
     }
 }
 
@@ -216,7 +216,7 @@ impl<A> Find<A> {
 impl<A: Actor> Find<A> {
     /// Returns the key and a copy of each actor.
     pub async fn states(self) -> Result<Page<(String, A)>, ActorError> {
-        self.read(Select::State, decoded).await
+        self.read(Select::State, decoded::<A, _>).await
     }
 
     /// Returns the key of each actor, and its answer to a query.
@@ -228,7 +228,7 @@ impl<A: Actor> Find<A> {
         A: ActorQuery<Q>,
     {
         let select = selecting(A::QUERY, query)?;
-        self.read(select, decoded).await
+        self.read(select, decoded::<A, _>).await
     }
 }
 
@@ -236,7 +236,7 @@ impl UntypedFind {
     pub(in crate::actors) async fn states_as<T: DeserializeOwned>(
         self,
     ) -> Result<Page<(String, T)>, ActorError> {
-        self.read(Select::State, decoded).await
+        self.read(Select::State, |(key, state)| Ok((key, state.decode()?))).await
     }
 
     /// Like [`Find::query`], for the query with this name.
@@ -256,10 +256,10 @@ fn selecting(name: &str, query: impl Serialize) -> Result<Select, ActorError> {
     Ok(Select::Query(name.into(), Encoded(bytes.into())))
 }
 
-fn decoded<T: DeserializeOwned>(
+fn decoded<A: Actor, T: Serialize + DeserializeOwned>(
     (key, value): (String, Encoded),
 ) -> Result<(String, T), ActorError> {
-    Ok((key, value.decode()?))
+    Ok((key, decode_received(&value, A::MIGRATION)?))
 }
 
 impl<A> fmt::Debug for Find<A> {

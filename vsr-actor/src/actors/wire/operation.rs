@@ -18,6 +18,7 @@ use crate::{
             caller::{Caller, TWO_BYTES},
             command::{Command, Idempotency},
             limits::{check_idempotency_key, check_key},
+            losses::decode_received,
             summary::Summary,
             value::{append, decode, encode_checked},
         },
@@ -252,7 +253,7 @@ impl<T, const VERSION: u32> ActorReply<T, VERSION> {
     /// [`Failed`](ActorError::Failed) if the message had no effect, and
     /// [`Unreadable`](ActorError::Unreadable) if the reply is no `A::Reply`.
     pub fn into_result<A: Actor>(self) -> Result<A::Reply, ActorError> {
-        Ok(decode(&self.0.result?)?)
+        Ok(decode_received(&self.0.result?, A::MIGRATION)?)
     }
 }
 

@@ -4,10 +4,11 @@ use super::Workflow;
 use crate::actors::{
     handler::repeats::compare,
     model::{
-        Encoded, Failure,
+        Encoded, Failure, MigrationRules,
         actor::Compare,
+        losses::decode_written,
         summary::content_hash,
-        value::{decode_whole, decode_written, encoded_checked},
+        value::{decode_whole, encoded_checked},
     },
     workflow_data::{journal::no_value, state_change::StoredState},
 };
@@ -118,7 +119,8 @@ impl StoredState {
         if self.value.is_empty() {
             return Ok(W::State::default());
         }
-        decode_written(&self.value, self.writer, binary).map(|(state, _)| state)
+        decode_written(&self.value, self.writer, binary, MigrationRules::LENIENT)
+            .map(|(state, _)| state)
     }
 }
 

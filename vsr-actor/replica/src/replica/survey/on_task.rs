@@ -74,7 +74,8 @@ impl ReplicaTask {
         let Some(machine) = user.machine.guarded() else { return };
 
         let is_migrating = machine.is_migrating();
-        if mem::replace(&mut survey.version, active) != active || is_migrating {
+        let has_new_types = is_newer && machine.take_new_types();
+        if mem::replace(&mut survey.version, active) != active || is_migrating || has_new_types {
             survey.start_over();
         }
         // A busy task never waits, and so does not poll.

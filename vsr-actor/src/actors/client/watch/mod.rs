@@ -7,19 +7,21 @@ pub(in crate::actors) mod follower;
 pub(in crate::actors) use feed::{Feed, read_events};
 
 use super::connection::is_temporary;
-use crate::actors::{
-    model::{ActorError, Position},
-    state::events::Filter,
-    wire::read::Read,
+use crate::{
+    PayloadError,
+    actors::{
+        model::{ActorError, Position, Publish, losses::decode_received},
+        state::events::Filter,
+        wire::read::Read,
+    },
 };
 use fanout::Notice;
 use follower::{Follower, Item, Phase};
 use futures_core::Stream;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     fmt,
     future::poll_fn,
-    marker::PhantomData,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -83,7 +85,7 @@ pub enum Watched<E> {
 pub struct Watch<E> {
     next: ReusableBoxFuture<'static, Next>,
     time: Option<SystemTime>,
-    event: PhantomData<fn() -> E>,
+    decode_event: fn(&[u8]) -> Result<E, PayloadError>,
 }
 
 type Next = (Box<Watcher>, Option<Result<Item, ActorError>>);
@@ -129,10 +131,21 @@ impl Watcher {
 }
 
 impl<E: DeserializeOwned> Watch<E> {
-    pub(in crate::actors) fn new(feed: Arc<Feed>, filter: Filter, position: Position) -> Self {
+    pub(in crate::actors) fn new<A: Publish<Event = E>>(
+        feed: Arc<Feed>,
+        filter: Filter,
+        position: Position,
+    ) -> Self
+    where
+        E: Serialize,
+    {
         let watcher =
             Box::new(Watcher { feed, filter, follower: Follower::new(position), notices: None });
-        Self { next: ReusableBoxFuture::new(watcher.next()), time: None, event: PhantomData }
+        Self {
+            next: ReusableBoxFuture::new(watcher.next()),
+            time: None,
+            decode_event: |bytes| decode_received(bytes, A::MIGRATION),
+        }
     }
 
     /// Returns the replicated time at which the event that was returned last was published. An event from before a
@@ -147,7 +160,7 @@ impl<E: DeserializeOwned> Watch<E> {
             Item::Event(position, event) => {
                 self.time = event.system_time();
                 let key = event.actor.key.into();
-                Ok(Watched::Event { key, event: event.bytes.decode()?, position })
+                Ok(Watched::Event { key, event: (self.decode_event)(&event.bytes)?, position })
             }
             Item::Progress(position) => Ok(Watched::Progress(position)),
             Item::Reset => {
