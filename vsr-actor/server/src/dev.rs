@@ -181,7 +181,13 @@ impl DevGroup {
             let (config, journal) = (app.config.clone(), Journal::default());
             let cluster = app
                 .machine
-                .start_cluster(REPLICAS, config, data.as_deref(), journal.clone())
+                .start_cluster(
+                    REPLICAS,
+                    config,
+                    data.as_deref(),
+                    journal.clone(),
+                    app.effect_functions(),
+                )
                 .await?;
             let (tasks, stop) = (JoinSet::new(), watch::channel(false).0);
             let mut group = Self { app, cluster, data, journal, page: None, tasks, stop };

@@ -16,7 +16,7 @@ use vsr_actor::{
     Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError,
     Config, FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine,
     StorageError, Tcp, VsrServer,
-    actors::ActorSystem,
+    actors::{ActorSystem, Effects},
     vsr_core::{ClusterId, Record},
 };
 
@@ -38,6 +38,12 @@ pub(crate) struct App {
     pub(crate) demo: Option<Demo>,
     pub(crate) gateway: Option<HostedGateway>,
     pub(crate) routes: Vec<(&'static str, Route)>,
+}
+
+impl App {
+    pub(crate) fn effect_functions(&self) -> Option<Effects> {
+        self.effects.as_ref().map(|task| task.effects.clone())
+    }
 }
 
 impl fmt::Debug for App {
@@ -87,6 +93,7 @@ pub(crate) struct Launch {
     pub(crate) config: Config,
     pub(crate) log: FileLog,
     pub(crate) journal: Journal,
+    pub(crate) effects: Option<Effects>,
 }
 
 /// How a replica with an empty directory gets into a group.
@@ -123,6 +130,7 @@ pub(crate) trait Machine: Send + Sync {
         config: Config,
         data: Option<&Path>,
         journal: Journal,
+        effects: Option<Effects>,
     ) -> Result<AnyCluster, ClusterError>;
 
     async fn force(&self, log: &FileLog) -> Result<Record, ReplicaError>;
@@ -151,6 +159,8 @@ pub(crate) struct Typed<M: StateMachine> {
     pub(crate) summary: Option<fn(M) -> String>,
     /// Checks a backup without loading it, and also returns the digest of its state.
     pub(crate) verify: Option<Verify>,
+    /// Lets the trial of a version cover the pending effects.
+    pub(crate) declare_effects: fn(&Effects, &M),
     pub(crate) queries: Queries<M>,
     /// The name that clients ask for, if it is not that of the type.
     pub(crate) name: Option<&'static str>,
@@ -167,6 +177,7 @@ impl<M: StateMachine> Typed<M> {
             cluster: |replicas, factory| Cluster::builder(replicas, move || factory()),
             summary: None,
             verify: None,
+            declare_effects: |_, _| (),
             queries: Queries::new(),
             name: None,
         }
@@ -184,6 +195,18 @@ impl<M: StateMachine> Typed<M> {
             cluster: |replicas, factory| Cluster::server_builder(replicas, move || factory()),
             ..Self::new(factory)
         }
+    }
+
+    fn factory_with(&self, effects: Option<Effects>) -> Factory<M> {
+        let factory = self.factory.clone();
+        let Some(effects) = effects else { return factory };
+        let declare = self.declare_effects;
+
+        Arc::new(move || {
+            let machine = factory();
+            declare(&effects, &machine);
+            machine
+        })
     }
 }
 
@@ -214,8 +237,8 @@ impl<M: StateMachine> Machine for Typed<M> {
     }
 
     async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError> {
-        let Launch { id, group, config, log, journal } = launch;
-        let builder = (self.replica)(id, group, (self.factory)());
+        let Launch { id, group, config, log, journal, effects } = launch;
+        let builder = (self.replica)(id, group, self.factory_with(effects)());
         Ok(Arc::new(tcp.start(builder.config(config).storage(log).observer(journal)).await?))
     }
 
@@ -225,9 +248,10 @@ impl<M: StateMachine> Machine for Typed<M> {
         config: Config,
         data: Option<&Path>,
         journal: Journal,
+        effects: Option<Effects>,
     ) -> Result<AnyCluster, ClusterError> {
         let mut builder =
-            (self.cluster)(replicas, self.factory.clone()).config(config).observer(journal);
+            (self.cluster)(replicas, self.factory_with(effects)).config(config).observer(journal);
         if let Some(data) = data {
             builder = builder.data_dir(data);
         }

@@ -357,6 +357,7 @@ impl<M: HasEffects> ReplicaBuilder<M> {
     /// [`Handle::shutdown`] first lets the attempts in flight finish, for up to `Effects::shutdown_timeout`. A
     /// supervisor's [own timeout](crate::SupervisorConfig::shutdown_timeout) should leave time for that.
     pub fn effects(mut self, effects: M::Effects) -> Self {
+        self.machine.declare_effects(&effects);
         self.companion =
             Some(Box::new(move |replica, stop| Box::pin(M::run_effects(effects, replica, stop))));
         self

@@ -17,6 +17,9 @@ pub trait HasEffects: StateMachine {
     /// The code of the effects and workflows.
     type Effects: Send + 'static;
 
+    /// Tells the state machine the types of the effects, before its replica starts.
+    fn declare_effects(&self, effects: &Self::Effects);
+
     /// Runs the effects whenever `replica` is the primary. It must return when the replica has stopped, or soon
     /// after `stop` is cancelled.
     fn run_effects(

@@ -51,6 +51,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
         });
         server.machine.verify =
             Some(|file| Actors::<T, VERSION>::verify_backup(file, progress::reporter()));
+        server.machine.declare_effects = Effects::__declare_to;
         server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
         server.serving = Serving::new::<ActorSettings, NoSettings>(None);
 

@@ -254,8 +254,14 @@ impl Launcher<'_> {
     async fn launch(&self, group: Start) -> Result<Roster, ServeError> {
         let Options { id, config, data, durability, peers, peer_security, .. } = self.options;
         let log = FileLog::new(data).durability(durability.0);
-        let launch =
-            Launch { id: *id, group, config: config.clone(), log, journal: self.journal.clone() };
+        let launch = Launch {
+            id: *id,
+            group,
+            config: config.clone(),
+            log,
+            journal: self.journal.clone(),
+            effects: self.app.effect_functions(),
+        };
         let replica = self.app.machine.start(launch, self.tcp).await?;
         if peer_security.as_ref().is_some_and(|it| !it.is_optional()) {
             let failed =

@@ -11,6 +11,7 @@ pub(super) mod scheduler;
 mod shape;
 pub(super) mod shared;
 mod threads;
+mod trial;
 
 pub use config::{EffectConfig, Retry};
 
@@ -269,6 +270,7 @@ impl Effects {
     ) {
         let names = self.names().collect();
         let shutdown_timeout = self.shutdown_timeout;
+        let declaring = self.clone().declare_late(&replica);
         let mut runner = Runner::new(self, replica.client());
 
         let is_stopping = runner.jobs.is_stopping.clone();
@@ -283,6 +285,7 @@ impl Effects {
         let deadline = tokio::select! {
             biased;
             deadline = stopped => deadline,
+            never = declaring => match never {},
             () = lead_while_primary(&mut runner, &replica) => return,
             never = super::metrics::record(&replica, names) => match never {},
         };
@@ -302,6 +305,10 @@ impl Effects {
 
 impl<T: ActorTypes, const VERSION: u32> HasEffects for Actors<T, VERSION> {
     type Effects = Effects;
+
+    fn declare_effects(&self, effects: &Effects) {
+        effects.__declare_to(self);
+    }
 
     fn run_effects(
         effects: Effects,

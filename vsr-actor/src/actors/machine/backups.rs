@@ -26,20 +26,20 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
         file: impl AsRef<Path>,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<(Backup, u128), ReplicaError> {
-        Self::visit_backup(file.as_ref(), false, &mut progress, &mut |_, _| ())
+        Self::default().visit_backup(file.as_ref(), false, &mut progress, &mut |_, _| ())
     }
 
     pub(in crate::actors) fn visit_backup(
+        mut self,
         file: &Path,
         tries_migration: bool,
         progress: &mut dyn FnMut(u64, u64),
         visit: VisitWorkflow<'_>,
     ) -> Result<(Backup, u128), ReplicaError> {
-        let mut actors = Self::default();
         let backup = stream_backup::<Self>(file, progress, &mut |from| {
-            actors.visit_state(from, tries_migration, visit)
+            self.visit_state(from, tries_migration, visit)
         })?;
-        Ok((backup, actors.state.digest.into()))
+        Ok((backup, self.state.digest.into()))
     }
 
     fn visit_state(

@@ -50,21 +50,19 @@ impl Effects {
     ///
     /// # Errors
     /// Those of [`Backup::load`](crate::Backup::load). If `VERSION` is higher than that of the backup, it also tries the migration of
-    /// all actors, and names the first for which that fails.
+    /// all actors, decodes the pending effects, and names the first for which that fails.
     pub fn check_backup<T: ActorTypes, const VERSION: u32>(
         &self,
         file: impl AsRef<Path>,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<WorkflowCheck, ReplicaError> {
+        let actors = Actors::<T, VERSION>::default();
+        self.__declare_to(&actors);
+
         let mut check = WorkflowCheck::default();
-        Actors::<T, VERSION>::visit_backup(
-            file.as_ref(),
-            true,
-            &mut progress,
-            &mut |actor, record| {
-                self.check_one(VERSION, actor, record, &mut check);
-            },
-        )?;
+        actors.visit_backup(file.as_ref(), true, &mut progress, &mut |actor, record| {
+            self.check_one(VERSION, actor, record, &mut check);
+        })?;
         Ok(check)
     }
 
