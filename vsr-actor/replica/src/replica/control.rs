@@ -56,8 +56,9 @@ pub(crate) enum MembersCommand {
     Addresses(Vec<ReplicaId>, oneshot::Sender<PeerAddresses>),
     /// Check that the members are reachable, before a change.
     Confirm,
-    /// Propose a change, and answer with the membership that it leads to.
-    Change(Change, oneshot::Sender<Result<Membership, ChangeError>>),
+    /// Propose a change, and answer with the membership that it leads to. The answer is `None` while the
+    /// change must wait for the trial of its version.
+    Change(Change, oneshot::Sender<Option<Result<Membership, ChangeError>>>),
     /// Give the members to the transport again, to replace the address from a refused change.
     RepublishToTransport,
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),

@@ -6,6 +6,7 @@ mod faults;
 mod guard;
 mod state;
 
+pub(crate) use activation::await_activation;
 pub(crate) use state::{Phase, ProcessState, refusals};
 
 use crate::{

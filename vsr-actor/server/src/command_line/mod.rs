@@ -7,7 +7,9 @@ mod version;
 pub(crate) use serving::{MakeEffects, Serving, with_effects, with_gateway_flags};
 
 use crate::{
-    AdminClient, AdminError, Program, backup,
+    AdminClient, AdminError, Program,
+    admin::await_activation,
+    backup,
     machine::App,
     members::{MemberChange, UNKNOWN_CHANGE},
     offline::{self, ForceFlags, Restore},
@@ -194,7 +196,10 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                     client.call(&program, "/members", change.to_string()).await
                 }
                 MembersAction::Activate { version } => {
-                    client.call(&program, "/members", format!("activate {version}")).await
+                    let request = async || {
+                        client.call(&program, "/members", format!("activate {version}")).await
+                    };
+                    await_activation(*version, request).await
                 }
             };
             match answer {

@@ -40,6 +40,8 @@ impl<M: StateMachine> Handle<M> {
     /// immediately, so it is safe to repeat one whose outcome is unknown. Cancel-safe: a proposed change
     /// continues.
     ///
+    /// A change that activates a version of actors first waits until the primary has tried the migration on all of them.
+    ///
     /// ```
     /// # use vsr_replica::prelude::*;
     /// # use vsr_replica::doc_example::Counter;
@@ -108,6 +110,12 @@ impl<M: StateMachine> Handle<M> {
             // A stopped replica knows no primary.
             let Ok(answer) = receiver.await else {
                 return Err(ChangeError::NotPrimary { primary: None });
+            };
+            let Some(answer) = answer else {
+                // A trial takes as long as the data needs, so it uses up no retries. The members' confirmations age meanwhile.
+                self.timers().sleep(timeout / 5).await;
+                self.tell(Control::Members(MembersCommand::Confirm)).await;
+                continue;
             };
 
             let is_temporary = matches!(

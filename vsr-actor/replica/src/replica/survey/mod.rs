@@ -37,6 +37,8 @@ type Outcome = Result<Findings, ReadError>;
 
 pub(super) struct Survey {
     guard: Arc<Guard>,
+    /// False for a state machine that has no surveys.
+    is_needed: bool,
     /// The end of the log at the start, until the sample is checked.
     sample_at: Option<OpNumber>,
     /// The active version that the findings are about.
@@ -58,6 +60,7 @@ impl Survey {
     pub(super) fn new(guard: Arc<Guard>, sample_at: Option<OpNumber>) -> Self {
         Self {
             guard,
+            is_needed: sample_at.is_some(),
             sample_at,
             version: 0,
             findings: Findings::default(),
@@ -72,11 +75,20 @@ impl Survey {
     }
 
     pub(super) fn start_over(&mut self) {
-        *self = Self { version: self.version, ..Self::new(self.guard.clone(), self.sample_at) };
+        *self = Self {
+            version: self.version,
+            is_needed: self.is_needed,
+            ..Self::new(self.guard.clone(), self.sample_at)
+        };
     }
 
     pub(super) fn owes_sample(&self) -> bool {
         self.sample_at.is_some()
+    }
+
+    /// Whether the first survey under the active version has yet to end.
+    pub(super) fn is_outstanding(&self) -> bool {
+        self.is_needed && self.last.is_none()
     }
 
     /// Names a value that this binary is known not to read.

@@ -10,7 +10,9 @@ use crate::{
         members::tracker::propose_change,
     },
 };
-use vsr_core::{Change, ChangeError, HandOverError, Now, Replica, ReplicaId, StatusName};
+use vsr_core::{
+    Change, ChangeError, HandOverError, Membership, Now, Replica, ReplicaId, StatusName,
+};
 
 impl ReplicaTask {
     /// Carries out one command. A caller that no longer waits for the answer is not an error.
@@ -49,17 +51,7 @@ impl ReplicaTask {
     ) -> Result<(), ReplicaError> {
         match command {
             MembersCommand::Change(change, result) => {
-                // A version must not become active while a stored value is known to be unreadable.
-                if let Some(reason) =
-                    self.survey.obstacle().filter(|_| self.activates_version(&change))
-                {
-                    drop(result.send(Err(ChangeError::Unreadable(reason.clone()))));
-                    return Ok(());
-                }
-
-                let Self { core, user, effects, .. } = self;
-                let proposed = propose_change(core, &mut *user.transport, now, &change, effects)?;
-                drop(result.send(proposed));
+                drop(result.send(self.try_change(now, &change)?));
             }
             MembersCommand::Addresses(ids, result) => {
                 let transport = &self.user.transport;
@@ -85,12 +77,36 @@ impl ReplicaTask {
         Ok(())
     }
 
-    /// Returns whether a change would raise the group's active version.
-    fn activates_version(&self, change: &Change) -> bool {
-        let Some(members) = self.core.membership() else { return false };
-        change
-            .apply(members, &self.core.outsiders())
-            .is_ok_and(|next| next.version > members.version)
+    /// Proposes a change, or returns `None` if it must wait for the trial of its version.
+    fn try_change(
+        &mut self,
+        now: Now,
+        change: &Change,
+    ) -> Result<Option<Result<Membership, ChangeError>>, ReplicaError> {
+        if let Some(version) = self.version_activated_by(change) {
+            if let Some(reason) = self.survey.obstacle() {
+                return Ok(Some(Err(ChangeError::Unreadable(reason.clone()))));
+            }
+
+            // In all other cases the core refuses the change, which need not wait.
+            let status = self.core.status();
+            let is_possible = status.is_primary
+                && status.status == StatusName::Normal
+                && version <= self.user.machine.of_type.version;
+            if is_possible && self.survey.is_outstanding() {
+                return Ok(None);
+            }
+        }
+
+        let Self { core, user, effects, .. } = self;
+        propose_change(core, &mut *user.transport, now, change, effects).map(Some)
+    }
+
+    /// Returns the version to which a change would raise the active one.
+    fn version_activated_by(&self, change: &Change) -> Option<u32> {
+        let members = self.core.membership()?;
+        let next = change.apply(members, &self.core.outsiders()).ok()?;
+        (next.version > members.version).then_some(next.version)
     }
 
     fn dump(&self) -> Dump {
