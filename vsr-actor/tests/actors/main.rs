@@ -32,6 +32,7 @@ mod migration_trials;
 mod migrations;
 #[allow(dead_code, unused_imports, reason = "the other program uses the rest")]
 mod probe;
+mod renames;
 mod restores;
 #[cfg(feature = "tls")]
 mod settings;
