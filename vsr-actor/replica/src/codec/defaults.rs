@@ -5,9 +5,10 @@
 //! counts as unset if it is nil, zero, `false` or empty, because released data has no marks for those.
 
 use super::{
-    field_paths::{Field, Path, fields_of, is_removed, parent, paths_of, place_of, shown_path},
+    field_paths::{Field, Path, fields_of, parent, paths_of, place_of, shown_path},
     lost_fields::{Rewrite, are_permutations, encoded, is_empty, parse},
     nesting::with_stack_for,
+    removals::is_removed,
 };
 use rmpv::ValueRef;
 use std::{collections::HashSet, ops::Range};

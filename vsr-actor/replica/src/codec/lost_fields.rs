@@ -6,8 +6,8 @@
 
 use super::{
     Ignored,
-    field_paths::is_removed,
     nesting::{READ_MAX, with_stack_for},
+    removals::is_removed,
 };
 use rmpv::{ValueRef, decode::read_value_ref_with_max_depth, encode::write_value_ref};
 use std::{

@@ -24,6 +24,7 @@ mod named;
 mod nesting;
 mod read_observer;
 mod read_trace;
+mod removals;
 mod round_trip;
 mod serializer;
 mod sorted;

@@ -3,9 +3,10 @@
 
 use super::{
     defaults::is_empty_default,
-    field_paths::{Field, Path, declares, fields_of, is_removed, parent, shown_path},
+    field_paths::{Field, Path, fields_of, parent, shown_path},
     lost_fields::{Rewrite, TRIALS_MAX, are_permutations, is_empty, parse, with_nonsense_at},
     nesting::with_stack_for,
+    removals::{declares, is_removed},
 };
 use rmpv::ValueRef;
 use std::collections::BTreeMap;
