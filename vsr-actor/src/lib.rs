@@ -191,8 +191,9 @@ pub use vsr_macros::actor;
 /// The options are `name`, `state = T`, `signal = T`, and `derive(…)` and `crate` as for an [actor](macro@actor).
 ///
 /// The third parameter is optional, and receives the [resources](actors::Actors::workflows). If its type is written as
-/// `Arc<…>`, each `move` closure in `run` that uses it gets a clone. That does not hold if `run` has another variable
-/// with the same name, or inside macros other than `vec!`, `join!` and `try_join!`.
+/// `Arc<…>`, each `move` closure in `run` that uses it gets a clone. If closures are nested, as in a `map` that makes steps,
+/// give the outer one `move` too. No clone is added if `run` has another variable with the same name, or inside macros
+/// other than `vec!`, `join!` and `try_join!`.
 ///
 /// `#[update]` marks an [update](actors::workflows::WorkflowUpdate), which takes `state: &mut T` and returns a `Result`.
 /// `#[query]` and `#[index]` take `run: &Run<Self>`. Constants and the unmarked functions `introduced_in`,

@@ -126,11 +126,29 @@ fn a_new_field_with_its_default_is_the_same_input() {
         type Output = ();
     }
 
-    let mut test = TestWorkflow::start_saga("1", Job, |_, cx| {
-        pay_by(Card { cents: 100, note: String::new() }, cx)
-    });
-    test.deploy(|_, cx| cx.saga(NextCard { cents: 100, ..NextCard::default() }, pay_by));
-    assert_eq!(test.status(), Running);
+    for length in [0, 5000] {
+        let note = move || "x".repeat(length);
+        let mut test = TestWorkflow::start_saga("1", Job, move |_, cx| {
+            pay_by(Card { cents: 100, note: note() }, cx)
+        });
+        test.deploy(move |_, cx| {
+            cx.saga(NextCard { cents: 100, note: note(), currency: Currency::Euro }, pay_by)
+        });
+        assert_eq!(test.status(), Running);
+    }
+}
+
+#[test]
+fn another_input_of_an_independent_child_is_a_warning() {
+    let code = |cents| {
+        move |_, cx: WorkflowContext<Job>| {
+            let card = child("card", Card { cents, note: String::new() });
+            cx.saga(card, async |card, cx| cx.independent(card).await.and(Ok(0)))
+        }
+    };
+    let mut test = TestWorkflow::start("1", Job, code(100));
+    test.deploy(code(120));
+    assert_eq!((test.status(), test.warnings().len()), (Running, 1));
 }
 
 fn mail_after_commit(catches: bool) -> Effects {

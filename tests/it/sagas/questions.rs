@@ -184,3 +184,17 @@ async fn a_question_does_not_list_a_booking_that_was_declined_later() {
     group.system.resume_effects().await.unwrap();
     assert_eq!(group.question("1").await.standing, []);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_child_delays_no_question_but_its_settlement() {
+    set("flight", LosesAnswers);
+    let code = saga(async |mut cx| {
+        if cx.key() == "hotel" {
+            return cx.signal(HOUR).await.and(Ok(100));
+        }
+        let flight = bank("flight", 100).deadline(SECOND).undone_by(book);
+        cx.undoable_all((flight, child("hotel", Job).undone_by(book))).await.and(Ok(0))
+    });
+    let group = JobGroup::running(code, 0).await;
+    assert_refused(group.answer("1", Choice::Failed, None).await, "in flight");
+}

@@ -198,6 +198,9 @@ async fn the_lifetime_of_a_key_counts_from_the_backup_also_for_a_saga_that_start
         }
         restore(&mut group).await;
         sleep(10 * MINUTE).await;
+        // A second restore during the hold does not make the data any newer.
+        group.system.actor::<Account>("ada").request(1).await.unwrap();
+        restore(&mut group).await;
 
         group.job("1").signal_with_start(Job, true).await.unwrap();
         sleep(MINUTE).await;
@@ -279,4 +282,16 @@ async fn an_answer_is_refused_if_work_has_ended_since_its_question_was_shown() {
     assert_eq!(group.question("1").await.standing.len(), 1);
     let outdated = OperatorAnswer::new(shown.number, Choice::Failed);
     assert_refused(group.system.answer_saga("job", "1", outdated).await, "is not open");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_starts_during_the_hold_queues_an_update() {
+    let mut group = JobGroup::running(saga(stoppable), 5).await;
+    restore(&mut group).await;
+    group.set_deadline(5 * SECOND);
+    group.job("new").start(Job).await.unwrap();
+    assert_refused(group.job("new").update(1).await, "has queued the update");
+
+    group.system.release_sagas().await.unwrap();
+    assert_eq!(group.job("new").result().await, Ok(Err("stopped".into())));
 }

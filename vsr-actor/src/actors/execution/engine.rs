@@ -51,7 +51,7 @@ impl<'a> Engine<'a> {
             fork.versions = fork.head.versions(writer, commit.version);
         }
         fork.has_met_culprit = false;
-        let previous_time = fork.head.time;
+        let data_end = (!fork.has_era).then(|| fork.head.reconciled_until());
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !fork.has_era && !Bug::KeepEra.is_planted();
         fork.has_era = true;
@@ -59,7 +59,9 @@ impl<'a> Engine<'a> {
         let mut engine = Self { fork, committed, commit, budget, cursor, has_new_key: false };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
-            engine.note_data_end(previous_time);
+        }
+        if let Some(time) = data_end {
+            engine.note_data_end(time);
         }
         if begins_format_6 {
             engine.emit(&Step::BeginFormat6);
@@ -74,15 +76,12 @@ impl<'a> Engine<'a> {
         engine
     }
 
-    /// Records the time of the previous operation, if this is the first after a restore or a force.
+    /// Records when the data ends, if this is the first operation after a restore or a force.
     #[cold]
-    fn note_data_end(&mut self, previous_time: u64) {
+    fn note_data_end(&mut self, time: u64) {
         let Some(sagas) = &self.fork.head.sagas else { return };
         if sagas.restored_op == self.commit.op.0 {
-            let note = ActorId {
-                type_name: sagas.note_of_data_end(previous_time),
-                key: Default::default(),
-            };
+            let note = ActorId { type_name: sagas.note_of_data_end(time), key: Default::default() };
             self.emit(&Step::Visited((&note).into()));
             self.emit(&Step::FirstSaga);
         }

@@ -82,6 +82,12 @@ impl ResidentState {
         }
     }
 
+    /// Returns the time up to which the sagas have all that their receivers have seen. That does not advance during a hold.
+    pub(in crate::actors) fn reconciled_until(&self) -> u64 {
+        let held = self.sagas.as_ref().filter(|sagas| sagas.is_held);
+        held.and_then(SagaTable::data_end).unwrap_or(self.time)
+    }
+
     /// Whether there are sagas that an operator must release.
     pub(in crate::actors) fn holds_sagas(&self) -> bool {
         let Some(sagas) = &self.sagas else { return false };

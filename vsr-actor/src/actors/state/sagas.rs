@@ -32,7 +32,7 @@ impl SagaTable {
         format_smolstr!("{}{time}", self.note_prefix())
     }
 
-    /// Returns the time of the last operation before the last restore, unless release 0.1.5 has made that restore.
+    /// Returns when the data of the last restore ends, unless release 0.1.5 has made that restore.
     pub(in crate::actors) fn data_end(&self) -> Option<u64> {
         let prefix = self.note_prefix();
         self.types.iter().find_map(|name| name.strip_prefix(prefix.as_str())?.parse().ok())

@@ -34,8 +34,9 @@ impl JournalWriter<'_, '_> {
 
     /// Whether it waits for an operator only because of a restore, so that lost input can be repeated.
     pub(super) fn awaits_lost_input(&self) -> bool {
+        let may_be_saga = self.is_saga() || self.progress.turn == 1 && self.progress.is_in_turn;
         match self.safeguards.declared.questions.len() {
-            0 => self.is_held() && self.progress.stuck.is_none(),
+            0 => may_be_saga && self.is_under_hold() && self.progress.stuck.is_none(),
             1 => self.asks_about_restore(),
             _ => false,
         }

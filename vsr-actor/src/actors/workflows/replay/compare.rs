@@ -16,8 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const ADVICE: &str = "roll back, and guard the change with `cx.version()`. If the code has not changed, it is not \
     deterministic";
 
-const OTHER_INPUT: &str = "gives it another input";
-
 /// The messages that the code now sends with other values, each with the hash that the journal has.
 ///
 /// A deploy may change a message. But the same is seen if operations were inserted or reordered, so the old values must
@@ -97,14 +95,10 @@ pub(super) fn issue(
         return Ok(());
     }
 
-    // The undo action and the later operations come from today's code, so they would move another amount.
     if let Some(saga) = &mut operations.saga
         && start.is_binding()
         && Clause::CompareMessages.holds()
     {
-        if saga.has_fixed_inputs {
-            return Err(differs(OTHER_INPUT.into()));
-        }
         saga.changed.insert(id);
     }
     changed.0.push((id, details.hash));
@@ -112,14 +106,10 @@ pub(super) fn issue(
 }
 
 fn has_same_message(start: &Start, recorded: &Details) -> bool {
-    let own = start.details.hash;
-    match (start.rehash, &recorded.input) {
-        _ if own == recorded.hash => true,
-        // Its type may have gained a field since.
-        (Some(rehash), Some(input)) => own == rehash(input),
-        // Release 0.1.5 has recorded nothing of a child's large input.
-        (_, None) => start.is_binding() && recorded.hash.is_none(),
-        (None, Some(_)) => false,
+    let has_same_hash = start.details.hash == recorded.hash;
+    match &start.message {
+        Some(message) => has_same_hash && recorded.hash.is_some() || message.matches(recorded),
+        None => has_same_hash,
     }
 }
 
@@ -164,8 +154,22 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
         (None, None) => {
             Err("gives it another key, because an undo action was added or removed before its own")
         }
-        _ => Err(OTHER_INPUT),
+        _ => Err("gives it another input"),
     }
+}
+
+/// The undo action and the later operations come from today's code, so they would move another amount than a changed
+/// operation has. One that was not done has moved nothing, so a deploy may correct it for a retry.
+fn check_binding_inputs(operations: &Operations) -> Result<(), String> {
+    let saga = operations.saga.as_ref().filter(|saga| saga.has_fixed_inputs);
+    let Some(id) = saga.and_then(|saga| saga.changed.difference(&saga.not_done).next()) else {
+        return Ok(());
+    };
+
+    let signature = &operations.history[id].signature;
+    Err(format!(
+        "operation {id} was {signature}, but the code now gives it another input: {ADVICE}"
+    ))
 }
 
 impl ChangedMessages {
@@ -174,6 +178,7 @@ impl ChangedMessages {
         if self.0.is_empty() {
             return Ok(());
         }
+        check_binding_inputs(operations)?;
 
         let mut messages = BTreeMap::<_, Replies<'_>>::new();
         for (id, hash) in &self.0 {

@@ -12,6 +12,7 @@ mod finish;
 mod history;
 pub(super) mod inferred;
 mod late_work;
+mod message;
 pub(super) mod operations;
 mod outcomes;
 mod playing;
@@ -23,6 +24,7 @@ mod stopping;
 
 pub(super) use end::idle;
 pub(super) use history::Signature;
+pub(super) use message::{MessageType, SagaMessage};
 pub(super) use operations::{LoadedWorkflow, StepCode};
 pub(super) use saga::Recorded;
 pub(super) use starting::Ticket;

@@ -3,7 +3,7 @@
 //! `starting.rs`, `completing.rs` and `stopping.rs` take an operation through its life.
 
 use super::{
-    Moment, Origin,
+    Moment, Origin, SagaMessage,
     history::{History, Signature},
     inferred::Notes,
     outcomes::{Arrival, Outcomes},
@@ -148,6 +148,7 @@ pub(super) struct Start {
     pub(super) command: Command,
     pub(super) details: Details,
     pub(super) rehash: Option<Rehash>,
+    pub(super) message: Option<SagaMessage>,
     pub(super) terms: Option<Terms>,
 }
 

@@ -140,6 +140,15 @@ impl Operations {
         self.saga_mut().checks.insert(id, check);
     }
 
+    pub(in crate::actors::workflows) fn note_verdict(&mut self, id: u32, is_not_done: bool) {
+        let not_done = &mut self.saga_mut().not_done;
+        if is_not_done {
+            not_done.insert(id);
+        } else {
+            not_done.remove(&id);
+        }
+    }
+
     pub(super) fn note_asked(&mut self, id: u32, kinds: Vec<QuestionKind>) {
         self.saga_mut().asked.insert(id, kinds);
     }
@@ -150,9 +159,10 @@ impl Operations {
         kinds.is_some_and(|kinds| kinds.contains(&kind)) && Clause::KeepQuestions.holds()
     }
 
-    /// Whether an earlier part of `undoable_all` is in flight, so that this question could not show all work yet.
+    /// Whether a step or a call of the same `undoable_all` is in flight, whose answer only the code can read. A child
+    /// delays no question, because it may wait for days without any alert.
     pub(super) fn is_question_early(&self, id: u32) -> bool {
-        self.open.range(..id).any(|(_, operation)| operation.is_binding)
+        self.open.range(..id).any(|(_, other)| other.is_binding && other.label.kind != Kind::Child)
     }
 
     /// Lets the undo action that was just queued fail unsent, and so ask, if it may not fit the operation `undone`.

@@ -1,6 +1,7 @@
 //! Numbers the operations that the code creates, and queues them for the journal or refuses them.
 
 use super::{
+    SagaMessage,
     history::{Record, Signature},
     inferred::{StandIn, UndoAction},
     operations::{Operation, Operations, Rehash, Start, StepCode},
@@ -31,8 +32,7 @@ pub(in crate::actors::workflows) struct Ticket {
     pub(in crate::actors::workflows) number: u64,
     pub(in crate::actors::workflows) code: Option<StepCode>,
     pub(in crate::actors::workflows) input: Option<(Encoded, Rehash)>,
-    /// The hash of a child's input. It is not in the signature, because the child's seed must not depend on it.
-    pub(in crate::actors::workflows) input_hash: Option<u64>,
+    pub(in crate::actors::workflows) message: Option<SagaMessage>,
     pub(in crate::actors::workflows) stand_in: StandIn,
     terms: Option<Terms>,
     signature: Signature,
@@ -65,7 +65,7 @@ impl Operations {
             number: 0,
             code: None,
             input: None,
-            input_hash: None,
+            message: None,
             stand_in: || None,
             terms: None,
             signature,
@@ -101,7 +101,7 @@ impl Operations {
             number: number.unwrap_or_else(|| self.next_number(&signature)),
             code: None,
             input: None,
-            input_hash: None,
+            message: None,
             stand_in: || None,
             refusal: self.refusal().filter(|_| !self.is_undoing() && !terms.is_repeat()),
             terms: Some(terms),
@@ -168,11 +168,15 @@ impl Operations {
         }
 
         let label = Label { id, kind, name, is_undo: self.is_undoing() && !kind.is_bookkeeping() };
-        let hash = hash.or(ticket.input_hash);
         let (input, rehash) = ticket.input.clone().unzip();
-        let details =
+        let mut details =
             Details { number: ticket.number, hash, random_numbers: self.random_numbers, input };
-        let start = Start { label, command, details, rehash, terms: ticket.terms.clone() };
+        let message = ticket.message.clone();
+        if let Some(message) = &message {
+            message.record_in(&mut details);
+        }
+
+        let start = Start { label, command, details, rehash, message, terms: ticket.terms.clone() };
         match ticket.refusal.clone() {
             Some(error) => self.refuse(start, error),
             None => self.enqueue(start, ticket.code.clone(), true),

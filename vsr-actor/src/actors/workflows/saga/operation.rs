@@ -6,12 +6,14 @@ use super::{
 };
 use crate::actors::{
     effects::{Attempt, EffectError},
+    handler::repeats::compare,
     model::{Actor, ActorId, ActorMethod, summary::content_hash, value::encoded_checked},
     workflow_data::journal::Kind,
     workflows::{
         Run, Workflow,
         describing::{erased, message_signature, milliseconds, rehash, step_signature},
         pending::decoded,
+        replay::MessageType,
         run::start_for,
     },
 };
@@ -64,7 +66,8 @@ pub struct Voidable<A> {
 /// a 401 or a 500 is an error, and not an answer.
 ///
 /// The input is part of the key, as for [`step_with`](crate::actors::workflows::WorkflowContext::step_with). Use only
-/// values that a restore cannot change, and let the closure capture a fetched price.
+/// values that a restore cannot change, and let the closure capture a fetched price. Capture it exactly as a step has
+/// returned it, because a replay cannot notice that a deploy has changed a captured value.
 ///
 /// # Panics
 /// If the name is `workflow-turn`.
@@ -100,8 +103,12 @@ fn call_as<A: Actor, R: Serialize + DeserializeOwned + 'static>(
 ) -> Call<R> {
     let to = ActorId::of::<A>(key);
     let signature = message_signature(Kind::Call, &to, content_hash(message));
-    let receiver = Receiver::Actor(to, rehash::<A::Message>);
+    let receiver = Receiver::Actor(to, message_type::<A::Message>());
     Call(Work::new(signature, receiver, encoded_checked(message), Box::new(decoded)))
+}
+
+fn message_type<M: Serialize + DeserializeOwned>() -> MessageType {
+    MessageType { rehash: rehash::<M>, compare: compare::<M> }
 }
 
 /// Describes another workflow. A saga that fails is not done, and the failure of a plain workflow is unknown.
@@ -113,7 +120,7 @@ pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
     let signature = message_signature(Kind::Child, &to, None);
     Child(Work::new(
         signature,
-        Receiver::Child(to, start_for::<C>, rehash::<C>),
+        Receiver::Child(to, start_for::<C>, message_type::<C>()),
         encoded_checked(&input),
         Box::new(decoded),
     ))

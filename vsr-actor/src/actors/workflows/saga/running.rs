@@ -62,7 +62,12 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
 
     pub(super) async fn settle(&mut self) -> Verdict<T> {
         let mut verdict = self.read_outcome().await;
-        while let Some(doubt) = self.doubt_about(&verdict) {
+        loop {
+            self.workflow()
+                .lock()
+                .note_verdict(self.pending.id, matches!(verdict, Verdict::NotDone(_)));
+            let Some(doubt) = self.doubt_about(&verdict) else { return verdict };
+
             let is_unknown = doubt.kind == QuestionKind::Unknown;
             verdict = match ask(self.workflow(), doubt, check_value::<T>).await {
                 Ok(Ruling::Retry) => {
@@ -77,7 +82,6 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
                 Err(error) => unreachable!("only an answer ends a question, but not: {error}"),
             };
         }
-        verdict
     }
 
     /// Rule 2.

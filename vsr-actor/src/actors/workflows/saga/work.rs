@@ -9,7 +9,9 @@ use crate::actors::{
     workflows::{
         Pending, WorkflowError,
         describing::{child_seed, sending},
-        replay::{LoadedWorkflow, Signature, StepCode, operations::Rehash},
+        replay::{
+            LoadedWorkflow, MessageType, SagaMessage, Signature, StepCode, operations::Rehash,
+        },
     },
 };
 use std::{fmt, sync::Arc};
@@ -17,7 +19,7 @@ use std::{fmt, sync::Arc};
 /// Stripe may forget a key after 24 hours.
 const KEY_LIFETIME: u64 = 23 * 3600 * 1000;
 
-/// The largest message of a call, or input of a child, that the journal keeps. A larger one leaves only its hash.
+/// The largest message of a call, or input of a child, that the journal keeps. A larger one leaves only a fingerprint.
 const SHOWN_BYTES_MAX: usize = 1024;
 
 /// Makes a value from its bytes in the journal.
@@ -25,9 +27,9 @@ type Read<T> = Box<dyn Fn(Encoded, &LoadedWorkflow) -> T + Send + Sync>;
 
 pub(super) enum Receiver {
     Step(StepCode, Rehash),
-    Actor(ActorId, Rehash),
+    Actor(ActorId, MessageType),
     /// The function makes its start from its input.
-    Child(ActorId, fn(&Encoded, Parent) -> Result<Encoded, Failure>, Rehash),
+    Child(ActorId, fn(&Encoded, Parent) -> Result<Encoded, Failure>, MessageType),
 }
 
 /// Times are in milliseconds.
@@ -103,14 +105,13 @@ impl<T: 'static> Work<T> {
                 ticket.input = Some((input, *rehash));
                 Command::Step(ticket.number)
             }
-            (Receiver::Actor(to, rehash), Ok(message)) => {
-                ticket.input = shown(&message, *rehash);
+            (Receiver::Actor(to, of_type), Ok(message)) => {
+                ticket.message = Some(recorded(&message, *of_type, true));
                 sending(to.clone(), Ok(message))
             }
-            (Receiver::Child(to, start_for, rehash), Ok(input)) => {
+            (Receiver::Child(to, start_for, of_type), Ok(input)) => {
                 // A batch must not fill its journal with what each child has too.
-                ticket.input = shown(&input, *rehash).filter(|_| role != Role::Independent);
-                ticket.input_hash = role.is_binding().then(|| rehash(&input)).flatten();
+                ticket.message = Some(recorded(&input, *of_type, role != Role::Independent));
                 let parent = Parent {
                     waiter: Waiter { run: workflow.origin.run, id: ticket.id },
                     seed: child_seed(workflow.seed.unwrap_or_default(), to, ticket.number),
@@ -125,8 +126,12 @@ impl<T: 'static> Work<T> {
     }
 }
 
-fn shown(value: &Encoded, rehash: Rehash) -> Option<(Encoded, Rehash)> {
-    (value.len() <= SHOWN_BYTES_MAX).then(|| (value.clone(), rehash))
+fn recorded(value: &Encoded, of_type: MessageType, may_keep: bool) -> SagaMessage {
+    SagaMessage {
+        value: value.clone(),
+        of_type,
+        is_kept: may_keep && value.len() <= SHOWN_BYTES_MAX,
+    }
 }
 
 impl<T: 'static> Decisive<T> {

@@ -87,8 +87,9 @@ impl<W: Workflow> Driver<W> {
         let attempt = Attempt { undoes: step.undoes.clone(), ..first };
         let line =
             self.timeline().entries.into_iter().rfind(|line| line.effect == Some(requested.id));
-        let input = line.and_then(|line| line.input);
-        let hidden_refusal = self.hidden_refusal(&requested.name, step.operation.id);
+        let input =
+            line.and_then(|line| Some(self.faults.input_for(step.operation.id, line.input?)));
+        let generated = self.generated_answer(&requested.name, step.operation.id);
         let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
             (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),
             (Some(mock), Some(Fault::LostAnswer)) => {
@@ -96,7 +97,7 @@ impl<W: Workflow> Driver<W> {
             }
             // A step with a mock has had its attempt before the code could drop it.
             (Some(mock), _) if step.expiry.is_some() => {
-                self.faults.attempt(&requested.name, &step, hidden_refusal, || mock(input, attempt))
+                self.faults.attempt(&requested.name, &step, generated, || mock(input, attempt))
             }
             (Some(mock), _) => mock(input, attempt),
             (None, _) => Err("its actor has cancelled it".into()),

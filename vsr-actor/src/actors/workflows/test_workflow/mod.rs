@@ -1,12 +1,14 @@
 //! Runs one workflow in a unit test.
 
 mod actors;
+mod answer_types;
 mod driver;
 mod interruptions;
-mod late_requests;
 mod refusals;
 mod saga_faults;
 mod sagas;
+mod suspicions;
+mod voids;
 
 use super::{
     FailureReason, Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage,
@@ -27,8 +29,8 @@ use crate::{
     },
 };
 use actors::AnyActor;
+use answer_types::AnswerType;
 use interruptions::Interruption;
-use refusals::{Refuse, refusal_of};
 use saga_faults::SagaFaults;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -88,8 +90,8 @@ struct Driver<W> {
     actor: TestActor<Run<W>>,
     code: Code,
     steps: BTreeMap<&'static str, StepMock>,
-    /// For each mock of a step, makes a refusal of the type that it returns.
-    answer_types: BTreeMap<&'static str, Refuse>,
+    /// What the mock of each step returns.
+    answer_types: BTreeMap<&'static str, AnswerType>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
     /// The actor to which [`TestWorkflow::actor`] has last returned a reference.
@@ -168,7 +170,7 @@ impl<W: Workflow> TestWorkflow<W> {
         name: &'static str,
         mut mock: impl FnMut(Attempt) -> Result<T, String> + 'static,
     ) -> &mut Self {
-        self.driver().answer_types.insert(name, refusal_of::<T>);
+        self.driver().answer_types.insert(name, AnswerType::of::<T>());
         self.driver().steps.insert(
             name,
             Box::new(move |_, attempt| {
@@ -197,7 +199,7 @@ impl<W: Workflow> TestWorkflow<W> {
                     .ok_or_else(|| ErrorChain(&*error).to_string()),
             }
         };
-        self.driver().answer_types.insert(name, refusal_of::<T>);
+        self.driver().answer_types.insert(name, AnswerType::of::<T>());
         self.driver().steps.insert(name, Box::new(erased));
         self.run()
     }

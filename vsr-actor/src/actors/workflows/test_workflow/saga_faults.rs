@@ -1,10 +1,9 @@
 //! The faults that `check_saga` adds to one run, and the memory of the receivers behind the mocks.
 
-use super::late_requests::Reversal;
 use crate::actors::{
     model::Encoded,
     workflow_data::{
-        control::Step,
+        control::{Step, encoded},
         journal::{Kind, Label, Outcome},
         question::{Choice, Doubt, QuestionKind},
     },
@@ -19,6 +18,21 @@ pub(super) enum Fault {
     LostRequest,
     LostAnswer,
     LateRequest,
+    /// The step succeeds with a generated value, without reaching its mock.
+    Skipped,
+    /// The step's mock receives the next number in place of its input.
+    OtherNumber,
+}
+
+/// What a run has seen of a step.
+#[derive(Clone, PartialEq)]
+pub(super) enum Sighting {
+    /// It is independent, and has asked an operator after a failure that is to be expected.
+    Uncaught,
+    /// This step has undone it.
+    Undo(String),
+    /// This step has voided it, with the same number as the only input.
+    VoidWithNumber(String),
 }
 
 impl Fault {
@@ -40,6 +54,8 @@ impl Fault {
             Self::LostRequest => "a lost request",
             Self::LostAnswer => "a lost answer",
             Self::LateRequest => "a request that arrives after its void",
+            Self::Skipped => "a skipped request",
+            Self::OtherNumber => "another number",
         }
     }
 }
@@ -54,10 +70,7 @@ pub(super) struct SagaFaults {
     pub(super) refusals: BTreeMap<&'static str, WorkflowError>,
     /// What the receivers have answered for each key.
     answers: BTreeMap<String, Outcome>,
-    /// The undo actions that this run has seen.
-    pub(super) undo_actions: Vec<Reversal>,
-    /// A step whose request was lost, and whose void has only repeated its amount.
-    pub(super) blind_void: Option<(u32, Reversal)>,
+    pub(super) sightings: Vec<(Label, Sighting)>,
 }
 
 impl SagaFaults {
@@ -89,17 +102,22 @@ impl SagaFaults {
         .map(|next| Self { planned: [&self.planned[..], &[next]].concat(), ..Self::default() })
     }
 
-    /// Returns a run in which the request of the [blind void](Self::blind_void) is late, and not lost.
-    pub(super) fn with_late_request(&self) -> Option<(Reversal, Self)> {
-        let (id, void) = self.blind_void.clone()?;
-        let mut planned = self.planned.clone();
-        let (_, fault) = planned.last_mut().filter(|(label, _)| label.id == id)?;
-        *fault = Fault::LateRequest;
-        Some((void, Self { planned, ..Self::default() }))
+    pub(super) fn only(label: &Label, fault: Fault) -> Self {
+        Self { planned: vec![(label.clone(), fault)], ..Self::default() }
     }
 
-    pub(super) fn has_late_request(&self) -> bool {
-        matches!(self.planned.last(), Some((_, Fault::LateRequest)))
+    pub(super) fn note(&mut self, id: u32, sighting: Sighting) {
+        self.sightings.push((self.issued[&id].clone(), sighting));
+    }
+
+    pub(super) fn has_issued(&self, label: &Label) -> bool {
+        self.issued.get(&label.id) == Some(label)
+    }
+
+    /// Returns the input that the mock of a step receives.
+    pub(super) fn input_for(&self, id: u32, input: Encoded) -> Encoded {
+        let number = (self.at(id) == Some(Fault::OtherNumber)).then(|| input.decode::<i64>().ok());
+        number.flatten().map_or(input, |number| encoded(&number.wrapping_add(1)))
     }
 
     pub(super) fn note_issued<'a>(&mut self, labels: impl Iterator<Item = &'a Label>) {
@@ -124,12 +142,12 @@ impl SagaFaults {
         is_due && !std::mem::replace(&mut self.has_cancelled, true)
     }
 
-    /// The outer error gives the step up.
+    /// `generated` is the answer that the planned fault needs. The outer error gives the step up.
     pub(super) fn attempt(
         &mut self,
         name: &str,
         step: &Step,
-        hidden_refusal: Option<Encoded>,
+        generated: Option<Encoded>,
         mock: impl FnOnce() -> Result<Outcome, String>,
     ) -> Result<Outcome, String> {
         let fault = self.at(step.operation.id);
@@ -138,9 +156,10 @@ impl SagaFaults {
                 return Err("the test has lost its request".into());
             }
             (Some(stored), _) => stored.clone(),
-            (None, Some(Fault::Refusal)) => hidden_refusal.ok_or_else(|| {
+            (None, Some(Fault::Refusal)) => generated.ok_or_else(|| {
                 self.refusals.get(name).cloned().unwrap_or("the test has refused it".into())
             }),
+            (None, Some(Fault::Skipped)) => Ok(generated.ok_or("its answer cannot be generated")?),
             (None, _) => match mock()? {
                 Err(rejection) if step.is_repeat && self.planned.is_empty() => {
                     return Err(rejection.to_string());

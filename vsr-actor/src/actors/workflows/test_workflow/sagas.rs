@@ -1,6 +1,10 @@
 //! Tests a saga with each fault in turn, and answers its questions.
 
-use super::{Driver, TestWorkflow, decoded, expect, saga_faults::SagaFaults};
+use super::{
+    Driver, TestWorkflow, decoded, expect,
+    saga_faults::{SagaFaults, Sighting},
+    suspicions::{self, Passed},
+};
 use crate::{
     actors::{
         model::{Failure, value::encoded_checked},
@@ -13,7 +17,7 @@ use crate::{
     },
     util::caught,
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The second fault reaches the fallbacks and the undo actions that the first has caused.
 const FAULTS_MAX: usize = 2;
@@ -35,17 +39,19 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 
     /// Runs `test` on a new saga, and again with each fault in turn. It then tries pairs of faults, up to 2000 runs in
-    /// all. Returns the number of runs.
+    /// all. Returns the number of these runs.
     ///
     /// The saga is cancelled during each operation. Each step, call and child is refused without reaching its mock, also in
     /// undo actions. Each step loses its request, and its answer. A truthful operator answers the questions that this causes.
     ///
     /// It also looks for three mistakes that these faults alone would not show:
     ///
-    /// - An undoable or irreversible step with `.done()` is refused with an `Err` of its mock's type, if that has one.
-    /// - An independent step after the commit needs `.catch()`, if it has a deadline or its mock's type has an `Err`.
-    /// - A void counts as a plain refund if it is the same step as the undo action, and its input only repeats the amount.
-    ///   The lost request then reaches its mock after the void. Any other void is trusted to block that request.
+    /// - **A `.done()` that hides a decline.** An undoable or irreversible step with it is refused with an `Err` of its
+    ///   mock's type. If each such `Err` does mean done, write `.answer(drop)` instead.
+    /// - **A missing `.catch()`** on an independent step after the commit that has a deadline or can refuse. A further run
+    ///   skips its mock. The step may stay uncaught if `test` then fails, or if the saga uses the step's value.
+    /// - **A void that is a plain refund**: the same step as the undo action, with only the amount as its input. A number
+    ///   counts as an amount if `test` fails with another. The lost request then reaches its mock after the void.
     ///
     /// `test` sets the mocks, drives the saga to its end, and asserts that the books of its mocks and
     /// [actors](Self::with_actor) agree with the result. A signal fails once the saga has aborted, so ignore that error.
@@ -70,36 +76,14 @@ impl<W: Workflow> TestWorkflow<W> {
                 .judge(&mut test)
         };
 
-        let mut remaining = VecDeque::from([SagaFaults::default()]);
-        let mut undo_actions = BTreeSet::new();
-        let mut late_runs = Vec::new();
-        let mut runs = 0;
-        while let Some(faults) = remaining.pop_front() {
-            runs += 1;
-            let faults = match run(faults) {
-                Ok(faults) => faults,
-                Err(problem) => panic!("{problem}"),
-            };
-
-            let room = match faults.count() {
-                _ if faults.has_late_request() => 0,
-                0 => usize::MAX,
-                FAULTS_MAX => 0,
-                _ => RUNS_MAX.saturating_sub(runs + remaining.len()),
-            };
-            remaining.extend(faults.successors().take(room));
-
-            // Only another run shows whether a void is the same step as the undo action.
-            late_runs.extend(faults.with_late_request());
-            undo_actions.extend(faults.undo_actions);
-            let refunds = late_runs.extract_if(.., |(void, _)| undo_actions.contains(void));
-            remaining.extend(refunds.map(|(_, faults)| faults));
+        match explore(&mut run) {
+            Ok(runs) => runs,
+            Err(problem) => panic!("{problem}"),
         }
-        runs
     }
 
-    /// Runs the test once. Returns what its faults have met, or else what is wrong.
-    fn judge(mut self, test: impl FnOnce(&mut Self)) -> Result<SagaFaults, String> {
+    /// Runs the test once. The error says what is wrong.
+    fn judge(mut self, test: impl FnOnce(&mut Self)) -> Result<Passed, String> {
         let tested = caught(|| {
             test(&mut self);
             self.driver.get_mut().end_adding();
@@ -107,9 +91,10 @@ impl<W: Workflow> TestWorkflow<W> {
         let panic = tested.err().map(|panic| panic.to_string());
         let problems: Vec<_> = panic.into_iter().chain(self.why_unfinished()).collect();
 
+        let timeline = self.timeline();
         let faults = self.driver.into_inner().faults;
         if problems.is_empty() {
-            Ok(faults)
+            Ok(Passed { faults, timeline })
         } else {
             Err(format!("with {}: {}", faults.describe(), problems.join("\n")))
         }
@@ -152,6 +137,32 @@ impl<W: Workflow> TestWorkflow<W> {
     }
 }
 
+/// Runs the test with each fault and with pairs of them, and returns the number of those runs.
+fn explore(run: &mut dyn FnMut(SagaFaults) -> Result<Passed, String>) -> Result<usize, String> {
+    let plain = run(SagaFaults::default())?;
+    let mut remaining: VecDeque<_> = plain.faults.successors().collect();
+    let mut sightings = Vec::new();
+    let mut runs = 1;
+
+    while let Some(faults) = remaining.pop_front() {
+        runs += 1;
+        let Passed { faults, .. } = run(faults)?;
+        if faults.count() < FAULTS_MAX {
+            let room = RUNS_MAX.saturating_sub(runs + remaining.len());
+            remaining.extend(faults.successors().take(room));
+        }
+
+        for sighting in faults.sightings {
+            if !sightings.contains(&sighting) {
+                sightings.push(sighting);
+            }
+        }
+    }
+
+    suspicions::examine(&plain, &sightings, run)?;
+    Ok(runs)
+}
+
 impl<W: Workflow> Driver<W> {
     /// Returns whether there was a question that a planned fault has caused.
     pub(super) fn answer_for_fault(&mut self) -> bool {
@@ -159,17 +170,15 @@ impl<W: Workflow> Driver<W> {
         expect(self.actor.request(WorkflowMessage::Answer(answer)))
     }
 
-    fn truthful_answer(&self) -> Option<OperatorAnswer> {
+    fn truthful_answer(&mut self) -> Option<OperatorAnswer> {
         let stored = (self.faults.count() > 0).then(|| self.actor.state().stored)?;
         let open = stored.safeguards.declared.question()?;
         let question = self.timeline().question?;
         let operation = question.operation?;
         let choice = self.faults.choice_for(&open.doubt, operation.key.as_deref())?;
-        assert!(
-            !self.lacks_catch(open.doubt.subject?),
-            "the independent `{operation}` asks an operator whenever it fails after the commit: add `.catch()`, or \
-             make it irreversible if it must be done"
-        );
+        if let Some(id) = open.doubt.subject.filter(|id| self.is_fragile(*id)) {
+            self.faults.note(id, Sighting::Uncaught);
+        }
         question.choices.contains(&choice).then(|| OperatorAnswer::new(open.number, choice))
     }
 }

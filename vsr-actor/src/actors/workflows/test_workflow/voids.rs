@@ -1,0 +1,47 @@
+//! Watches the steps that take other steps back, and delivers a request after its void.
+
+use super::{
+    Driver,
+    saga_faults::{Fault, Sighting},
+};
+use crate::actors::{
+    effects::Attempt,
+    workflow_data::control::Step,
+    workflows::{Run, TimelineEntry, Workflow},
+};
+
+impl<W: Workflow> Driver<W> {
+    /// Notes what a step has taken back, and delivers the request that was planned to arrive after it.
+    pub(super) fn follow_reversal(&mut self, action: &Step) {
+        let Some(key) = &action.undoes else { return };
+        let Some(id) = self.terms_of(action.operation.id).and_then(|terms| terms.undoes) else {
+            return;
+        };
+        let lines = self.timeline().entries;
+        let line_of = |key| lines.iter().rfind(|line| line.key.as_ref() == Some(key));
+        let Some((undone, action)) = line_of(key).zip(line_of(&action.key)) else { return };
+
+        if self.faults.at(id) == Some(Fault::LateRequest) {
+            let attempt = Attempt::new::<Run<W>>(self.actor.member.id.key(), key.clone());
+            if let Some(mock) = self.steps.get_mut(self.issued[&id].name.as_str()) {
+                _ = mock(undone.input.clone(), attempt);
+            }
+        } else if !undone.has_failed {
+            self.faults.note(id, Sighting::Undo(action.to_string()));
+        } else if action.input == undone.input && self.has_only_number(action, &lines) {
+            self.faults.note(id, Sighting::VoidWithNumber(action.to_string()));
+        }
+    }
+
+    /// Whether the input is a number, and neither in the saga's key nor an id that a receiver has returned.
+    fn has_only_number(&self, void: &TimelineEntry, lines: &[TimelineEntry]) -> bool {
+        let Some(Ok(number)) = void.input.as_ref().map(|input| input.decode::<i64>()) else {
+            return false;
+        };
+        let steps = lines.iter().filter(|line| line.key.is_some());
+        let is_returned = steps.filter_map(|step| step.value.as_ref()).any(|value| {
+            value.decode().ok() == Some(number) || value.decode().ok() == Some(Ok::<_, ()>(number))
+        });
+        !is_returned && !self.actor.member.id.key().contains(&number.to_string())
+    }
+}
