@@ -2,7 +2,7 @@
 
 use super::{
     Layer, OptionsError, Settings, paths,
-    redact::redact,
+    redact::{redact, redact_entry},
     service_links::{Variables, is_of_service},
 };
 use crate::{Program, program::TOKEN_VARIABLE};
@@ -65,7 +65,7 @@ impl Settings {
         self,
         program: &Program,
         over: fn(Self, Self) -> Self,
-        parse: impl FnOnce(Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error>,
+        parse: impl FnMut(Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error>,
     ) -> Result<Self, OptionsError> {
         // Released versions of vsr-kv join if the file has `join`, even with the flag --peer. Such a replica
         // must not found a group after an upgrade.
@@ -73,11 +73,40 @@ impl Settings {
         let mut settings = over(self, from_variables(program, &|name| env::var_os(name))?);
         let Some(path) = settings.config.take() else { return Ok(settings) };
         let text = read(&path)?;
-        match DeTable::parse(&text).and_then(parse) {
+        match parse_file(&text, parse) {
             Ok(in_file) => Ok(over_file(settings, in_file)),
-            Err(error) => Err(OptionsError::File { path, error: redact(error, &text) }),
+            Err(error) => Err(OptionsError::File { path, error }),
         }
     }
+}
+
+fn parse_file(
+    text: &str,
+    mut parse: impl FnMut(Spanned<DeTable<'_>>) -> Result<Settings, toml::de::Error>,
+) -> Result<Settings, toml::de::Error> {
+    let table = DeTable::parse(text).map_err(|error| redact(error, text))?;
+    let error = match parse(table.clone()) {
+        Ok(settings) => return Ok(settings),
+        Err(error) if error.span().is_some_and(|span| span != table.span()) => {
+            return Err(redact(error, text));
+        }
+        Err(error) => error,
+    };
+
+    // serde loses the position within flattened settings. So entries are added until the same error appears.
+    let mut first_entries = Spanned::new(table.span(), DeTable::new());
+    let mut has_error = |entries: &Spanned<DeTable<'_>>| {
+        parse(entries.clone()).is_err_and(|own| own.message() == error.message())
+    };
+    if !has_error(&first_entries) {
+        for (key, value) in table.get_ref() {
+            first_entries.get_mut().insert(key.clone(), value.clone());
+            if has_error(&first_entries) {
+                return Err(redact_entry(error, text, key.get_ref(), value.span().start));
+            }
+        }
+    }
+    Err(redact(error, text))
 }
 
 const EMPTY: &str = "it is empty: set a value, or remove the variable";

@@ -223,3 +223,19 @@ fn two_sources_of_the_id_are_refused_in_one_layer() {
     assert!(options(flags("--id 0").over(file("id-from-hostname = true"))).is_ok());
     assert!(options(flags("--id 0 --id-from-hostname=false")).is_ok());
 }
+
+#[test]
+fn an_invalid_value_in_flattened_settings_is_named_by_its_line_and_key() {
+    type Flattened = upgrades::WithOwn<upgrades::ActorSettings, GatewaySettings>;
+    let directory = vsr_test_support::Directory::default();
+
+    for key in ["threads", "http-connections", "handler-timeout", "hold-version"] {
+        directory.write("bank.toml", &format!("# A bank.\nhttp-strict = true\n{key} = 'secret'\n"));
+        let settings = Settings { config: Some(directory.join("bank.toml")), ..flags("") };
+
+        let loaded = settings.load_with(Flattened::default(), &Program::new("my-bank"));
+        let error = loaded.err().expect(key).to_string();
+        assert!(error.contains("line 3,") && error.contains(&format!("`{key}`")), "{error}");
+        assert!(!error.contains("secret"), "{error}");
+    }
+}
