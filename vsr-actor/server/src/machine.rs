@@ -83,6 +83,8 @@ pub(crate) struct GatewayPort {
     /// Says that it has no tokens.
     pub(crate) warning: Option<&'static str>,
     pub(crate) runtime: tokio::runtime::Handle,
+    /// Answers all requests with status 503 while it is polled.
+    pub(crate) refuse: BoxFuture<'static, ()>,
     pub(crate) serve: Box<ServeGateway>,
 }
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use std::{any::Any, fmt::Debug, path::Path, pin::Pin, sync::Arc};
 use vsr_actor::{
     BackupError, Change, ChangeError, Cluster, ClusterError, Dump, HandOverError, Handle, Members,
-    ReplicaError, ReplicaId, StateMachine, Status, encoding::on_disk::BackupReader,
+    ReplicaError, ReplicaId, StateMachine, Status, WatchMembers, encoding::on_disk::BackupReader,
 };
 
 pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -20,6 +20,7 @@ pub(crate) trait Replica: Any + Debug + Send + Sync {
     fn id(&self) -> ReplicaId;
     fn status(&self) -> Status;
     fn members(&self) -> Members;
+    fn watch_members(&self) -> WatchMembers;
     async fn dump(&self) -> Result<Dump, ReplicaError>;
     async fn change(&self, change: Change) -> Result<(), ChangeError>;
     async fn hand_over(&self, to: ReplicaId) -> Result<(), HandOverError>;
@@ -48,6 +49,10 @@ impl<M: StateMachine> Replica for Handle<M> {
 
     fn members(&self) -> Members {
         Handle::members(self)
+    }
+
+    fn watch_members(&self) -> WatchMembers {
+        self.watch_members()
     }
 
     async fn dump(&self) -> Result<Dump, ReplicaError> {

@@ -364,3 +364,17 @@ fn a_stop_answers_a_long_poll() {
     poll.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
 }
+
+#[test]
+fn a_server_answers_503_until_its_group_has_formed() {
+    let shop = Shop::new(2);
+    let status = || send(&shop, "GET /order/status?key=a", "Accept: */*", "").0;
+
+    let _first = shop.start(CURRENT, 0, "");
+    until(|| shop.status(0));
+    assert_eq!(status(), 503);
+
+    let _second = shop.start(CURRENT, 1, "");
+    shop.await_ready(0);
+    assert_eq!(status(), 404);
+}

@@ -1,5 +1,6 @@
 //! The connections of the gateway: their number, their timeouts and their end.
 
+use super::unready::NOT_READY;
 use crate::{
     http::{Pool, accept_until},
     tls::{Tls, refuse},
@@ -10,7 +11,11 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use std::time::Duration;
+use std::{
+    future::pending,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink},
     net::{TcpListener, TcpStream},
@@ -57,7 +62,7 @@ enum Stay {
 
 /// Serves requests until `stop` changes, and then gives those in flight time to finish.
 pub(super) async fn serve(
-    listener: TcpListener,
+    listener: Arc<TcpListener>,
     tls: Option<Tls>,
     router: Router,
     places: usize,
@@ -86,8 +91,19 @@ pub(super) async fn serve(
     _ = timeout(SHUTDOWN_TIMEOUT, drain).await;
 }
 
-async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
-    let message = "the gateway has too many connections: retry, or raise --http-connections";
+/// Answers for a server that has no replica yet, until it is dropped. Unless it is polled, it does not keep the port open.
+pub(super) async fn refuse_all(listener: Weak<TcpListener>, tls: Option<Tls>) {
+    let Some(listener) = listener.upgrade() else { return };
+    let refuse_one = |stream, _| {
+        let refusal = turn_away(stream, tls.clone(), NOT_READY);
+        async { _ = timeout(LINGER, refusal).await }
+    };
+
+    let pools = &mut [&mut Pool::new(Stay::Refused, REFUSALS_MAX)];
+    accept_until(&listener, "at the gateway", pools, pending::<()>(), refuse_one).await;
+}
+
+async fn turn_away(stream: TcpStream, tls: Option<Tls>, message: &str) -> std::io::Result<()> {
     let answer = whole_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message);
     let Some(tls) = tls else { return refuse(stream, &answer).await };
     close(tls.accept(stream, &answer).await?, &answer).await
@@ -95,7 +111,8 @@ async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
 
 async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stay: Stay, stop: Stop) {
     if stay == Stay::Refused {
-        _ = timeout(LINGER, turn_away(stream, tls)).await;
+        let message = "the gateway has too many connections: retry, or raise --http-connections";
+        _ = timeout(LINGER, turn_away(stream, tls, message)).await;
         return;
     }
 

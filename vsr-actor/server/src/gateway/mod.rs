@@ -89,6 +89,7 @@ async fn open(
     }
 
     let (runtime, listener) = OwnRuntime::start(listener).map_err(ServeError::Threads)?;
+    let listener = Arc::new(listener);
     Ok(GatewayPort {
         warning: tokens.is_none().then_some(NO_TOKENS),
         spare_connections: connections::BRIEF_MAX,
@@ -96,6 +97,7 @@ async fn open(
         scheme: if tls.is_some() { "https" } else { "http" },
         connections: settings.http_connections.map_or(CONNECTIONS_MAX, usize::from),
         runtime: runtime.handle.clone(),
+        refuse: Box::pin(connections::refuse_all(Arc::downgrade(&listener), tls.clone())),
         serve: Box::new(move |system, replica, places, stop| {
             let id = replica.as_ref().map_or(ReplicaId(0), |(replica, _)| replica.id());
             let mut watchers = JoinSet::new();

@@ -17,6 +17,9 @@ use vsr_gateway::Problem;
 /// For this many heartbeat timeouts, requests wait for a failover.
 const PATIENCE: u32 = 5;
 
+pub(super) const NOT_READY: &str =
+    "this server is not ready, and has done nothing: use another one, or retry";
+
 /// A replica whose disk is full still answers reads.
 fn is_cut_off(replica: &AnyReplica) -> bool {
     matches!(replica.status().readiness(), Err(NotReady::Protocol(_)))
@@ -35,9 +38,8 @@ pub(super) fn refusing(
         let is_refused = timeouts.load(Relaxed) >= PATIENCE
             && is_cut_off(&replica)
             && request.uri().path() != "/openapi.json";
-        let message = "this server is not ready, and has done nothing: use another one, or retry";
         ready(if is_refused {
-            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message))
+            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", NOT_READY))
         } else {
             Ok(request)
         })

@@ -31,20 +31,21 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Waits until a replica that tries to found a group is bound to one, or has stopped. Returns whether it
 /// stopped because its group exists already.
-pub(super) async fn finds_group(replica: &AnyReplica, interval: Duration) -> bool {
-    while replica.members().now.members.is_empty() {
-        match timeout(interval, replica.join()).await {
-            Err(_) => {}
-            // A replica that was bound before it stopped is part of a conflict that needs an operator.
-            Ok(Err(ReplicaError::Fenced(
+pub(super) async fn finds_group(replica: &AnyReplica) -> bool {
+    // The gateway refuses requests until this returns, so it must not lag behind the replica's readiness.
+    let mut members = replica.watch_members();
+    while members.latest().now.members.is_empty() && members.next().await.is_some() {}
+
+    // A replica that was bound before it stopped is part of a conflict that needs an operator.
+    replica.members().now.members.is_empty()
+        && matches!(
+            replica.join().await,
+            Err(ReplicaError::Fenced(
                 StopReason::StrangeIncarnation { .. }
-                | StopReason::Removed { .. }
-                | StopReason::BootstrapConflict { .. },
-            ))) if replica.members().now.members.is_empty() => return true,
-            Ok(_) => break,
-        }
-    }
-    false
+                    | StopReason::Removed { .. }
+                    | StopReason::BootstrapConflict { .. },
+            ))
+        )
 }
 
 /// A replica that asks to join.

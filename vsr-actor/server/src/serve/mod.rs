@@ -25,8 +25,13 @@ use crate::{
     settings::{GatewaySettings, Options, secrets},
     sockets,
 };
-use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
-use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::interval};
+use std::{collections::HashMap, future::pending, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::{
+    net::TcpListener,
+    sync::watch,
+    task::JoinSet,
+    time::{interval, sleep},
+};
 use tracing::warn;
 use vsr_actor::{
     ClientListener, ClientSecurity, DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError,
@@ -184,7 +189,19 @@ pub(crate) async fn start_with_gateway(
     let places = places.saturating_sub(port.spare_connections).max(1);
     Arc::make_mut(&mut app).program.open_ports.extend(port.warning);
     options.client_connections = clients.try_into().ok();
-    let mut process = start(app, options, metrics).await?;
+
+    // A start can wait for other servers without a limit. During a quick one, callers wait in the port's backlog.
+    let refusing = async {
+        sleep(heartbeat_timeout).await;
+        port.refuse.await;
+        pending().await
+    };
+    let mut process = tokio::select! {
+        biased;
+        process = start(app, options, metrics) => process?,
+        never = refusing => never,
+    };
+
     let system = (gateway.of_replica)(&process.roster.replica);
     _ = process.state.gateway.set(port.runtime);
     process.addresses.push((port.scheme, port.address));
@@ -228,8 +245,7 @@ impl Launcher<'_> {
             );
         } else if !options.no_new_group {
             let roster = self.launch(Start::Found(members)).await?;
-            if !auto_replace::finds_group(&roster.replica, options.config.heartbeat_interval).await
-            {
+            if !auto_replace::finds_group(&roster.replica).await {
                 return Ok(roster);
             }
             marker::write(&options.data)?;
