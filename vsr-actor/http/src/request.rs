@@ -6,13 +6,17 @@ use crate::{
     shared::Shared,
 };
 use axum::{body::Bytes, http::StatusCode};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
+    convert::identity,
     fmt::Display,
     str::FromStr,
     sync::{Arc, OnceLock},
 };
 use vsr_actor::actors::{ActorSystem, json};
+
+/// A type without data, such as `()`, is parsed from this.
+pub(crate) const NO_DATA: &[u8] = b"null";
 
 /// A request that was authorized.
 #[derive(Clone)]
@@ -43,11 +47,39 @@ impl Call {
         &self,
         make: impl Fn(B) -> M,
     ) -> Result<M, Problem> {
+        self.read_json(self.body_schema.as_deref(), make)
+    }
+
+    /// Treats all fields of the body as unknown, for a route that takes none.
+    pub(crate) fn discard_body(&mut self) -> Result<(), Problem> {
+        #[derive(Serialize, Deserialize)]
+        #[serde(expecting = "no body")]
+        struct NoFields {}
+
+        if self.body.trim_ascii() == NO_DATA {
+            return Ok(());
+        }
+
+        let schema = serde_json::json!({ "type": "object" });
+        match self.read_json(Some(&schema), identity::<NoFields>) {
+            Ok(NoFields {}) => self.body = Bytes::from_static(NO_DATA),
+            Err(problem) if self.shared.is_strict => return Err(problem),
+            // A route that parses its body refuses it then, and the others have always accepted any.
+            Err(_) => {}
+        }
+        Ok(())
+    }
+
+    fn read_json<B: DeserializeOwned, M: Serialize + DeserializeOwned>(
+        &self,
+        schema: Option<&serde_json::Value>,
+        make: impl Fn(B) -> M,
+    ) -> Result<M, Problem> {
         let invalid =
             |reason: &str| Problem::bad_request(format!("the JSON body is invalid: {reason}"));
         let text = str::from_utf8(&self.body).map_err(|_| invalid("it is not UTF-8"))?;
 
-        let read = json::read(text, self.body_schema.as_deref(), self.shared.is_strict, make);
+        let read = json::read(text, schema, self.shared.is_strict, make);
         let (message, ignored) = read.map_err(|reason| invalid(&reason))?;
         _ = self.ignored.set(ignored);
         Ok(message)

@@ -4,7 +4,7 @@ use crate::{
     Access, Brief, IGNORED_FIELDS, Problem,
     budget::{Budget, SMALL_BYTES},
     parameters::{ACCESS_TOKEN, IDEMPOTENCY_KEY, KEY, Parameter, Values},
-    request::Call,
+    request::{Call, NO_DATA},
     response::{Answer, close_if_unread, ignored_fields_header, with_share},
     shared::{SchemaOf, Shared},
     shutdown,
@@ -217,7 +217,7 @@ impl Route {
             Some(trace) => shared.system.with_trace(trace),
             None => shared.system.clone(),
         };
-        let call = Call {
+        let mut call = Call {
             system,
             shared: shared.clone(),
             body_schema: self.body_schema.clone(),
@@ -230,6 +230,9 @@ impl Route {
             is_brief: parts.extensions.get::<Brief>().is_some(),
             ignored: ignored.clone(),
         };
+        if self.body.is_none() {
+            call.discard_body()?;
+        }
 
         match &self.reads {
             Some(turns) => self.answer_read(call, turns, &shared.answers).await,
@@ -281,8 +284,7 @@ impl Route {
 
         let bytes = read_body(body, shared).await?;
         if is_blank(&bytes) {
-            // A type without data, such as `()`, is parsed from `null`.
-            return Ok(Bytes::from_static(b"null"));
+            return Ok(Bytes::from_static(NO_DATA));
         }
 
         check_media_type(headers)?;

@@ -220,15 +220,16 @@ async fn only_strict_refuses_an_array_for_a_struct() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_without_a_body_takes_only_a_blank_one_however_it_is_sent() {
-    for bank in echoes::<()>().await {
+async fn a_route_without_a_body_checks_one_however_it_is_sent() {
+    let [lenient, strict] = echoes::<()>().await;
+    for (bank, with_unknown_field) in [(lenient, 200), (strict, 400)] {
         for (text, status) in [
             ("", 200),
             ("{}", 200),
             (" { }\n", 200),
             ("null", 200),
             ("5", 400),
-            (r#"{"cents": 5}"#, 400),
+            (r#"{"cents": 5}"#, with_unknown_field),
         ] {
             for body in [Body::from(text), chunked(text)] {
                 assert_eq!(bank.ask_with(ECHO, ONCE, body).await.0, status, "{text:?}");

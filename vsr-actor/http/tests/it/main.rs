@@ -13,6 +13,7 @@ mod methods;
 mod repeats;
 mod steering;
 mod streams;
+mod unwanted_bodies;
 mod uploads;
 mod waits;
 

@@ -23,7 +23,7 @@ impl Locker {
     }
 
     #[message]
-    fn clear_out(&mut self) -> bool {
+    pub(super) fn clear_out(&mut self) -> bool {
         self.tenant.take().is_some()
     }
 
