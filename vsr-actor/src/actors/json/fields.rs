@@ -5,6 +5,7 @@
 use super::{
     contents::Address,
     node::{DEPTH_MAX, Field, Node},
+    outline::Outline,
     paths::{refusal, shown},
     schemas::{Applicable, Listing},
     trials::{Effect, Trials},
@@ -25,6 +26,7 @@ pub(super) struct Arrivals<'a> {
 /// Returns why the text is refused, if it is.
 pub(super) fn trace<'a>(
     trials: Trials<'a>,
+    outline: &'a Outline,
     schema: Option<&'a Value>,
     is_strict: bool,
 ) -> Result<Arrivals<'a>, String> {
@@ -33,6 +35,7 @@ pub(super) fn trace<'a>(
     let root = schema.unwrap_or(&Value::Null);
     let mut tracer = Tracer {
         trials,
+        outline,
         root,
         is_strict,
         path: String::new(),
@@ -105,6 +108,7 @@ impl Missing<'_> {
 
 struct Tracer<'a> {
     trials: Trials<'a>,
+    outline: &'a Outline,
     root: &'a Value,
     is_strict: bool,
     path: String,
@@ -115,7 +119,9 @@ struct Tracer<'a> {
 impl<'a> Tracer<'a> {
     fn visit(&mut self, text: &'a str, schemas: &[&'a Value], level: Level) -> Result<(), String> {
         let has_parts = text.starts_with(['{', '[']) && level.depth <= DEPTH_MAX;
-        let Some(node) = has_parts.then(|| Node::parse(text)).flatten() else { return Ok(()) };
+        let Some(node) = has_parts.then(|| Node::parse(text, self.outline)).flatten() else {
+            return Ok(());
+        };
         let applicable = Applicable::to(&node, schemas, self.root);
         let must_fit = self.is_strict && !level.is_ambiguous;
         let level = Level {
@@ -140,7 +146,7 @@ impl<'a> Tracer<'a> {
                 for (index, element) in elements.iter().enumerate() {
                     _ = write!(self.path, "[{index}]");
                     let level = Level { address: level.address.element(index), ..level };
-                    self.visit(element.get(), &applicable.of_element(index), level)?;
+                    self.visit(element, &applicable.of_element(index), level)?;
                     self.path.truncate(length);
                 }
                 Ok(())

@@ -10,6 +10,7 @@ mod bounds;
 mod contents;
 mod fields;
 mod node;
+mod outline;
 mod paths;
 mod schemas;
 mod trials;
@@ -21,6 +22,7 @@ use super::model::{
 };
 use crate::util::caught;
 use contents::Contents;
+use outline::Outline;
 use paths::refusal;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -108,9 +110,10 @@ fn check_text(
     schema: Option<&Value>,
     is_strict: bool,
 ) -> Result<Vec<String>, String> {
-    let arrivals = fields::trace(Trials::new(text, contents, parse), schema, is_strict)?;
+    let outline = Outline::of(text);
+    let arrivals = fields::trace(Trials::new(text, contents, parse), &outline, schema, is_strict)?;
     if let Some(schema) = schema {
-        variants::check_bounds(text, schema, &arrivals, contents)?;
+        variants::check_bounds(text, &outline, schema, &arrivals, contents)?;
         if let Some(result) = contents.body_json.as_ref().filter(|result| *result != text) {
             variants::check_result(result, schema, contents)?;
         }

@@ -1,9 +1,7 @@
 //! One level of a JSON text. Its parts stay text, so it takes little memory, and keeps repeated keys and exact numbers.
 
-use serde::de::{Deserializer, Error, MapAccess, Visitor};
-use serde_json::value::RawValue;
+use super::outline::Outline;
 use smol_str::SmolStr;
-use std::fmt;
 
 /// `serde_json` gives no type more levels than these.
 pub(super) const DEPTH_MAX: usize = 128;
@@ -27,7 +25,7 @@ impl Field<'_> {
 
 pub(super) enum Node<'a> {
     Object(Fields<'a>),
-    Array(Vec<&'a RawValue>),
+    Array(Vec<&'a str>),
     String(String),
     Number(&'a str),
     Boolean,
@@ -36,13 +34,11 @@ pub(super) enum Node<'a> {
 
 impl<'a> Node<'a> {
     /// Returns `None` for what only a type that ignores it can have accepted, such as half of a surrogate pair.
-    pub(super) fn parse(text: &'a str) -> Option<Self> {
+    pub(super) fn parse(text: &'a str, outline: &Outline) -> Option<Self> {
         let text = text.trim();
         Some(match text.as_bytes().first()? {
-            b'{' => Self::Object(
-                serde_json::Deserializer::from_str(text).deserialize_map(AllFields).ok()?,
-            ),
-            b'[' => Self::Array(serde_json::from_str(text).ok()?),
+            b'{' => Self::Object(fields_of(outline.parts(text)?)?),
+            b'[' => Self::Array(outline.parts(text)?.collect()),
             b'"' => Self::String(serde_json::from_str(text).ok()?),
             b't' | b'f' => Self::Boolean,
             b'n' => Self::Null,
@@ -64,21 +60,11 @@ impl<'a> Node<'a> {
     }
 }
 
-struct AllFields;
-
-impl<'a> Visitor<'a> for AllFields {
-    type Value = Fields<'a>;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object")
+fn fields_of<'a>(mut parts: impl Iterator<Item = &'a str>) -> Option<Fields<'a>> {
+    let mut fields = Vec::new();
+    while let Some(quoted) = parts.next() {
+        let name = serde_json::from_str(quoted).ok()?;
+        fields.push(Field { name, quoted, value: parts.next()? });
     }
-
-    fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Fields<'a>, A::Error> {
-        let mut fields = Vec::new();
-        while let Some((quoted, value)) = map.next_entry::<&RawValue, &RawValue>()? {
-            let name = serde_json::from_str(quoted.get()).map_err(A::Error::custom)?;
-            fields.push(Field { name, quoted: quoted.get(), value: value.get() });
-        }
-        Ok(fields)
-    }
+    Some(fields)
 }

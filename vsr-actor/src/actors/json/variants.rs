@@ -8,6 +8,7 @@ use super::{
     contents::Contents,
     fields::Arrivals,
     node::{DEPTH_MAX, Field, Node},
+    outline::Outline,
     paths::refusal,
     schemas::{
         REFERENCES_MAX, allows_everything, allows_name, allows_type, enums, list, of_element,
@@ -19,16 +20,19 @@ use serde_json::Value;
 
 pub(super) fn check_bounds(
     text: &str,
+    outline: &Outline,
     root: &Value,
     arrivals: &Arrivals<'_>,
     contents: &Contents,
 ) -> Result<(), String> {
-    Matcher::new(root, arrivals, contents).check(text)
+    Matcher::new(outline, root, arrivals, contents).check(text)
 }
 
 /// Checks what a body has become, in which an alias, a lenient parser or a set can no longer hide anything.
 pub(super) fn check_result(json: &str, root: &Value, contents: &Contents) -> Result<(), String> {
-    Matcher { has_defaults: true, ..Matcher::new(root, &Arrivals::default(), contents) }.check(json)
+    let outline = Outline::of(json);
+    Matcher { has_defaults: true, ..Matcher::new(&outline, root, &Arrivals::default(), contents) }
+        .check(json)
 }
 
 /// How well a schema describes a value.
@@ -56,6 +60,7 @@ impl Fit {
 }
 
 struct Matcher<'a> {
+    outline: &'a Outline,
     root: &'a Value,
     arrivals: &'a Arrivals<'a>,
     contents: &'a Contents,
@@ -75,8 +80,14 @@ struct Arrived<'a> {
 }
 
 impl<'a> Matcher<'a> {
-    fn new(root: &'a Value, arrivals: &'a Arrivals<'a>, contents: &'a Contents) -> Self {
+    fn new(
+        outline: &'a Outline,
+        root: &'a Value,
+        arrivals: &'a Arrivals<'a>,
+        contents: &'a Contents,
+    ) -> Self {
         Self {
+            outline,
             root,
             arrivals,
             contents,
@@ -97,7 +108,8 @@ impl<'a> Matcher<'a> {
         if let Some(fit) = self.known.get(&key) {
             return fit.clone();
         }
-        let Some(mut node) = Node::parse(text).filter(|_| self.depth <= DEPTH_MAX) else {
+        let Some(mut node) = Node::parse(text, self.outline).filter(|_| self.depth <= DEPTH_MAX)
+        else {
             return Fit::default();
         };
 
@@ -168,7 +180,7 @@ impl<'a> Matcher<'a> {
             Node::Array(elements) => {
                 for (index, element) in elements.iter().enumerate() {
                     let Some(schema) = of_element(schema, index) else { break };
-                    fit.add(self.value("", element.get(), schema), || format!("[{index}]"));
+                    fit.add(self.value("", element, schema), || format!("[{index}]"));
                 }
             }
             _ => {}
