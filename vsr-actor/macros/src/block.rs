@@ -146,7 +146,10 @@ impl Block {
             _ => method.structure(&self.derive()),
         });
         let clashes = self.clashes();
-        quote!(#block #(#structures)* #clashes)
+        let name_checks = self.methods.iter().flat_map(|method| {
+            [method.explain_taken_name(&self.own, &self.actors), method.warn_of_hiding()]
+        });
+        quote!(#block #(#structures)* #clashes #(#name_checks)*)
     }
 
     /// Refuses two methods with one name, because serde would give all messages to the first. Only the compiler

@@ -63,10 +63,29 @@ pub struct Shape<T>(std::marker::PhantomData<T>);
 
 impl<T, E> Shape<Result<T, E>> {
     pub const IS_RESULT: bool = true;
+
+    pub fn is_err(reply: &Result<T, E>) -> bool {
+        reply.is_err()
+    }
 }
 
 pub trait AnyShape {
     const IS_RESULT: bool = false;
+
+    fn is_err<T>(_reply: &T) -> bool {
+        false
+    }
 }
 
 impl<T> AnyShape for Shape<T> {}
+
+#[diagnostic::on_unimplemented(
+    message = "a method of `{Self}` already has a struct with this name",
+    label = "add `struct = OtherName` to its mark, or move `{Owner}` into a module of its own"
+)]
+pub trait SameOwner<Owner> {}
+
+#[diagnostic::do_not_recommend]
+impl<Owner> SameOwner<Owner> for Owner {}
+
+pub const fn same_owner<First: SameOwner<Owner>, Owner>() {}

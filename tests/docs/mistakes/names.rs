@@ -1,0 +1,20 @@
+//! Structs whose names are taken. `.ci/mistakes` looks for the text after each `//~` in the errors of that line.
+use vsr_server::prelude::*;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Door;
+
+#[actor(name = "door")]
+impl Door {
+    #[message] fn open(&mut self) {}
+    #[query] fn result(&self) -> u64 { 0 } //~ add `struct = ResultCall` to its mark
+    #[query(struct = Option)] fn option(&self) -> u64 { 0 }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Window;
+
+#[actor(name = "window")] //~ conflicting implementations
+impl Window {
+    #[message] fn open(&mut self) {} //~ add `struct = OtherName` to its mark
+}
