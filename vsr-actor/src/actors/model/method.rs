@@ -30,6 +30,11 @@ pub trait ActorMethod: Into<<Self::Actor as Actor>::Message> + Send + 'static {
 
     /// What the method returns.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
+
+    #[doc(hidden)]
+    fn __is_refusal(_reply: &Self::Reply) -> bool {
+        false
+    }
 }
 
 /// The reply of any method of an [`#[actor]`](macro@crate::actor). It is stored as the bare value, without the
@@ -39,12 +44,15 @@ pub trait ActorMethod: Into<<Self::Actor as Actor>::Message> + Send + 'static {
 /// [Read](Self::read) it before you write it as JSON, because only its type knows that form.
 #[must_use = "the reply may be a refusal: use `invoke`, which returns the method's own type"]
 #[non_exhaustive]
-pub struct MethodReply(Box<dyn AnyReply>);
+pub struct MethodReply {
+    value: Box<dyn AnyReply>,
+    is_refusal: bool,
+}
 
 impl MethodReply {
     /// Wraps what the method `M` has returned.
     pub fn of<M: ActorMethod>(reply: M::Reply) -> Self {
-        Self(Box::new(reply))
+        Self { is_refusal: M::__is_refusal(&reply), value: Box::new(reply) }
     }
 
     /// Returns the value, as the reply to the method `M`.
@@ -61,7 +69,7 @@ impl MethodReply {
 
     fn bytes_for<T>(&self) -> Result<Vec<u8>, PayloadError> {
         let mut bytes = Vec::new();
-        self.0
+        self.value
             .encode(&mut bytes)
             .map_err(|failure| crate::codec::payload_error::<T>(failure.to_string()))?;
         Ok(bytes)
@@ -90,9 +98,15 @@ impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
 #[inline]
 pub(in crate::actors) fn value_of<A: Actor>(reply: &A::Reply) -> &dyn AnyReply {
     match castaway::cast!(reply, &MethodReply) {
-        Ok(wrapped) => &*wrapped.0,
+        Ok(wrapped) => &*wrapped.value,
         Err(plain) => plain,
     }
+}
+
+/// Whether a method has returned `Err`.
+#[inline]
+pub(in crate::actors) fn is_refusal<A: Actor>(reply: &A::Reply) -> bool {
+    castaway::cast!(reply, &MethodReply).is_ok_and(|wrapped| wrapped.is_refusal)
 }
 
 impl Serialize for MethodReply {
@@ -103,7 +117,8 @@ impl Serialize for MethodReply {
 
 impl<'de> Deserialize<'de> for MethodReply {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        rmpv::Value::deserialize(deserializer).map(|value| Self(Box::new(value)))
+        rmpv::Value::deserialize(deserializer)
+            .map(|value| Self { value: Box::new(value), is_refusal: false })
     }
 }
 
