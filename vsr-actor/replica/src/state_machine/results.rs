@@ -53,6 +53,8 @@ pub trait Executor: Send {
 pub trait Guarded {
     /// Comes before the first restore.
     fn set_guard(&mut self, guard: Arc<Guard>);
+    /// Whether any effect is pending.
+    fn has_effects(&self) -> bool;
     /// Whether the stored values are being brought into the shape of the active version.
     fn is_migrating(&self) -> bool;
     /// Returns whether a survey would check more types than at the last call.

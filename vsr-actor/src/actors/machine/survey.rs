@@ -56,6 +56,10 @@ impl<T: ActorTypes, const VERSION: u32> Guarded for Actors<T, VERSION> {
         self.guard = Some(guard);
     }
 
+    fn has_effects(&self) -> bool {
+        self.state.head.effects.pending.len() > 0
+    }
+
     fn is_migrating(&self) -> bool {
         let head = &self.state.head;
         let is_about_to =
