@@ -13,7 +13,10 @@
 //! The private methods of public types are in traits here, so that they cannot hide a method of an application's own
 //! extension trait.
 
-pub use crate::client::internals::ClientInternals;
+pub use crate::client::{
+    internals::ClientInternals,
+    runners::{announce_runner, primary_stopped},
+};
 pub use crate::replica::{backup::stream_backup, companion::HasEffects, handle::HandleInternals};
 
 use crate::Commit;
@@ -57,7 +60,8 @@ pub mod telemetry {
     //! The metrics and spans of actors. Their tables are public in [`observe`](crate::observe).
 
     pub use crate::observe::actors::{
-        AttemptCounters, StateMeters, count_unread_signals, count_watch_reset,
+        AttemptCounters, StateMeters, count_unheard_refusal, count_unread_signals,
+        count_watch_reset,
     };
     pub use crate::observe::spans::{commit_span, effect_span};
 }

@@ -10,6 +10,8 @@ mod effect_batches;
 mod effect_commands;
 mod effect_fields;
 mod effect_outcomes;
+mod effect_retries;
+mod effect_runners;
 mod effect_scheduling;
 mod effects;
 mod events;
@@ -27,6 +29,7 @@ mod indexes;
 mod isolation;
 mod large;
 mod limits;
+mod logs;
 mod messages;
 mod migration_trials;
 mod migrations;
@@ -38,6 +41,7 @@ mod restores;
 mod settings;
 mod test_actor;
 mod timers;
+mod unheard_refusals;
 mod upgrades;
 
 use probe::*;
@@ -55,4 +59,5 @@ type SharedTypes = (
     handler_time::Sleeper,
     isolation::Bystander,
     (messages::Flaky, messages::Forgetful),
+    unheard_refusals::Account,
 );

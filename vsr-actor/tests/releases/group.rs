@@ -240,7 +240,7 @@ impl MixedGroup {
         self.hand_over(joiner).await;
     }
 
-    async fn change(&self, edit: impl Fn(Change) -> Change) {
+    pub(crate) async fn change(&self, edit: impl Fn(Change) -> Change) {
         for Replica { handle, .. } in self.replicas.values().cycle().take(200) {
             if handle.try_change(edit(handle.members().now.change())).await {
                 return sleep(SECOND).await;

@@ -5,6 +5,7 @@
 mod account;
 mod asks;
 mod customers;
+mod early_results;
 mod effect_limits;
 mod format_switch;
 mod group;
@@ -42,7 +43,7 @@ type Types1 = (
     Coupon,
     Run<Import>,
     OldProfile,
-    Invoice,
+    (Invoice, early_results::OldPayee),
     Run<Export>,
     (OldCart, OldCustomer, OldTill),
 );
@@ -52,6 +53,7 @@ type Types2 = (
     Order<ReceiptWithBalance>,
     Wallet<ReceiptWithBalance>,
     Savings<true>,
+    early_results::Payee,
     NewProfile,
     (NewCart, NewCustomer, NewTill),
 );

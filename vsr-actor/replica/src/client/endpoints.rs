@@ -37,6 +37,10 @@ pub(crate) struct Endpoint {
     pub(crate) guard: Weak<Guard>,
     /// Whether a local replica has a primary, and committed operations left to apply. No client waits for this, so a change wakes none.
     pub(crate) is_behind: Arc<AtomicBool>,
+    /// How often a local replica has stopped. It reveals a restart between two looks at the list.
+    pub(crate) stops: u64,
+    /// Whether a task has ever begun to run the effects of a local replica.
+    pub(crate) has_runner: Arc<AtomicBool>,
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
@@ -55,6 +59,8 @@ pub(crate) fn closed(id: ReplicaId) -> Endpoint {
         activity: None,
         guard: Weak::new(),
         is_behind: Arc::default(),
+        stops: 0,
+        has_runner: Arc::default(),
     }
 }
 
@@ -147,6 +153,11 @@ impl EndpointGuard {
         self.is_behind.store(is_behind, Ordering::Relaxed);
     }
 
+    /// The runner of a cluster also serves the members that have joined after its start.
+    pub(crate) fn has_runner(&self) -> bool {
+        self.endpoints.borrow().iter().any(|endpoint| endpoint.has_runner.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn announce_guard(&self, guard: &Arc<Guard>) {
         self.endpoints.send_modify(|endpoints| endpoints[self.index].guard = Arc::downgrade(guard));
     }
@@ -171,6 +182,7 @@ impl EndpointGuard {
         let mut old = None;
         self.endpoints.send_modify(|endpoints| {
             let endpoint = &mut endpoints[self.index];
+            endpoint.stops += u64::from(endpoint.queue.is_some());
             old = Some((
                 std::mem::replace(&mut endpoint.queue, queue),
                 std::mem::replace(&mut endpoint.reads, reads),

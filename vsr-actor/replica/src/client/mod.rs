@@ -17,6 +17,7 @@ mod read_route;
 mod reader;
 mod reads;
 mod resolve;
+pub(crate) mod runners;
 pub(crate) mod scratch;
 mod serial_map;
 pub(crate) mod session;

@@ -100,6 +100,8 @@ meters! {
     actor_watch_resets_total: Counter;
     /// Signals that workflows have accepted, but have not taken before their end. `workflows show` has their values.
     workflow_unread_signals_total: Counter;
+    /// Calls of a `#[message]` from a timer, an effect or another actor whose `Err` no caller has received. The log has each.
+    actor_unheard_refusals_total: Counter;
 }
 
 /// Counts the attempts at effects by their outcome.
@@ -131,4 +133,9 @@ pub fn count_watch_reset() {
 /// Counts the signals that a workflow has left unread.
 pub fn count_unread_signals(count: u64) {
     ProcessMeters::register(&[].into()).workflow_unread_signals_total.take(count);
+}
+
+/// Counts an `Err` that no caller receives.
+pub fn count_unheard_refusal() {
+    ProcessMeters::register(&[].into()).actor_unheard_refusals_total.take(1);
 }

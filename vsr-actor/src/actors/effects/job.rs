@@ -47,6 +47,8 @@ pub(super) struct Worker {
     pub(super) function: Option<Arc<dyn Function>>,
     /// The version of this binary, or `None` if the group has format 1.
     pub(super) version: Option<u32>,
+    /// The [`batch_version`](super::scheduler::Pending::batch_version) when the job began.
+    pub(super) active_version: Option<u32>,
     pub(super) shared: Arc<Shared>,
     pub(super) guard: Arc<Guard>,
     /// Identifies the runner in its term. It is 0 before format 7.
@@ -457,10 +459,27 @@ impl Worker {
     }
 
     async fn finish(&self, message: Result<Message, String>) -> Result<(), String> {
+        let message = message?;
+        if self.finish_early(&message).await {
+            return Ok(());
+        }
+
         let effect = &self.job.effect;
         let finish =
             Command::FinishEffect { id: effect.id, type_name: effect.actor.type_name.clone() };
-        self.commit(finish, message?).await
+        self.commit(finish, message).await
+    }
+
+    /// Returns whether the group keeps the message until its version is active. If the primary refuses that, the
+    /// ordinary commit waits for the version.
+    async fn finish_early(&self, message: &Message) -> bool {
+        let version = message.introduced_in;
+        if self.active_version.is_none_or(|active| version <= active) {
+            return false;
+        }
+
+        let finish = Command::FinishEarly { id: self.job.effect.id, version };
+        self.commit(finish, Message::of_library(message.bytes.clone())).await.is_ok()
     }
 
     /// Leaves the effect to an operator.

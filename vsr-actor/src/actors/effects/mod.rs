@@ -3,6 +3,7 @@
 mod clock;
 mod completions;
 mod config;
+mod early_result;
 pub(super) mod function;
 mod job;
 mod lane;
@@ -18,12 +19,13 @@ pub use config::{EffectConfig, Retry};
 use super::{
     handler::type_list::ActorTypes,
     machine::Actors,
-    model::{Actor, ActorId, Effect, workflow::TURN},
+    model::{Actor, ActorId, Effect, command::EARLY_RESULT, workflow::TURN},
     state::effects::Kind,
     workflow_data::error::WorkflowError,
     workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowFunction},
 };
 use crate::{Cluster, Handle, Status, TraceContext, util::after};
+use early_result::EarlyResult;
 use function::{Function, Typed};
 use runner::Runner;
 use shape::EffectFunction;
@@ -33,7 +35,7 @@ use std::{
 };
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use vsr_replica::internal::HasEffects;
+use vsr_replica::internal::{HasEffects, primary_stopped};
 
 /// The error of an attempt at an effect. Any error converts into it with `?`, and a [`Retry`] decides when the
 /// next attempt follows.
@@ -228,6 +230,7 @@ impl Effects {
         let of_turns = || self.functions.get(&(actor.clone(), TURN.into()));
         match self.functions.get(&kind).or_else(of_turns) {
             Some(registered) => Some(registered.function.clone()),
+            None if name == EARLY_RESULT => Some(Arc::new(EarlyResult)),
             None => (name == TURN).then(|| Arc::new(MissingCode) as _),
         }
     }
@@ -268,7 +271,7 @@ impl Effects {
         replica: Handle<Actors<T, VERSION>>,
         stop: impl Future<Output = ()>,
     ) {
-        let names = self.names().collect();
+        let names = self.names().chain([EARLY_RESULT]).collect();
         let shutdown_timeout = self.shutdown_timeout;
         let declaring = self.clone().declare_late(&replica);
         let mut runner = Runner::new(self, replica.client());
@@ -294,12 +297,24 @@ impl Effects {
 
     /// Returns a future that runs the effects of an in-process cluster until the cluster is shut down. Spawn
     /// it once.
+    ///
+    /// It behaves like a part of the current primary. A [crash](Cluster::crash) of that replica cuts off all attempts and
+    /// drops the futures of all workflows. The next primary repeats the attempts, and replays the workflows.
     pub fn run_in<T: ActorTypes, const VERSION: u32>(
         self,
         cluster: &Cluster<Actors<T, VERSION>>,
     ) -> impl Future<Output = ()> + Send + use<T, VERSION> {
         let client = cluster.client();
-        async move { Runner::new(self, client).lead().await }
+        async move {
+            loop {
+                let mut runner = Runner::new(self.clone(), client.clone());
+                tokio::select! {
+                    biased;
+                    () = primary_stopped(&client) => {}
+                    () = runner.lead() => return,
+                }
+            }
+        }
     }
 }
 

@@ -36,6 +36,7 @@ use tokio::{
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
 };
+use vsr_replica::internal::announce_runner;
 
 /// A replica wakes the runners that have read from it. If it is cut off, a commit at another one does, but not
 /// more often than this.
@@ -107,6 +108,8 @@ pub(super) struct Jobs {
 
 impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
     pub(super) fn new(effects: Effects, client: Client<Actors<T, VERSION>>) -> Self {
+        announce_runner(&client);
+
         let shared = Arc::new(Shared {
             connection: Arc::new(client.clone()),
             replays: crate::actors::workflows::Replays::new(VERSION),
@@ -235,6 +238,7 @@ impl Jobs {
                 job: Arc::new(job),
                 function: self.effects.function_for(kind),
                 version: pending.has_results.then_some(version),
+                active_version: pending.batch_version,
                 shared: self.shared.clone(),
                 guard: guard.clone(),
                 claim: self.claim,
@@ -313,7 +317,7 @@ impl Jobs {
     }
 
     fn complete(&mut self, mut worker: Worker, message: Message, now: Duration) {
-        // A message that waits for its version must not hold up others.
+        // A message that is ahead of its version needs another command.
         let is_due = self.batch_version.is_some_and(|active| message.introduced_in <= active);
         if !is_due || !Completions::accepts(&message) {
             self.tasks.spawn(async move {

@@ -6,11 +6,11 @@
 
 use super::{
     EffectConfig,
-    lane::{Customer, Lane, Ticket},
+    lane::{Customer, Lane, Round, Ticket},
 };
 use crate::{
     actors::{
-        model::{Encoded, Position, bugs::Bug},
+        model::{Encoded, Position, bugs::Bug, command::EARLY_RESULT},
         state::{
             State,
             effects::{EffectStatus, EffectTable, Kind, PendingEffect},
@@ -193,6 +193,8 @@ pub(in crate::actors) struct Scheduler {
     term: Option<Term>,
     /// The last effect that was taken from the table.
     cursor: Option<Position>,
+    /// The active version at the last plan.
+    version: u32,
     /// Whether the table has effects behind the cursor.
     has_unseen: bool,
     /// The effects whose jobs have ended since the last plan.
@@ -258,6 +260,12 @@ impl Scheduler {
         });
         self.term = Some(Term { revision: table.revision, ..term });
 
+        // The cursor has passed the results that waited for this version.
+        let version = pending.batch_version.unwrap_or(0);
+        if mem::replace(&mut self.version, version) != version {
+            self.cursor = None;
+        }
+
         let mut plan = Plan::default();
         for id in self.take_candidates(table, term.revision, now) {
             let effect = table.pending.get(&id).filter(|effect| !effect.is_failed());
@@ -266,7 +274,9 @@ impl Scheduler {
                 if effect.is_some_and(|effect| must_abort(effect)) {
                     plan.aborts.push(id);
                 }
-            } else if let Some(effect) = effect {
+            } else if let Some(effect) = effect
+                && !awaits_version(effect, version)
+            {
                 self.enqueue(effect, term, now);
             } else {
                 self.tracked.remove(&id);
@@ -344,7 +354,8 @@ impl Scheduler {
 
         if tracked.ticket.is_none() {
             self.last_ticket += 1;
-            let ticket = Ticket { effect: id, number: self.last_ticket };
+            let round = Round::after(tracked.attempts);
+            let ticket = Ticket { effect: id, number: self.last_ticket, round };
             tracked.ticket = Some(ticket.number);
 
             let lane = self.lane_of(effect, tracked.commands.is_called_off);
@@ -401,7 +412,7 @@ impl Scheduler {
         tracked.is_running = true;
         tracked.is_inherited = false;
         let is_untried = mem::take(&mut tracked.is_untried);
-        lane.start(&Customer::of(effect), now);
+        lane.start(&Customer::of(effect), Round::after(tracked.attempts), now);
 
         Some(Job {
             effect: effect.clone(),
@@ -417,7 +428,7 @@ impl Scheduler {
     /// Lets the next attempt of a job's kind begin.
     pub(in crate::actors) fn free_place(&mut self, job: &Job, has_failed: bool, now: Duration) {
         let lane = self.lane_of(&job.effect, job.work == Work::Notify);
-        lane.end(&Customer::of(&job.effect), has_failed, now);
+        lane.end(&Customer::of(&job.effect), Round::after(job.attempt - 1), has_failed, now);
     }
 
     /// Ends a job that has freed its place. Without a setback, the next reading decides whether its effect is done.
@@ -458,6 +469,10 @@ impl Scheduler {
         let next_suspect = blocking_suspect.map(|suspect| suspect.deadline);
         self.lanes.values().filter_map(Lane::next_due).chain(next_suspect).min()
     }
+}
+
+fn awaits_version(effect: &PendingEffect, active: u32) -> bool {
+    effect.writer > active && effect.name == EARLY_RESULT
 }
 
 /// An operator's discard aborts the attempt in flight. An actor's cancellation lets it finish.

@@ -9,9 +9,10 @@ use crate::{
     actors::{
         handler::{failed::guarded, sites},
         model::{
-            ActorId, Failure,
-            command::{Command, Completion},
+            ActorId, Encoded, Failure, Position,
+            command::{Command, Completion, EARLY_RESULT},
             limits::at_most,
+            outputs::Output,
         },
         results::{Step, wire::take},
     },
@@ -39,6 +40,35 @@ impl Engine<'_> {
             }
         }
         Ok(finished)
+    }
+
+    /// Ends an effect, and keeps its result until `version` is active. Returns 1 if it was pending.
+    pub(super) fn finish_early(
+        &mut self,
+        id: Position,
+        version: u32,
+        message: &[u8],
+    ) -> Result<u64, Failure> {
+        // The stored result waits for this binary's version.
+        if version <= self.commit.version || version > self.fork.binary.version {
+            return Err(Failure::not_applicable(format!(
+                "this primary does not wait for version {version}"
+            )));
+        }
+
+        let head = &self.fork.head;
+        let Some(effect) = head.effects.pending.get(&id).cloned() else { return Ok(0) };
+        let type_name = effect.actor.type_name.clone();
+        if head.effects.is_full(&(type_name.clone(), EARLY_RESULT.into()), head.limits.effects_max)
+        {
+            return Err(Failure::overloaded("effects_max"));
+        }
+        self.check_completion(&type_name, message)?;
+
+        let result = Output::Effect(EARLY_RESULT.into(), Encoded(message.into()));
+        self.emit(&Step::Visited((&effect.actor).into()));
+        self.emit_outputs(&[result], effect.progress.trace);
+        Ok(self.emit(&Step::Command(Command::FinishEffect { id, type_name }, &[])))
     }
 
     /// Checks the size of the message with an effect's result, and that it can be decoded.

@@ -86,7 +86,17 @@ pub(in crate::actors) enum Command {
         type_name: SmolStr,
         name: SmolStr,
     },
+    /// Replaces an effect with an [`EARLY_RESULT`], because its message needs this version. Only its steps are logged.
+    /// Primaries up to release 0.1.5 refuse it.
+    FinishEarly {
+        id: Position,
+        version: u32,
+    },
 }
+
+/// The name of an effect whose value is the result of another, and which ends when its writer's version is active.
+/// In the queue, that message could reach an older binary, or would hold up its actor's other messages.
+pub(in crate::actors) const EARLY_RESULT: &str = "(early-result)";
 
 /// The result of one effect in a batch.
 #[derive(Serialize, Deserialize)]

@@ -264,6 +264,7 @@ impl ResidentState {
             Command::Erase
             | Command::Follow(_)
             | Command::FinishEffects
+            | Command::FinishEarly { .. }
             | Command::PauseEffect { .. } => {}
 
             Command::EndPauses => return self.end_pauses(),

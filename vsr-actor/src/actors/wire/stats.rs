@@ -95,7 +95,7 @@ pub struct Stats {
     pub stored_bytes: u64,
     /// Messages that were handled since the group began, including those that failed.
     pub messages_total: u64,
-    /// Messages whose handler failed since the group began.
+    /// Messages whose handler failed since the group began, or returned an `Err` that no caller received.
     pub failures_total: u64,
     /// The current limits.
     pub limits: ActorLimits,

@@ -17,6 +17,7 @@ impl ReplicaTask {
             self.tend_records(now)?;
             self.enter_version_after(self.core.last_applied());
             self.tend_survey(now.monotonic);
+            self.check_runner(now.monotonic);
 
             // A new version or the survey may have asked for a migration.
             if let Some(next) = self.user.machine.next_tick_changed()? {

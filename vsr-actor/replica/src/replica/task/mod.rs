@@ -20,6 +20,7 @@ mod finishing;
 mod inputs;
 mod publishing;
 mod restoring;
+mod runner_check;
 mod stopping;
 mod waiting;
 
@@ -57,6 +58,7 @@ use crate::{
     },
 };
 use finishing::effects_before_applying;
+use runner_check::RunnerCheck;
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
@@ -116,6 +118,7 @@ pub(crate) struct ReplicaTask {
     pub(super) clock: TurnClock,
     pause: Arc<Pause>,
     members: MemberTracker,
+    runner_check: RunnerCheck,
     /// Set once a shutdown has begun.
     shutdown: Option<Shutdown>,
     /// How long slow operations have blocked the task since the last turn.
@@ -237,6 +240,7 @@ impl ReplicaTask {
             loan: None,
             clock: TurnClock::new(clock),
             members: MemberTracker::new(members),
+            runner_check: RunnerCheck::NotNeeded,
             shutdown: None,
             held: Duration::ZERO,
             core,

@@ -1,0 +1,35 @@
+//! Ties the task that runs effects to the replicas of its client.
+
+use super::{Client, endpoints::Endpoint};
+use crate::StateMachine;
+use std::{future::pending, mem, sync::atomic::Ordering::Relaxed};
+
+/// Tells the group's replicas in this process that a task runs their effects.
+pub fn announce_runner<M: StateMachine>(client: &Client<M>) {
+    for endpoint in client.route.endpoints.borrow().iter() {
+        endpoint.has_runner.store(true, Relaxed);
+    }
+}
+
+/// Completes when a replica stops while it is the latest primary.
+pub async fn primary_stopped<M: StateMachine>(client: &Client<M>) {
+    let mut endpoints = client.route.endpoints.clone();
+    let mut primary = None;
+    let stopped = endpoints.wait_for(|endpoints| {
+        let former = mem::replace(&mut primary, latest_primary(endpoints));
+        former.is_some_and(|(index, stops)| endpoints[index].stops != stops)
+    });
+
+    if stopped.await.is_err() {
+        pending().await
+    }
+}
+
+/// Returns its index, and how often it has stopped so far.
+fn latest_primary(endpoints: &[Endpoint]) -> Option<(usize, u64)> {
+    let leads =
+        |endpoint: &Endpoint| endpoint.started.is_some_and(|(_, primary)| primary == endpoint.id);
+    let primaries = endpoints.iter().enumerate().filter(|(_, endpoint)| leads(endpoint));
+    let (index, latest) = primaries.max_by_key(|(_, endpoint)| endpoint.started)?;
+    Some((index, latest.stops))
+}
