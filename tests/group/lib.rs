@@ -22,6 +22,7 @@ pub struct Group<T: ActorTypes> {
     pub system: ActorSystem,
     runner: Option<AbortHandle>,
     restored: Option<(Handle<Actors<T>>, Directory)>,
+    restores: u64,
 }
 
 impl<T: ActorTypes> Group<T> {
@@ -34,7 +35,7 @@ impl<T: ActorTypes> Group<T> {
     /// Like [`start`](Self::start), for a cluster with other options, such as a data directory.
     pub fn new(cluster: Cluster<Actors<T>>) -> Self {
         let system = ActorSystem::new(cluster.client());
-        Self { cluster, system, runner: None, restored: None }
+        Self { cluster, system, runner: None, restored: None, restores: 0 }
     }
 
     /// Like [`new`](Self::new), but starts a runner before it creates the client.
@@ -95,7 +96,8 @@ impl<T: ActorTypes> Group<T> {
         self.stop_runner();
 
         let id = ReplicaId(0);
-        config.cluster = ClusterId(9);
+        config.cluster = ClusterId(9 + self.restores);
+        self.restores += 1;
         let log = FileLog::new(directory.join("data"));
         log.force_from(directory.join(BACKUP_FILE), id, config.cluster, Actors::<T>::default())
             .await
