@@ -1,12 +1,12 @@
 //! Chapter 4: the bank as a service.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod account;
-mod payouts;
+mod mail;
 #[cfg(test)]
 mod tests;
 
 use vsr_server::prelude::*;
 
 fn main() -> std::process::ExitCode {
-    Server::<account::Bank>::with_actors("bank", Effects::new().on(payouts::pay_out)).run()
+    Server::<account::Bank>::with_actors("bank", Effects::new().on(mail::send)).run()
 }

@@ -34,16 +34,17 @@ fn a_refused_credit_takes_the_debit_back() -> Result<(), Box<dyn Error>> {
 }
 
 #[test]
-fn only_a_rejected_payout_is_refunded() -> Result<(), Box<dyn Error>> {
+fn only_a_rejected_address_is_marked_as_bad() -> Result<(), Box<dyn Error>> {
     let mut ada = TestActor::<Account>::new("ada");
     ada.invoke(Deposit { cents: 500 })??;
-    for cents in [200, 30] {
-        ada.invoke(Withdraw { iban: "DE02".into(), cents })??;
+    for email in ["nowhere", "ada@example.org"] {
+        ada.invoke(Withdraw { email: email.into(), cents: 30 })??;
     }
-    let payouts = ada.effects::<Payout>();
-    ada.finish_effect::<Payout>(payouts[0].0, false)?;
-    ada.fail_effect::<Payout>(payouts[1].0, "the other bank does not answer")?;
-    assert_eq!(ada.state().cents, 470);
+
+    let receipts = ada.effects::<Receipt>();
+    ada.finish_effect::<Receipt>(receipts[0].0, false)?;
+    ada.fail_effect::<Receipt>(receipts[1].0, "the mail service does not answer")?;
+    assert_eq!(ada.state().bad_email.as_deref(), Some("nowhere"));
     Ok(())
 }
 
@@ -57,7 +58,7 @@ fn random_request(random: &mut Prng, _client: usize) -> ActorRequest {
         0 => ActorRequest::invoke(from, Deposit { cents: 2 * cents }),
         1 => ActorRequest::invoke(from, pay),
         2 => ActorRequest::invoke(from, Plan { after: DAY, from: from.into(), pay }),
-        _ => ActorRequest::invoke(from, Withdraw { iban: "DE02".into(), cents }),
+        _ => ActorRequest::invoke(from, Withdraw { email: "ada@example.org".into(), cents }),
     }
 }
 
@@ -74,7 +75,7 @@ fn money_is_conserved(bank: &Bank) -> Result<(), String> {
 fn no_fault_loses_money() -> Result<(), vsr_test::Failure> {
     let report = ActorSimulation::new(1, Bank::default)
         .workload(random_request)
-        .effect(|random, _: &Payout| random.chance(800))
+        .effect(|random, _: &Receipt| random.chance(800))
         .invariant(money_is_conserved)
         .seeds(5)
         .run()?;

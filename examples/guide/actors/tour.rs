@@ -1,7 +1,7 @@
 //! Chapter 3: timers, effects and events.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod account;
-mod payouts;
+mod mail;
 
 use account::{Account, Balance, Bank, Deposit, Pay, Plan, Transfer, Withdraw};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use vsr_server::prelude::*;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::in_process(3, Bank::default).await?;
-    tokio::spawn(Effects::new().on(payouts::pay_out).run_in(&cluster));
+    tokio::spawn(Effects::new().on(mail::send).run_in(&cluster));
     let bank = ActorSystem::new(cluster.client());
     let ada = bank.actor::<Account>("ada");
     let (_account, position) = ada.state().await?;
@@ -32,7 +32,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     println!("the rent: {:?}", [next_balance().await?, next_balance().await?]);
-    ada.invoke(Withdraw { iban: "closed".into(), cents: 200 }).await??;
-    println!("the payout: {:?}", [next_balance().await?, next_balance().await?]);
+
+    ada.invoke(Withdraw { email: "nowhere".into(), cents: 200 }).await??;
+    ada.wait_until(|account| account.bad_email.is_some()).await?;
+    println!("the receipt has bounced, and ada has {}", next_balance().await?);
     Ok(cluster.shutdown().await?)
 }

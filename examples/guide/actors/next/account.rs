@@ -9,6 +9,7 @@ pub struct Account {
     pub cents: u64,
     pub paid_in: u64,
     pub paid_out: u64,
+    pub bad_email: Option<String>,
     #[serde(default)]
     pub is_frozen: bool,
 }
@@ -40,12 +41,12 @@ impl Account {
     pub fn withdraw(
         &mut self,
         tx: &mut Transaction<Self>,
-        iban: String,
+        email: String,
         cents: u64,
     ) -> Result<(), String> {
         self.debit(tx, cents)?;
         self.paid_out = self.paid_out.checked_add(cents).ok_or("too much money")?;
-        tx.effect(Payout { iban, cents });
+        tx.effect(Receipt { email, cents });
         Ok(())
     }
 
@@ -62,10 +63,9 @@ impl Account {
         Ok(())
     }
 
-    #[transaction]
-    fn refund(&mut self, tx: &mut Transaction<Self>, cents: u64) -> Result<(), String> {
-        self.paid_out -= cents;
-        self.credit(tx, cents)
+    #[message]
+    fn bounced(&mut self, email: String) {
+        self.bad_email = Some(email);
     }
 
     // Without a mark, this is an ordinary method.
@@ -100,19 +100,19 @@ impl Transfer {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Payout {
-    pub iban: String,
+pub struct Receipt {
+    pub email: String,
     pub cents: u64,
 }
 
-impl Effect for Payout {
-    const NAME: &str = "payout";
+impl Effect for Receipt {
+    const NAME: &str = "receipt";
     type Actor = Account;
-    /// Whether the other bank has accepted the money.
+    /// Whether the mail service has accepted the address.
     type Output = bool;
 
     fn into_message(self, result: Result<bool, GaveUp>) -> Option<AccountMessage> {
-        (result == Ok(false)).then_some(Refund { cents: self.cents }.into())
+        (result == Ok(false)).then_some(Bounced { email: self.email }.into())
     }
 }
 
