@@ -28,7 +28,8 @@ impl StateMachine for Purses {
     fn handle_commit(&mut self, _commit: &Commit, operation: Operation) -> Option<String> {
         match operation {
             Operation::Earn { name, amount } => {
-                *self.money.entry(name).or_default() += amount;
+                let coins = self.money.entry(name).or_default();
+                *coins = coins.checked_add(amount)?;
                 None
             }
             Operation::CollectTax => {

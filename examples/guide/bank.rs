@@ -18,6 +18,7 @@ pub enum Operation {
 pub enum Receipt {
     Balance(u64),
     TooPoor { has: u64 },
+    TooMuch,
 }
 
 impl Bank {
@@ -38,7 +39,10 @@ impl Bank {
     pub fn apply(&mut self, operation: Operation) -> Receipt {
         match operation {
             Operation::Deposit { to, cents } => {
-                self.paid_in += u64::from(cents);
+                let Some(paid_in) = self.paid_in.checked_add(cents.into()) else {
+                    return Receipt::TooMuch;
+                };
+                self.paid_in = paid_in;
                 self.add(to, cents)
             }
             Operation::Transfer { from, to, cents } => {
@@ -54,7 +58,7 @@ impl Bank {
 
     fn add(&mut self, name: String, cents: u32) -> Receipt {
         let balance = self.accounts.entry(name).or_default();
-        *balance += u64::from(cents);
+        *balance = balance.checked_add(cents.into()).expect("no balance exceeds `paid_in`");
         Receipt::Balance(*balance)
     }
 }

@@ -36,6 +36,7 @@ pub enum Operation {
 pub enum Receipt {
     Balance(u64),
     TooPoor { has: u64 },
+    TooMuch,
 }
 
 impl StateMachine for Bank {
@@ -55,11 +56,17 @@ impl StateMachine for Bank {
         match operation {
             Operation::Deposit { to, cents, currency: Currency::Dollar } => {
                 let balance = self.dollars.entry(to).or_default();
-                *balance += u64::from(cents);
-                Receipt::Balance(*balance)
+                let Some(sum) = balance.checked_add(cents.into()) else {
+                    return Receipt::TooMuch;
+                };
+                *balance = sum;
+                Receipt::Balance(sum)
             }
             Operation::Deposit { to, cents, currency: Currency::Euro } => {
-                self.paid_in += u64::from(cents);
+                let Some(paid_in) = self.paid_in.checked_add(cents.into()) else {
+                    return Receipt::TooMuch;
+                };
+                self.paid_in = paid_in;
                 self.add(to, cents)
             }
             Operation::Transfer { from, to, cents } => {
@@ -77,7 +84,7 @@ impl StateMachine for Bank {
 impl Bank {
     fn add(&mut self, name: String, cents: u32) -> Receipt {
         let balance = self.accounts.entry(name).or_default();
-        *balance += u64::from(cents);
+        *balance = balance.checked_add(cents.into()).expect("no balance exceeds `paid_in`");
         Receipt::Balance(*balance)
     }
 }

@@ -29,6 +29,7 @@ async fn branch(id: ReplicaId, data: &Path) -> Result<(), Box<dyn Error>> {
         match bank.request(deposit(name, cents.parse()?)).await? {
             Receipt::Balance(cents) => println!("{name} has {cents}"),
             Receipt::TooPoor { has } => println!("{name} has only {has}"),
+            Receipt::TooMuch => println!("the bank cannot hold that much"),
         }
     }
     replica.shutdown().await?;

@@ -5,10 +5,10 @@ use vsr_actor::prelude::*;
 struct Account(i64);
 impl StateMachine for Account {
     type Operation = i64;
-    type Reply = i64;
-    fn handle_commit(&mut self, _commit: &Commit, cents: i64) -> i64 {
-        self.0 += cents;
-        self.0
+    type Reply = Option<i64>;
+    fn handle_commit(&mut self, _commit: &Commit, cents: i64) -> Option<i64> {
+        self.0 = self.0.checked_add(cents)?;
+        Some(self.0)
     }
 }
 
@@ -16,8 +16,8 @@ impl StateMachine for Account {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::in_process(3, Account::default).await?;
     let account = cluster.client();
-    println!("after a deposit: {}", account.request(500).await?);
+    println!("after a deposit: {:?}", account.request(500).await?);
     cluster.crash(cluster.primary().await?).await?;
-    println!("after a crash and another: {}", account.request(20).await?);
+    println!("after a crash and another: {:?}", account.request(20).await?);
     Ok(cluster.shutdown().await?)
 }

@@ -80,6 +80,7 @@ impl Product {
         Ok(self.price_of(count))
     }
 
+    /// The product of two `u32` always fits.
     fn price_of(&self, count: u32) -> u64 {
         u64::from(count) * u64::from(self.cents)
     }
