@@ -163,37 +163,37 @@ mod effects {
 
     #[derive(Default, Serialize, Deserialize)]
     struct Invoice {
-        is_paid: Option<bool>,
+        is_accepted: Option<bool>,
     }
 
     #[actor(name = "invoice")]
     impl Invoice {
         #[message]
-        fn collect(&mut self, cx: &mut ActorContext<Self>, merchant: String, cents: u64) {
-            cx.effect(Charge { merchant, cents });
+        fn issue(&mut self, cx: &mut ActorContext<Self>, merchant: String, text: String) {
+            cx.effect(Notice { merchant, text });
         }
 
         #[message]
-        fn charged(&mut self, is_paid: bool) {
-            self.is_paid = Some(is_paid);
+        fn notified(&mut self, is_accepted: bool) {
+            self.is_accepted = Some(is_accepted);
         }
     }
 
     #[derive(Serialize, Deserialize)]
-    struct Charge {
+    struct Notice {
         merchant: String,
-        cents: u64,
+        text: String,
     }
 
-    impl Effect for Charge {
-        const NAME: &str = "charge";
+    impl Effect for Notice {
+        const NAME: &str = "notice";
         type Actor = Invoice;
-        /// Whether the provider has accepted the card.
+        /// Whether the merchant's server has accepted the notice.
         type Output = bool;
 
         fn into_message(self, result: Result<bool, GaveUp>) -> Option<InvoiceMessage> {
-            // After `GaveUp` the card may have been charged, so leave that case to an operator.
-            result.ok().map(|is_paid| Charged { is_paid }.into())
+            // After `GaveUp` the notice may have arrived, so leave that case to an operator.
+            result.ok().map(|is_accepted| Notified { is_accepted }.into())
         }
 
         fn fairness_key(&self) -> Option<String> {
@@ -201,10 +201,10 @@ mod effects {
         }
     }
 
-    async fn charge(api: Api, effect: Charge, attempt: Attempt) -> Result<bool, EffectError> {
-        match api.post(&attempt.key, effect.cents).await? {
+    async fn notify(api: Api, effect: Notice, attempt: Attempt) -> Result<bool, EffectError> {
+        match api.post(&attempt.key, &effect.text).await? {
             200 => Ok(true),
-            402 => Ok(false),
+            410 => Ok(false),
             429 => Err(Retry::after(Duration::from_secs(30), "too many requests").into()),
             400 => Err(Retry::never("the request is malformed").into()),
             status => Err(format!("status {status}").into()),
@@ -213,10 +213,10 @@ mod effects {
 
     fn effects(api: Api) -> Effects {
         let config = EffectConfig::new().timeout(Duration::from_secs(10)).attempts_max(5);
-        Effects::new().on_with(config, move |effect, attempt| charge(api.clone(), effect, attempt))
+        Effects::new().on_with(config, move |effect, attempt| notify(api.clone(), effect, attempt))
     }
 
-    /// A payment provider that answers with these statuses in turn, and repeats the last.
+    /// A merchant's server that answers with these statuses in turn, and repeats the last.
     #[derive(Clone)]
     struct Api {
         statuses: &'static [u16],
@@ -224,7 +224,7 @@ mod effects {
     }
 
     impl Api {
-        async fn post(&self, key: &str, _cents: u64) -> Result<u16, EffectError> {
+        async fn post(&self, key: &str, _text: &str) -> Result<u16, EffectError> {
             let mut keys = self.keys.lock().unwrap();
             let status = self.statuses[keys.len().min(self.statuses.len() - 1)];
             keys.push(key.into());
@@ -232,50 +232,50 @@ mod effects {
         }
     }
 
-    /// What has become of an invoice a minute after it was collected.
-    struct Collected {
-        is_paid: Option<bool>,
+    /// What has become of an invoice a minute after it was issued.
+    struct Issued {
+        is_accepted: Option<bool>,
         keys: Vec<String>,
         pending: Vec<EffectStatus>,
     }
 
-    async fn collect(statuses: &'static [u16]) -> Result<Collected, Box<dyn Error>> {
+    async fn issue(statuses: &'static [u16]) -> Result<Issued, Box<dyn Error>> {
         let api = Api { statuses, keys: Arc::default() };
         let cluster = Cluster::in_process(3, Actors::<Invoice>::default).await?;
         tokio::spawn(effects(api.clone()).run_in(&cluster));
 
         let system = ActorSystem::new(cluster.client());
         let invoice = system.actor::<Invoice>("17");
-        invoice.invoke(Collect { merchant: "acme".into(), cents: 500 }).await?;
+        invoice.invoke(Issue { merchant: "acme".into(), text: "due in May".into() }).await?;
         tokio::time::sleep(Duration::from_secs(60)).await;
 
-        let is_paid = invoice.state().await?.0.is_paid;
+        let is_accepted = invoice.state().await?.0.is_accepted;
         let pending = system.effects(None).await?.into_iter().map(|effect| effect.status).collect();
         cluster.shutdown().await?;
 
         let keys = api.keys.lock().unwrap().clone();
-        Ok(Collected { is_paid, keys, pending })
+        Ok(Issued { is_accepted, keys, pending })
     }
 
     #[tokio::test(start_paused = true)]
     async fn errors_are_retried_with_one_key_and_an_output_is_final() {
-        for (statuses, is_paid) in [(&[500, 429, 200], true), (&[500, 500, 402], false)] {
-            let collected = collect(statuses).await.unwrap();
+        for (statuses, is_accepted) in [(&[500, 429, 200], true), (&[500, 500, 410], false)] {
+            let issued = issue(statuses).await.unwrap();
 
-            assert_eq!(collected.is_paid, Some(is_paid));
-            assert_eq!(collected.keys, vec![collected.keys[0].clone(); 3]);
-            assert!(collected.pending.is_empty());
+            assert_eq!(issued.is_accepted, Some(is_accepted));
+            assert_eq!(issued.keys, vec![issued.keys[0].clone(); 3]);
+            assert!(issued.pending.is_empty());
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_effect_that_is_given_up_without_a_message_waits_for_an_operator() {
         for (statuses, attempts) in [(&[400], 1), (&[500], 5)] {
-            let collected = collect(statuses).await.unwrap();
+            let issued = issue(statuses).await.unwrap();
 
-            assert_eq!(collected.is_paid, None);
-            assert_eq!(collected.keys.len(), attempts);
-            assert!(matches!(collected.pending[..], [EffectStatus::Failed(_)]));
+            assert_eq!(issued.is_accepted, None);
+            assert_eq!(issued.keys.len(), attempts);
+            assert!(matches!(issued.pending[..], [EffectStatus::Failed(_)]));
         }
     }
 }
@@ -395,7 +395,7 @@ mod methods {
         seats: u64,
     }
 
-    #[workflow(name = "trial", state = Plan)]
+    #[saga(name = "trial", state = Plan)]
     impl Trial {
         const RETENTION: Duration = WEEK;
 

@@ -13,7 +13,7 @@ mod released {
     impl Account {
         #[message]
         pub(super) fn deposit(&mut self, cents: u64) {
-            self.cents += cents;
+            self.cents = self.cents.checked_add(cents).expect("too much money");
         }
     }
 }
@@ -36,7 +36,7 @@ mod new_field {
     impl Account {
         #[message]
         fn deposit(&mut self, cx: &mut ActorContext<Self>, cents: u64) {
-            self.cents += cents;
+            self.cents = self.cents.checked_add(cents).expect("too much money");
             if cx.version() >= 2 {
                 self.highest = self.highest.max(self.cents);
             }
@@ -133,7 +133,7 @@ mod renamed {
     impl Account {
         #[message(name = "Deposit")]
         fn pay_in(&mut self, #[serde(rename = "cents")] amount: u64) {
-            self.balance += amount;
+            self.balance = self.balance.checked_add(amount).expect("too much money");
         }
     }
 
@@ -170,7 +170,7 @@ mod removed_field {
 
         #[message]
         fn deposit(&mut self, cents: u64) {
-            self.cents += cents;
+            self.cents = self.cents.checked_add(cents).expect("too much money");
         }
     }
 
@@ -200,7 +200,7 @@ mod new_step {
         cents: u64,
     }
 
-    #[workflow(name = "payout", signal = bool)]
+    #[saga(name = "payout", signal = bool)]
     impl Payout {
         async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
             if cx.version() >= 2 {
@@ -303,14 +303,14 @@ mod state_machine {
 
     impl StateMachine for Till {
         type Operation = u64;
-        type Reply = u64;
+        type Reply = Option<u64>;
         const NAMED_SINCE: Option<u32> = Some(0);
         const VERSION: u32 = 2; // was 1
 
-        fn handle_commit(&mut self, commit: &Commit, cents: u64) -> u64 {
+        fn handle_commit(&mut self, commit: &Commit, cents: u64) -> Option<u64> {
             let fee = if commit.version >= 2 { cents / 100 } else { 0 };
-            self.cents += cents - fee;
-            self.cents
+            self.cents = self.cents.checked_add(cents - fee)?;
+            Some(self.cents)
         }
     }
 
@@ -318,7 +318,7 @@ mod state_machine {
     async fn a_group_of_version_2_charges_the_fee() -> Result<(), Box<dyn std::error::Error>> {
         let cluster = Cluster::in_process(3, Till::default).await?;
 
-        assert_eq!(cluster.client().request(1000).await?, 990);
+        assert_eq!(cluster.client().request(1000).await?, Some(990));
         Ok(cluster.shutdown().await?)
     }
 }

@@ -27,7 +27,7 @@ struct Account {
 impl Account {
     #[message]
     fn deposit(&mut self, cents: Cents) -> i64 {
-        self.cents += cents.0;
+        self.cents = self.cents.checked_add(cents.0).expect("too much money");
         self.cents
     }
 

@@ -17,7 +17,7 @@ struct Case {
     verdict: Option<Verdict>,
 }
 
-#[workflow(name = "review", state = Case)]
+#[saga(name = "review", state = Case)]
 impl Review {
     /// A refusal has the verdict that came first.
     #[update]
@@ -31,12 +31,14 @@ impl Review {
     }
 
     async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
-        cx.wait_until(Duration::from_secs(3600), |case| case.verdict.is_some()).await?;
+        let hour = Duration::from_secs(3600);
+        let is_decided = cx.wait_until(hour, |case| case.verdict.is_some()).await?;
 
-        match cx.state(|case| case.verdict) {
-            Some(Verdict::Approve) => cx.irreversible(step("wire", (), async |(), _| Ok(()))).await,
-            Some(Verdict::Reject) => cx.abort(Unpaid::Rejected),
-            None => cx.abort(Unpaid::Expired),
+        // This closes the case, so that `decide` refuses a verdict after the timeout.
+        match cx.state(|case| *case.verdict.get_or_insert(Verdict::Reject)) {
+            Verdict::Approve => cx.irreversible(step("wire", (), async |(), _| Ok(()))).await,
+            Verdict::Reject if is_decided => cx.abort(Unpaid::Rejected),
+            Verdict::Reject => cx.abort(Unpaid::Expired),
         }
     }
 }
@@ -70,4 +72,5 @@ fn a_review_without_a_verdict_expires() {
     let mut test = TestWorkflow::start_saga("17", Review, Review::run);
     test.advance(Duration::from_secs(3600));
     assert_eq!(test.result().unwrap().unwrap_err().reason(), Some(Unpaid::Expired));
+    assert_eq!(test.state().unwrap().verdict, Some(Verdict::Reject));
 }
