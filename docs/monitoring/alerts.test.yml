@@ -414,6 +414,23 @@ tests:
         eval_time: 25m
         exp_samples: []
 
+  - name: a step whose provider repeats a 500 is reported within 20 minutes, even with a failover
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x16 0x13 }
+      - { series: 'vsr_actor_oldest_effect_age{job="shop", instance="a", group="0", replica="0", effect="(step)"}', values: 0+60x30 }
+      - { series: 'vsr_up{job="shop", instance="b", group="0", replica="1"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="b", cluster="1", replica="1"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", group="0", replica="1"}', values: 0x17 1x12 }
+      - { series: 'vsr_actor_oldest_effect_age{job="shop", instance="b", group="0", replica="1", effect="(step)"}', values: 0+60x30 }
+    promql_expr_test:
+      - expr: group by (alertname, effect) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="VsrEffectOld", effect="(step)"}', value: 1 }
+
   - name: events fill their space, and a backup replica finds damage
     interval: 1m
     input_series:

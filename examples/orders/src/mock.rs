@@ -37,6 +37,8 @@ struct Body {
 struct Books {
     ledger: Ledger,
     last_requests: BTreeMap<String, SystemTime>,
+    /// The path at which each idempotency key was first used.
+    paths: BTreeMap<String, String>,
 }
 
 type Shared = State<Arc<Mutex<Books>>>;
@@ -50,12 +52,17 @@ async fn receive(
     let Some(key) = headers.get("Idempotency-Key").and_then(|key| key.to_str().ok()) else {
         return StatusCode::BAD_REQUEST;
     };
+    let Books { ledger: Ledger(orders), last_requests, paths } =
+        &mut *books.lock().expect("no handler panics");
+
+    // Like Stripe, it binds a key to its first endpoint.
+    if *paths.entry(key.into()).or_insert_with(|| path.clone()) != path {
+        return StatusCode::BAD_REQUEST;
+    }
     if path == "charges" && body.cents > CENTS_MAX {
         return StatusCode::PAYMENT_REQUIRED;
     }
 
-    let Books { ledger: Ledger(orders), last_requests } =
-        &mut *books.lock().expect("no handler panics");
     last_requests.insert(body.order.clone(), SystemTime::now());
 
     let is_flaky = path == "charges" && orders.len() % 3 == 0;
@@ -78,17 +85,21 @@ async fn orders_since(books: Shared, Path(time): Path<String>) -> Result<String,
     Ok(recent.flat_map(|(order, _)| [order, "\n"]).collect())
 }
 
+/// Returns a mock with an empty ledger.
+pub fn routes() -> Router {
+    Router::new()
+        .route("/{path}", post(receive))
+        .route("/", get(show))
+        .route("/orders-since/{time}", get(orders_since))
+        .with_state(Arc::default())
+}
+
 /// Serves the mock in a task, and returns its URL.
 pub fn spawn(address: SocketAddr) -> Result<String, Box<dyn Error + Send + Sync>> {
     let listener = bind(address).map_err(|error| format!("cannot listen on {address}: {error}"))?;
     let url = format!("http://{}", listener.local_addr()?);
 
-    let routes = Router::new()
-        .route("/{path}", post(receive))
-        .route("/", get(show))
-        .route("/orders-since/{time}", get(orders_since))
-        .with_state(Arc::default());
-    tokio::spawn(axum::serve(listener, routes).into_future());
+    tokio::spawn(axum::serve(listener, routes()).into_future());
     Ok(url)
 }
 

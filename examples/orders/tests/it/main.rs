@@ -23,6 +23,8 @@ mod outage;
 #[cfg(unix)]
 mod ports;
 #[cfg(unix)]
+mod provider;
+#[cfg(unix)]
 mod questions;
 #[cfg(unix)]
 mod recovery;
