@@ -1,4 +1,4 @@
-//! All rules of the site. Money moves between wallets and auctions in messages, which arrive exactly once.
+//! The actors of the site. Money moves between wallets and auctions in messages, which arrive exactly once.
 
 use std::time::{Duration, SystemTime};
 use vsr_actor::actors::prelude::*;
@@ -145,9 +145,17 @@ impl Actor for Wallet {
         message: WalletMessage,
     ) -> Self::Reply {
         match message {
-            WalletMessage::TopUp(cents) => cx.effect(Charge(cents)),
+            WalletMessage::TopUp(cents) if cx.version() < SAGAS_SINCE => cx.effect(Charge(cents)),
+            WalletMessage::TopUp(cents) => {
+                // A restore would take a counter back, and give a new top-up the key of a lost one.
+                let key = format!("{}/{:016x}", cx.key(), cx.random());
+                cx.start(key, TopUp { wallet: cx.key().into(), cents });
+            }
             WalletMessage::Declined => self.declined_top_ups += 1,
-            WalletMessage::Credit(cents) => self.cents += u64::from(cents),
+            WalletMessage::Credit(cents) => {
+                // No sender reads an `Err`. A panic keeps the money in a dead letter.
+                self.cents = self.cents.checked_add(cents.into()).expect("too much money");
+            }
             WalletMessage::Bid { auction, cents } => {
                 self.cents =
                     self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
@@ -167,7 +175,17 @@ impl Publish for Wallet {
     type Event = Wallet;
 }
 
-/// Asks the payment provider for this many cents. The output tells whether they were paid.
+/// The version from which a top-up is a saga.
+pub const SAGAS_SINCE: u32 = 1;
+
+/// The input of the saga in `top_up.rs`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TopUp {
+    pub wallet: String,
+    pub cents: u32,
+}
+
+/// A top-up from before [`SAGAS_SINCE`], which an upgraded group must still finish. A new application needs none.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Charge(pub u32);
 

@@ -1,7 +1,7 @@
-//! Calls the payment provider and the webhook receiver. The library repeats a call until it succeeds.
+//! Calls the payment provider and the webhook receiver. The library repeats a call that fails.
 
 use crate::{
-    domain::{Charge, Webhook},
+    domain::{Charge, TopUp, Webhook},
     mock,
     web::describe,
 };
@@ -20,7 +20,7 @@ use hyper_util::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
-use vsr_actor::actors::{Attempt, EffectError, Effects, Retry};
+use vsr_actor::actors::{Attempt, EffectError, Effects, Retry, workflows::WorkflowCode};
 use vsr_server::{
     Program,
     settings::{Layer, refuse_empty_variable},
@@ -46,9 +46,9 @@ impl Layer for Receivers {
     }
 }
 
-/// A receiver of effects. Its URL comes from the operator's settings, never from a user.
+/// A receiver of effects or steps. Its URL comes from the operator's settings, never from a user.
 #[derive(Clone)]
-struct Receiver {
+pub(crate) struct Receiver {
     client: Client<HttpConnector, Full<Bytes>>,
     url: Uri,
 }
@@ -69,6 +69,19 @@ impl Receiver {
         };
 
         Ok(Self { client: Client::builder(TokioExecutor::new()).build_http(), url })
+    }
+
+    /// Only a decline is a refusal. After any other failure, the charge may have been made.
+    pub(crate) async fn charge(
+        self,
+        attempt: Attempt,
+        body: Value,
+    ) -> Result<Result<(), String>, EffectError> {
+        match self.post(&attempt, body).await? {
+            status if status.is_success() => Ok(Ok(())),
+            StatusCode::PAYMENT_REQUIRED => Ok(Err("the card was declined".into())),
+            status => Err(format!("the payment provider answered {status}").into()),
+        }
     }
 
     async fn post(self, attempt: &Attempt, body: Value) -> Result<StatusCode, EffectError> {
@@ -106,24 +119,20 @@ pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects,
 
     let payments = Receiver::new(program, "payment-url", urls.payment_url)?;
     let webhooks = Receiver::new(program, "webhook-url", urls.webhook_url)?;
+    let provider = payments.clone();
     Ok(Effects::new()
-        .on(move |effect, attempt| charge(payments.clone(), effect, attempt))
+        .workflow(move |top_up: TopUp, cx| top_up.code(cx, provider.clone()))
+        .on(move |effect, attempt| finish_earlier_charge(payments.clone(), effect, attempt))
         .on(move |effect, attempt| notify(webhooks.clone(), effect, attempt)))
 }
 
-async fn charge(
+async fn finish_earlier_charge(
     provider: Receiver,
     Charge(cents): Charge,
     attempt: Attempt,
 ) -> Result<bool, EffectError> {
     let body = json!({ "wallet": attempt.actor.key(), "cents": cents });
-
-    // A declined charge is a result, because an error would be retried.
-    match provider.post(&attempt, body).await? {
-        status if status.is_success() => Ok(true),
-        StatusCode::PAYMENT_REQUIRED => Ok(false),
-        status => Err(format!("the payment provider answered {status}").into()),
-    }
+    Ok(provider.charge(attempt, body).await?.is_ok())
 }
 
 async fn notify(

@@ -1,3 +1,3 @@
 fn main() -> std::process::ExitCode {
-    auction::run::<auction::Types, 0>(env!("CARGO_PKG_VERSION"), auction::web::routes)
+    auction::run::<auction::Types, 1>(env!("CARGO_PKG_VERSION"), auction::web::routes)
 }

@@ -8,6 +8,7 @@ mod http;
 mod process;
 mod readme;
 mod restore;
+mod top_ups;
 
 const DOMAIN: &str = include_str!("../../src/domain.rs");
 

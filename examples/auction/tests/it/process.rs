@@ -99,7 +99,8 @@ impl Site {
         until(|| {
             runtime.block_on(async {
                 let security = ClientSecurity::shared_secret(SECRET).expect("long enough");
-                let client = RemoteClient::<Actors<Types>>::connect(self.servers(), security).await;
+                let client =
+                    RemoteClient::<Actors<Types, 1>>::connect(self.servers(), security).await;
                 let system = ActorSystem::remote(client.map_err(|error| error.to_string())?);
                 work(system).await.map_err(|error| error.to_string())
             })

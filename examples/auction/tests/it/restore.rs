@@ -5,6 +5,7 @@ use crate::{
     process::{CURRENT, Site},
 };
 use serde_json::json;
+use vsr_test_support::until;
 
 #[test]
 fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
@@ -16,6 +17,10 @@ fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
 
     // The mock starts after the backup, so the charge is pending in the backup and paid afterwards.
     submit(port, "top-ups", "1", json!({ "wallet": "buyer", "cents": 500 }));
+    until(|| {
+        let effects = site.run(&format!("effects list {admin}"));
+        if effects.contains("charge") { Ok(()) } else { Err(effects) }
+    });
     site.run(&format!("backup --to backup {admin}"));
     let _mock = site.start_mock();
     await_balance(port, "buyer", 500);
@@ -47,6 +52,7 @@ fn a_charge_in_a_backup_is_held_and_then_credited_without_a_second_payment() {
     assert_eq!(get(port, "/api/wallet?wallet=buyer")["cents"], 0);
 
     site.run(&format!("effects resume {admin}"));
+    site.run(&format!("workflows release {admin}"));
     await_balance(port, "buyer", 500);
     assert_eq!(get(site.mock, "/")["charges"].as_object().expect("a map").len(), 1);
 }

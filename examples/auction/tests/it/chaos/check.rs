@@ -100,7 +100,9 @@ impl History {
     }
 
     fn check_money(&self, findings: &mut Findings) {
-        let charges = self.charges.iter().map(|it| it["body"].clone());
+        let charges = self.charges.iter().map(|charge| &charge["body"]);
+        let charges =
+            charges.map(|body| json!({ "wallet": body["wallet"], "cents": body["cents"] }));
         findings.compare(self.requests("top-ups").cloned(), charges, [ChargeLost, ChargeDoubled]);
 
         let paid = || self.charges.iter().filter(|it| it["status"] == 200).map(|it| &it["body"]);

@@ -162,7 +162,7 @@ impl<'a> Faults<'a> {
                 post(self.site.fronts[0], "gifts", "early", &gift).expect("it answers");
             assert_eq!(status, 503, "{text}");
             // On a busy machine, a timeout has the same status.
-            if text.contains("needs version 1") { Ok(()) } else { Err(text) }
+            if text.contains("needs version 2") { Ok(()) } else { Err(text) }
         });
     }
 

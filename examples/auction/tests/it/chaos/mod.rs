@@ -36,11 +36,15 @@ impl Drop for Abort<'_> {
     }
 }
 
-/// Waits until no timer, message or effect is left.
+/// Waits until no open auction, message or effect is left.
 fn await_idle(site: &Site) {
     let stats = until(|| {
         let stats = site.operate(async |system| system.stats().await);
-        let work = stats.timers + stats.queued_messages + stats.pending_effects;
+
+        // Each top-up that has ended keeps one timer, for its expiry.
+        let expiries =
+            stats.workflows.get("top-up").map_or(0, |sagas| sagas.completed + sagas.failed);
+        let work = stats.timers - expiries + stats.queued_messages + stats.pending_effects;
         if work == 0 { Ok(stats) } else { Err(format!("work is left: {stats:?}")) }
     });
     assert_eq!((stats.dead_letters, stats.failures_total), (0, 0));

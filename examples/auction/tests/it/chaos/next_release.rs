@@ -1,11 +1,11 @@
 //! A later release for the chaos test. Its wallet has a new field and a new message, for gifts.
 
 use auction::{
-    domain::{Auction, AuctionMessage, Bid},
+    domain::{Auction, AuctionMessage, Bid, TopUp},
     web::{self, IdempotencyKey},
 };
 use axum::{Json, extract::State, routing::post};
-use vsr_actor::actors::prelude::*;
+use vsr_actor::actors::{prelude::*, workflows::Run};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Wallet {
@@ -31,7 +31,7 @@ impl Actor for Wallet {
     type Reply = Result<(), String>;
 
     fn introduced_in(message: &WalletMessage) -> u32 {
-        matches!(message, WalletMessage::Give { .. }).into()
+        if matches!(message, WalletMessage::Give { .. }) { 2 } else { 0 }
     }
 
     fn handle_commit(
@@ -43,12 +43,18 @@ impl Actor for Wallet {
             WalletMessage::Give { to, cents } => {
                 self.cents =
                     self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
-                self.given += u64::from(cents);
+                self.given = self.given.checked_add(cents.into()).expect("too much money");
                 cx.send::<Wallet>(to, WalletMessage::Credit(cents));
             }
-            WalletMessage::TopUp(cents) => cx.effect(Charge(cents)),
+            WalletMessage::TopUp(cents) => {
+                let key = format!("{}/{:016x}", cx.key(), cx.random());
+                cx.start(key, TopUp { wallet: cx.key().into(), cents });
+            }
             WalletMessage::Declined => self.declined_top_ups += 1,
-            WalletMessage::Credit(cents) => self.cents += u64::from(cents),
+            WalletMessage::Credit(cents) => {
+                // No sender reads an `Err`. A panic keeps the money in a dead letter.
+                self.cents = self.cents.checked_add(cents.into()).expect("too much money");
+            }
             WalletMessage::Bid { auction, cents } => {
                 self.cents =
                     self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
@@ -67,16 +73,6 @@ impl Publish for Wallet {
     type Event = Wallet;
 }
 
-/// Effects are found by name, so the first release's function runs this one and reports its result.
-#[derive(Serialize, Deserialize)]
-struct Charge(u32);
-
-impl Effect for Charge {
-    const NAME: &str = "charge";
-    type Actor = Wallet;
-    type Output = bool;
-}
-
 #[derive(Deserialize)]
 struct Gift {
     wallet: String,
@@ -85,7 +81,7 @@ struct Gift {
 }
 
 fn main() -> std::process::ExitCode {
-    auction::run::<(Auction, Wallet), 1>("next", || {
+    auction::run::<(Auction, Wallet, Run<TopUp>), 2>("next", || {
         let give = async |State(system), key: IdempotencyKey, Json(Gift { wallet, to, cents })| {
             web::request::<Wallet>(&system, &wallet, &key, WalletMessage::Give { to, cents }).await
         };
