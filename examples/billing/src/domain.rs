@@ -40,14 +40,16 @@ pub struct Invoice {
     cents: u64,
 }
 
-#[workflow(name = "invoice")]
+#[saga(name = "invoice")]
 impl Invoice {
-    const KEY_RETENTION: Duration = Duration::MAX; // a late repeat of the start never charges again
-
     async fn run(self, mut cx: Saga<Self>, app: &'static App) -> Result<(), Aborted> {
         let Self { customer, cents } = self;
         cx.irreversible(invoke(&customer, Charge { cents })).await?;
-        cx.independent(step("receipt", customer, move |to, _attempt| mail_receipt(app, to))).await
+
+        // The customer has paid, so without `.catch()` a failed mail would wait for an operator.
+        let receipt = step("receipt", customer, move |to, _attempt| mail_receipt(app, to));
+        _ = cx.independent(receipt.deadline(Duration::from_secs(3600))).catch().await?;
+        Ok(())
     }
 }
 

@@ -4,5 +4,6 @@
 #[expect(unreachable_pub, reason = "it is written for readers of the guide")]
 mod domain;
 mod in_process;
+mod invoice;
 mod processes;
 mod site;
