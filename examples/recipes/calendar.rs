@@ -7,7 +7,7 @@ use vsr_server::prelude::*;
 #[derive(Serialize, Deserialize)]
 struct Report;
 
-#[workflow(name = "report")]
+#[saga(name = "report")]
 impl Report {
     async fn run(self, _cx: Saga<Self>) -> Result<(), Aborted> {
         // The steps of your report go here.

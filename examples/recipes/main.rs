@@ -6,6 +6,7 @@ mod ledger;
 mod names;
 mod payments;
 mod pool;
+mod provider;
 mod queue;
 #[path = "../guide/actors/review.rs"]
 mod review;

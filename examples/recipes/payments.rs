@@ -1,27 +1,49 @@
-//! Sagas for a card payment that a webhook confirms, a second provider, and a batch.
+//! Sagas for a card payment that a webhook confirms, a later capture, a second provider, and a batch.
 
+use crate::provider::{Provider, Status};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use std::{fmt, time::Duration};
-use vsr_server::prelude::*;
+use std::time::Duration;
+use vsr_server::{prelude::*, vsr_actor::actors::workflows::saga::Step};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-#[derive(Debug, Serialize, Deserialize)]
-struct Declined;
+/// The outer error is retried, and the inner one is the receiver's refusal.
+type Outcome<T> = Result<Result<T, String>, EffectError>;
 
-impl FailureReason for Declined {
-    const REASON: &str = "declined";
-}
-
-impl fmt::Display for Declined {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("declined")
-    }
-}
-
-/// Stands for your provider's client, which sends `attempt.key` as the idempotency key, and returns an id.
-async fn post<I>(_input: I, attempt: Attempt) -> Result<Result<String, Declined>, EffectError> {
+/// Stands for a request that sends `attempt.key` as the idempotency key, and returns an id.
+async fn post<I>(_input: I, attempt: Attempt) -> Outcome<String> {
     Ok(Ok(attempt.key))
+}
+
+/// Confirms, authorizes or captures an intent. Its id was fetched, so it stays out of the input.
+fn advance(
+    provider: &'static Provider,
+    endpoint: &'static str,
+    intent: &str,
+) -> Step<Result<(), String>> {
+    let intent = intent.to_owned();
+    step(endpoint, (), move |(), attempt| async move {
+        let answer = provider.post(endpoint, &intent, attempt.key).await?;
+        Ok(answer.map_err(|status| format!("cannot {endpoint} an intent that is {status:?}")))
+    })
+}
+
+fn take_back(provider: &'static Provider, intent: &str) -> Step<Result<(), String>> {
+    step("take back", intent.to_owned(), |intent, attempt| {
+        cancel_or_refund(provider, intent, attempt)
+    })
+}
+
+async fn cancel_or_refund(provider: &Provider, intent: String, attempt: Attempt) -> Outcome<()> {
+    for endpoint in ["cancel", "refund"] {
+        // The provider refuses a key that it knows from another endpoint.
+        let key = format!("{}/{endpoint}", attempt.key);
+        let answer = provider.post(endpoint, &intent, key).await?;
+        if matches!(answer, Ok(()) | Err(Status::Cancelled | Status::Refunded)) {
+            return Ok(Ok(()));
+        }
+    }
+    Ok(Err(format!("{intent} can be neither cancelled nor refunded")))
 }
 
 #[derive(Serialize, Deserialize)]
@@ -29,22 +51,39 @@ struct CardPayment {
     cents: u64,
 }
 
-#[workflow(name = "card-payment", signal = bool)] // the webhook says whether the money has arrived
+#[saga(name = "card-payment", signal = bool)] // the webhook says whether the money has arrived
 impl CardPayment {
-    async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
+    async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
         // An intent moves no money, and its id lets the provider take back even a request without an answer.
+        // A late one would keep the customer from the second provider.
         let intent = cx.independent(step("create", self.cents, post).deadline(MINUTE)).await?;
 
-        // This cancels the intent, or refunds it if it was paid. It also accepts one that has failed.
-        let [undo, void] = [(); 2].map(|()| step("take back", intent.clone(), post));
-        let id = intent.clone();
-        let confirm = step("confirm", (), move |(), attempt| post(id, attempt));
-        cx.undoable(confirm.deadline(MINUTE).void(|_| void), |_| undo).await?;
+        let [undo, void] = [(); 2].map(|()| take_back(provider, &intent));
+        let confirm = advance(provider, "confirm", &intent).deadline(MINUTE).void(|_| void);
+        cx.undoable(confirm, |()| undo).await?;
 
         match cx.signal(30 * MINUTE).await? {
             Some(true) => Ok(intent),
-            Some(false) | None => cx.abort(Declined),
+            Some(false) | None => cx.abort("not paid"),
         }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Preorder {
+    cents: u64,
+}
+
+#[saga(name = "preorder")]
+impl Preorder {
+    async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
+        let intent = cx.independent(step("create", self.cents, post)).await?;
+
+        let [release, refund] = [(); 2].map(|()| take_back(provider, &intent));
+        cx.undoable(advance(provider, "authorize", &intent), |()| release).await?;
+        cx.undoable(step("pack", (), post), |id| step("unpack", id, post)).await?;
+        cx.undoable(advance(provider, "capture", &intent), |()| refund).await?;
+        cx.irreversible(step("ship", (), post)).await
     }
 }
 
@@ -53,18 +92,18 @@ struct Checkout {
     cents: u64,
 }
 
-#[workflow(name = "checkout")]
+#[saga(name = "checkout")]
 impl Checkout {
-    async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
+    async fn run(self, mut cx: Saga<Self>, provider: &'static Provider) -> Result<String, Aborted> {
         let Self { cents } = self;
         cx.after_abort(|error| {
             step("mail", (), move |(), attempt| post(error, attempt)).deadline(MINUTE)
         });
 
         let card = child(cx.key(), CardPayment { cents });
-        let paid = cx.undoable(card, |intent| step("take back", intent, post)).catch().await?;
+        let paid = cx.undoable(card, |intent| take_back(provider, &intent)).catch().await?;
         if paid.is_err() {
-            let charge = step("charge", cents, post).deadline(10 * MINUTE);
+            let charge = step("charge", cents, post);
             cx.undoable(charge, |id| step("refund", id, post)).await?;
         }
 
@@ -75,7 +114,7 @@ impl Checkout {
 #[derive(Serialize, Deserialize)]
 struct Batch(Vec<u64>);
 
-#[workflow(name = "batch")]
+#[saga(name = "batch")]
 impl Batch {
     /// Returns how many have completed. One that fails has undone itself.
     async fn run(self, cx: Saga<Self>) -> Result<usize, Aborted> {
@@ -90,13 +129,41 @@ impl Batch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{cell::Cell, rc::Rc};
+    use futures_util::FutureExt;
+    use std::{cell::Cell, rc::Rc, sync::LazyLock};
+
+    /// For the sagas whose steps are all mocked.
+    static UNUSED: LazyLock<Provider> = LazyLock::new(Provider::default);
+
+    const INTENT: &str = "intent-1";
+
+    /// Lets a new provider answer the steps of one intent.
+    fn connect<W: Workflow>(test: &mut TestWorkflow<W>) -> Rc<Provider> {
+        let provider = Rc::<Provider>::default();
+        test.on_step("create", |_| Ok(Ok::<_, String>(INTENT.to_owned())));
+
+        for endpoint in ["confirm", "authorize", "capture"] {
+            let provider = provider.clone();
+            test.on_step_with(endpoint, move |(), attempt| {
+                let answer =
+                    provider.post(endpoint, INTENT, attempt.key).now_or_never().unwrap()?;
+                Ok(answer.map_err(|status| format!("{status:?}")))
+            });
+        }
+
+        let refunder = provider.clone();
+        test.on_step_with("take back", move |intent, attempt| {
+            let outcome = cancel_or_refund(&refunder, intent, attempt).now_or_never().unwrap();
+            Ok(outcome.expect("the provider accepts each key"))
+        });
+        provider
+    }
 
     /// Returns a mock that changes a count.
     fn counting(
         count: &Rc<Cell<i32>>,
         change: fn(i32) -> i32,
-    ) -> impl Fn(Attempt) -> Result<Result<String, Declined>, String> + use<> {
+    ) -> impl Fn(Attempt) -> Result<Result<String, String>, String> + use<> {
         let count = count.clone();
         move |attempt| {
             count.update(change);
@@ -107,24 +174,57 @@ mod tests {
     #[test]
     fn a_card_is_charged_only_if_its_payment_completes() {
         for has_webhook in [true, false] {
-            TestWorkflow::check_saga("17", CardPayment { cents: 5 }, CardPayment::run, |test| {
-                let paid = Rc::default();
-                test.on_step("create", counting(&paid, |count| count));
-                test.on_step("confirm", counting(&paid, |count| count + 1));
-                test.on_step("take back", counting(&paid, |_| 0));
+            let code = |payment, cx| CardPayment::run(payment, cx, &UNUSED);
+            TestWorkflow::check_saga("17", CardPayment { cents: 5 }, code, |test| {
+                let provider = connect(test);
                 if has_webhook {
                     _ = test.signal(true);
                 }
 
                 test.advance(30 * MINUTE);
-                assert_eq!(paid.get(), i32::from(test.result().unwrap().is_ok()));
+                assert_eq!(provider.status(INTENT) == Status::Paid, test.result().unwrap().is_ok());
             });
         }
     }
 
+    #[tokio::test]
+    async fn an_intent_is_taken_back_from_each_status() {
+        for (endpoints, end) in [
+            (&[][..], Status::Cancelled),
+            (&["authorize"], Status::Cancelled),
+            (&["cancel"], Status::Cancelled),
+            (&["confirm"], Status::Refunded),
+            (&["confirm", "refund"], Status::Refunded),
+        ] {
+            let provider = Provider::default();
+            for &endpoint in endpoints {
+                provider.post(endpoint, INTENT, endpoint.into()).await.unwrap().unwrap();
+            }
+
+            let attempt = Attempt::new::<Run<CardPayment>>("17", "key");
+            assert_eq!(cancel_or_refund(&provider, INTENT.into(), attempt).await.unwrap(), Ok(()));
+            assert_eq!(provider.status(INTENT), end);
+        }
+    }
+
+    #[test]
+    fn a_refunded_capture_leaves_no_question_about_its_authorization() {
+        let code = |preorder, cx| Preorder::run(preorder, cx, &UNUSED);
+        let mut test = TestWorkflow::start_saga("17", Preorder { cents: 5 }, code);
+        let provider = connect(&mut test);
+        for step in ["pack", "unpack"] {
+            test.on_step(step, |attempt| Ok(Ok::<_, String>(attempt.key)));
+        }
+        test.on_step("ship", |_| Ok(Err::<String, _>("too heavy".to_owned())));
+
+        assert!(test.result().unwrap().is_err());
+        assert_eq!(provider.status(INTENT), Status::Refunded);
+    }
+
     #[test]
     fn one_provider_is_paid_for_each_parcel() {
-        TestWorkflow::check_saga("17", Checkout { cents: 5 }, Checkout::run, |test| {
+        let code = |checkout, cx| Checkout::run(checkout, cx, &UNUSED);
+        TestWorkflow::check_saga("17", Checkout { cents: 5 }, code, |test| {
             let [paid, parcels] = <[Rc<Cell<i32>>; 2]>::default();
             let card = paid.clone();
             test.on_child::<CardPayment>(move |key, _| {
@@ -132,7 +232,8 @@ mod tests {
                 Ok(key.into())
             });
             test.on_step("charge", counting(&paid, |count| count + 1));
-            test.on_step("take back", counting(&paid, |count| count - 1));
+            let refund = counting(&paid, |count| count - 1);
+            test.on_step("take back", move |attempt| Ok(refund(attempt)?.map(drop)));
             test.on_step("refund", counting(&paid, |count| count - 1));
             test.on_step("ship", counting(&parcels, |count| count + 1));
             test.on_step("mail", counting(&parcels, |count| count));
@@ -145,7 +246,7 @@ mod tests {
     fn a_batch_completes_although_some_fail() {
         let mut test = TestWorkflow::start_saga("may", Batch((0..100).collect()), Batch::run);
         test.on_child::<Checkout>(|key, Checkout { cents }| {
-            if cents % 10 == 0 { Err(Declined.into()) } else { Ok(key.into()) }
+            if cents % 10 == 0 { Err("declined".into()) } else { Ok(key.into()) }
         });
         assert_eq!(test.result(), Some(Ok(90)));
     }

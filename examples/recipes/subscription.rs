@@ -50,11 +50,8 @@ struct Renewal {
     customer: String,
 }
 
-#[workflow(name = "renewal")]
+#[saga(name = "renewal")]
 impl Renewal {
-    // A restored group starts a lost renewal again, and its charge must then have the same key.
-    const UNIQUE_KEYS: bool = true;
-
     async fn run(self, _cx: Saga<Self>) -> Result<(), Aborted> {
         // The steps that charge `self.customer` go here.
         Ok(())

@@ -22,26 +22,53 @@ const INSTALMENT_TIMEOUT: Duration = Duration::from_secs(300);
 #[derive(Serialize, Deserialize)]
 struct Payment;
 
-#[workflow(name = "payment", signal = u64)] // the cents that have arrived
+#[saga(name = "payment", signal = Instalment)]
 impl Payment {
-    // Otherwise a late webhook would start an expired payment again.
-    const KEY_RETENTION: Duration = Duration::MAX;
-
     /// Waits for two instalments, and returns their sum.
-    async fn run(self, cx: Saga<Self>) -> Result<u64, Aborted> {
-        let first = cx.require(cx.signal(INSTALMENT_TIMEOUT).await?, "unpaid")?;
-        let second = cx.require(cx.signal(INSTALMENT_TIMEOUT).await?, "partly paid")?;
-        Ok(first + second)
+    async fn run(self, mut cx: Saga<Self>) -> Result<u64, Aborted> {
+        let first = next_instalment(&mut cx).await?;
+        let second = next_instalment(&mut cx).await?;
+        cx.require(first.checked_add(second), "too much money")
     }
 }
 
-#[derive(Deserialize)]
-struct Event {
-    id: String,
-    /// In seconds since the Unix epoch.
-    sent_at: u64,
+async fn next_instalment(cx: &mut Saga<Payment>) -> Result<u64, Aborted> {
+    let signal = cx.signal(INSTALMENT_TIMEOUT).await?;
+    let Instalment { charge, cents } = cx.require(signal, "not fully paid")?;
+
+    // No await comes between the signal and this, so even a cancellation leaves the mark.
+    let mark = invoke(charge, Mark { payment: cx.key().into(), cents });
+    cx.after_abort(|_| mark);
+    Ok(cents)
+}
+
+/// Money that has arrived for a payment that then failed. The key is the id of its charge.
+#[derive(Default, Serialize, Deserialize)]
+struct Unsettled {
     payment: String,
     cents: u64,
+}
+
+#[actor(name = "unsettled")]
+impl Unsettled {
+    #[message]
+    fn mark(&mut self, payment: String, cents: u64) {
+        *self = Self { payment, cents };
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Instalment {
+    /// The provider's id for this money.
+    charge: String,
+    cents: u64,
+}
+
+/// Reports a charge that has succeeded.
+#[derive(Deserialize)]
+struct Event {
+    payment: String,
+    instalment: Instalment,
 }
 
 fn router(system: ActorSystem, secret: &[u8]) -> Router {
@@ -55,13 +82,12 @@ async fn receive(
     body: Bytes,
 ) -> Result<(), StatusCode> {
     verify(&key, &headers, &body).ok_or(StatusCode::UNAUTHORIZED)?;
-    let event: Event = serde_json::from_slice(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
-    if unix_seconds().abs_diff(event.sent_at) > AGE_MAX.as_secs() {
-        return Err(StatusCode::UNAUTHORIZED);
-    }
+    let event = serde_json::from_slice(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let Event { payment, instalment } = event;
 
-    let payment = system.workflow::<Payment>(&event.payment).with_idempotency_key(&event.id);
-    match payment.signal_with_start(Payment, event.cents).await {
+    // Two events with different ids can report the same charge.
+    let payment = system.workflow::<Payment>(payment).with_idempotency_key(&instalment.charge);
+    match payment.signal_with_start(Payment, instalment).await {
         Ok(_) => Ok(()),
         // Nothing has recorded this money, so the sender must not see a success.
         Err(ActorError::Failed(Failure::WorkflowEnded)) => Err(StatusCode::CONFLICT),
@@ -69,10 +95,15 @@ async fn receive(
     }
 }
 
-/// Checks the bytes as they were sent, and in constant time.
+/// Checks the header `Signature: TIME,SIGNATURE` against the bytes as they were sent, in constant time.
 fn verify(key: &hmac::Key, headers: &HeaderMap, body: &[u8]) -> Option<()> {
-    let signature = BASE64_STANDARD.decode(headers.get("Signature")?).ok()?;
-    hmac::verify(key, body, &signature).ok()
+    let (sent_at, signature) = headers.get("Signature")?.to_str().ok()?.split_once(',')?;
+    let signed = [sent_at.as_bytes(), b".", body].concat();
+    hmac::verify(key, &signed, &BASE64_STANDARD.decode(signature).ok()?).ok()?;
+
+    // A retry has a new time in its header, but the old one in its body.
+    let age = unix_seconds().abs_diff(sent_at.parse().ok()?);
+    (age <= AGE_MAX.as_secs()).then_some(())
 }
 
 fn unix_seconds() -> u64 {
@@ -86,18 +117,24 @@ mod tests {
     use serde_json::json;
     use tower::ServiceExt;
 
-    type App = Actors<Run<Payment>>;
+    type App = Actors<(Run<Payment>, Unsettled)>;
 
     const SECRET: &[u8] = b"shared with the sender";
 
-    async fn send(system: &ActorSystem, secret: &[u8], sent_at: u64, cents: u64) -> StatusCode {
-        let id = format!("event-{cents}");
-        let body =
-            json!({ "id": id, "sent_at": sent_at, "payment": "17", "cents": cents }).to_string();
-        let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), body.as_bytes());
+    fn of(cents: u64) -> Instalment {
+        Instalment { charge: format!("charge-{cents}"), cents }
+    }
 
-        let request =
-            Request::post("/webhook").header("Signature", BASE64_STANDARD.encode(signature));
+    /// Sends an event that was created long ago. Its id depends on `sent_at`, and its charge on `cents`.
+    async fn send(system: &ActorSystem, secret: &[u8], sent_at: u64, cents: u64) -> StatusCode {
+        let id = format!("event-{sent_at}-{cents}");
+        let body =
+            json!({ "id": id, "created": 0, "payment": "17", "instalment": of(cents) }).to_string();
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
+        let signature = hmac::sign(&key, format!("{sent_at}.{body}").as_bytes());
+
+        let header = format!("{sent_at},{}", BASE64_STANDARD.encode(signature));
+        let request = Request::post("/webhook").header("Signature", header);
         router(system.clone(), SECRET).oneshot(request.body(body).unwrap()).await.unwrap().status()
     }
 
@@ -113,13 +150,33 @@ mod tests {
         assert_eq!(send(&system, SECRET, now - 3600, 2).await, 401);
         assert!(payment.status().await.unwrap().is_none());
 
-        for cents in [100, 100, 20] {
-            assert_eq!(send(&system, SECRET, now, cents).await, 200);
+        for (sent_at, cents) in [(now, 100), (now, 100), (now - 1, 100), (now, 20)] {
+            assert_eq!(send(&system, SECRET, sent_at, cents).await, 200);
         }
         assert!(!payment.start(Payment).await.unwrap());
         assert_eq!(payment.result().await.unwrap(), Ok(120));
 
         assert_eq!(send(&system, SECRET, now, 20).await, 200);
         assert_eq!(send(&system, SECRET, now, 3).await, 409);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_payment_that_fails_marks_each_instalment() {
+        let cluster = Cluster::in_process(1, App::default).await.unwrap();
+        let system = ActorSystem::new(cluster.client());
+        let instalments = [("late", 1), ("cancelled", 2), ("huge", 3), ("huge", u64::MAX)];
+        for (key, cents) in instalments {
+            system.workflow(key).signal_with_start(Payment, of(cents)).await.unwrap();
+        }
+
+        tokio::spawn(App::workflows(()).run_in(&cluster));
+        tokio::time::sleep(INSTALMENT_TIMEOUT / 2).await;
+        system.workflow::<Payment>("cancelled").cancel().await.unwrap();
+
+        for (key, cents) in instalments {
+            assert!(system.workflow::<Payment>(key).result().await.unwrap().is_err());
+            let (mark, _) = system.actor::<Unsettled>(of(cents).charge).state().await.unwrap();
+            assert_eq!((mark.payment.as_str(), mark.cents), (key, cents));
+        }
     }
 }
