@@ -35,6 +35,7 @@ pub struct Receipt {
     pub cents: u64,
 }
 
+// A new application writes `#[saga]` instead. That cannot run the orders from before sagas, which `order` must finish.
 impl Workflow for Order {
     const NAME: &str = "order";
     const RETENTION: Duration = Duration::MAX;

@@ -47,7 +47,7 @@ async fn screened_saga(
     }
     let receipt = checkout(input, &mut cx, provider.clone()).await?;
     if cx.version() >= VERSION {
-        cx.independent(post("invoice", "invoices", receipt.cents)).await?;
+        _ = cx.independent(post("invoice", "invoices", receipt.cents)).catch().await?;
     }
     Ok(receipt)
 }

@@ -10,7 +10,7 @@ use vsr_test_support::{get, until};
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Payout(String);
 
-#[workflow(name = "payout")]
+#[saga(name = "payout")]
 impl Payout {
     async fn run(self, mut cx: Saga<Self>) -> Result<String, Aborted> {
         let book = |name| step(name, 4200, async |_, _| Ok(()));
