@@ -94,6 +94,7 @@ fn a_backup_is_restored_and_started_with_the_advised_command() {
     assert_eq!(ports.get("/balance/ada"), "7 cents");
 
     operator("effects resume");
+    operator("workflows release");
     bill(&site, 1);
     await_invoice(&site, 1);
     server.stop();
