@@ -1,7 +1,7 @@
 //! Sagas for a card payment that a webhook confirms, a later capture, a second provider, and a batch.
 
 use crate::provider::{Provider, Status};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
 use std::time::Duration;
 use vsr_server::{prelude::*, vsr_actor::actors::workflows::saga::Step};
 
@@ -121,8 +121,9 @@ impl Batch {
         let checkouts = stream::iter(self.0).enumerate().map(|(index, cents)| {
             cx.independent(child(format!("{}/{index}", cx.key()), Checkout { cents })).catch()
         });
-        let results: Vec<_> = checkouts.buffer_unordered(64).try_collect().await?;
-        Ok(results.iter().flatten().count())
+        // Unlike `try_collect`, this also gets the checkouts that complete after a cancellation.
+        let results: Vec<_> = checkouts.buffer_unordered(64).collect().await;
+        Ok(results.iter().filter(|result| matches!(result, Ok(Ok(_)))).count())
     }
 }
 
