@@ -1,5 +1,5 @@
 //! Customers with a prepaid balance, and one workflow for each invoice.
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use vsr_server::prelude::*;
 
 pub type Billing = Actors<(Customer, Run<Invoice>)>;
@@ -42,7 +42,7 @@ pub struct Invoice {
 
 #[saga(name = "invoice")]
 impl Invoice {
-    async fn run(self, mut cx: Saga<Self>, app: &'static App) -> Result<(), Aborted> {
+    async fn run(self, mut cx: Saga<Self>, app: Arc<App>) -> Result<(), Aborted> {
         let Self { customer, cents } = self;
         cx.irreversible(invoke(&customer, Charge { cents })).await?;
 
@@ -53,7 +53,7 @@ impl Invoice {
     }
 }
 
-async fn mail_receipt(app: &App, to: String) -> Result<(), EffectError> {
+async fn mail_receipt(app: Arc<App>, to: String) -> Result<(), EffectError> {
     println!("a receipt from {} to {to:?}", app.sender);
     Ok(())
 }

@@ -5,7 +5,7 @@ mod domain;
 use axum::{Extension, Router, extract::Path, extract::State, http::StatusCode, routing::get};
 use clap::{CommandFactory, FromArgMatches, Parser};
 use domain::{App, Balance, Billing, Customer, Invoice, TopUp};
-use std::{error::Error, process::ExitCode, time::Duration};
+use std::{error::Error, process::ExitCode, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, time::sleep};
 use vsr_server::{prelude::*, process};
 
@@ -28,7 +28,7 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let app: &'static App = Box::leak(Box::new(App { sender: "billing@example.org".into() }));
+    let app = Arc::new(App { sender: "billing@example.org".into() });
     let server = Server::with_actors("billing", Billing::workflows(app)).serve_command("web");
 
     let arguments = Command::command().after_help(server.commands_help()).get_matches();

@@ -5,7 +5,7 @@ use crate::{
     site::{Application, body, peers},
 };
 use axum::{Router, routing};
-use std::{future::pending, process::ExitCode, thread, time::Duration};
+use std::{future::pending, process::ExitCode, sync::Arc, thread, time::Duration};
 use tokio::{net::TcpListener, task::spawn_blocking};
 use vsr_server::{Program, ServeError, prelude::*, settings::Layer};
 use vsr_test_support::{Directory, Ports, get};
@@ -103,7 +103,7 @@ impl Layer for Mail {
 
 fn effects(_: &Program, mail: Mail) -> Result<Effects, EffectError> {
     let sender = mail.sender.ok_or("the sender is missing")?;
-    Ok(Billing::workflows(&*Box::leak(Box::new(App { sender }))))
+    Ok(Billing::workflows(Arc::new(App { sender })))
 }
 
 #[tokio::test]
