@@ -230,7 +230,7 @@ fn an_invalid_value_in_flattened_settings_is_named_by_its_line_and_key() {
     let directory = vsr_test_support::Directory::default();
 
     for key in ["threads", "http-connections", "handler-timeout", "hold-version"] {
-        directory.write("bank.toml", &format!("# A bank.\nhttp-strict = true\n{key} = 'secret'\n"));
+        directory.write("bank.toml", format!("# A bank.\nhttp-strict = true\n{key} = 'secret'\n"));
         let settings = Settings { config: Some(directory.join("bank.toml")), ..flags("") };
 
         let loaded = settings.load_with(Flattened::default(), &Program::new("my-bank"));

@@ -1,10 +1,12 @@
 //! Records the message of a saga's call or the input of its child, and recognises it after its type has changed.
 
-use super::operations::Rehash;
 use crate::actors::{
     model::{Encoded, actor::Compare},
     workflow_data::journal::Details,
 };
+
+/// Returns the hash of a recorded input as today's type reads it.
+pub(in crate::actors::workflows) type Rehash = fn(&Encoded) -> Option<u64>;
 
 /// The functions that need the type of a message.
 #[derive(Clone, Copy)]

@@ -24,7 +24,7 @@ mod stopping;
 
 pub(super) use end::idle;
 pub(super) use history::Signature;
-pub(super) use message::{MessageType, SagaMessage};
+pub(super) use message::{MessageType, Rehash, SagaMessage};
 pub(super) use operations::{LoadedWorkflow, StepCode};
 pub(super) use saga::Recorded;
 pub(super) use starting::Ticket;

@@ -3,9 +3,10 @@
 //! `starting.rs`, `completing.rs` and `stopping.rs` take an operation through its life.
 
 use super::{
-    Moment, Origin, SagaMessage,
+    Moment, Origin,
     history::{History, Signature},
     inferred::Notes,
+    message::{Rehash, SagaMessage},
     outcomes::{Arrival, Outcomes},
     saga_state::SagaState,
 };
@@ -138,9 +139,6 @@ pub(super) struct Operation {
     pub(super) is_wanted: bool,
     pub(super) is_stopped: bool,
 }
-
-/// Returns the hash of a recorded input as today's type reads it.
-pub(in crate::actors::workflows) type Rehash = fn(&Encoded) -> Option<u64>;
 
 /// An operation on its way into the journal.
 pub(super) struct Start {

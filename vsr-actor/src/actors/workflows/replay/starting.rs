@@ -1,10 +1,10 @@
 //! Numbers the operations that the code creates, and queues them for the journal or refuses them.
 
 use super::{
-    SagaMessage,
     history::{Record, Signature},
     inferred::{StandIn, UndoAction},
-    operations::{Operation, Operations, Rehash, Start, StepCode},
+    message::{Rehash, SagaMessage},
+    operations::{Operation, Operations, Start, StepCode},
 };
 use crate::{
     actors::{

@@ -9,9 +9,7 @@ use crate::actors::{
     workflows::{
         Pending, WorkflowError,
         describing::{child_seed, sending},
-        replay::{
-            LoadedWorkflow, MessageType, SagaMessage, Signature, StepCode, operations::Rehash,
-        },
+        replay::{LoadedWorkflow, MessageType, Rehash, SagaMessage, Signature, StepCode},
     },
 };
 use std::{fmt, sync::Arc};
