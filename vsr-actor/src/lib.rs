@@ -219,12 +219,13 @@ pub use vsr_macros::workflow;
 /// }
 /// ```
 ///
-/// This is [`#[workflow]`](macro@workflow), with the same options and marks, but with two other defaults:
+/// This is [`#[workflow]`](macro@workflow), with the same options and marks, but with three other defaults:
 ///
 /// - The keys of its steps follow from its own key ([`UNIQUE_KEYS`](actors::workflows::Workflow::UNIQUE_KEYS)), so
 ///   a provider recognises a saga that is started again after a restore.
 /// - Its key stays taken permanently ([`KEY_RETENTION`](actors::workflows::Workflow::KEY_RETENTION)), so a late
 ///   repeat of its start does nothing.
+/// - It refuses a value with a field that may have been renamed ([`MIGRATION`](actors::workflows::Workflow::MIGRATION)).
 ///
 /// `#[workflow]` also accepts a `run` that takes a `Saga`. If you change from one attribute to the other, running
 /// sagas keep the keys of their steps.

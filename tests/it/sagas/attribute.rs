@@ -2,7 +2,7 @@
 
 use crate::{bank::*, group::SagaGroup};
 use std::sync::Arc;
-use vsr_actor::actors::TestActor;
+use vsr_actor::actors::{MigrationRules, TestActor};
 
 struct Provider;
 
@@ -137,4 +137,45 @@ fn a_running_saga_keeps_its_keys_under_the_other_attribute() {
     assert_ne!(of_workflow, of_saga);
     assert_eq!(key_after_switch(EarlierOrder, Order), of_workflow);
     assert_eq!(key_after_switch(Order, EarlierOrder), of_saga);
+}
+
+/// Declares one release of a saga that refunds the whole order unless it has an amount.
+macro_rules! refund {
+    ($name:ident, $only:ident, $($constant:tt)*) => {
+        #[derive(Serialize, Deserialize)]
+        struct $name {
+            $only: Option<u64>,
+        }
+
+        #[vsr_actor::saga(name = "refund")]
+        impl $name {
+            $($constant)*
+
+            async fn run(self, cx: Saga<Self>) -> Result<u64, Aborted> {
+                cx.sleep(HOUR).await.and(Ok(self.$only.unwrap_or(10_000)))
+            }
+        }
+    };
+}
+refund!(Refund, only,);
+refund!(Renamed, part,);
+refund!(
+    Replaced,
+    part,
+    const MIGRATION: MigrationRules = MigrationRules::CHECKED.removes(&["only"]);
+);
+
+#[tokio::test(start_paused = true)]
+async fn a_higher_version_drops_a_replaced_field_only_if_that_is_declared() {
+    async fn stuck_with<W: WorkflowCode<()>>(group: &SagaGroup<Run<Refund>>) -> Vec<String> {
+        let backup = group.backup().await;
+        let code = Actors::<Run<W>, 1>::workflows(());
+        let check = code.check_backup::<Run<W>, 1>(backup.join("backup"), |_, _| ()).unwrap();
+        check.stuck.into_iter().map(|(_, reason)| reason).collect()
+    }
+
+    let group = SagaGroup::new(1, Actors::<Run<Refund>>::workflows(())).await;
+    group.system.workflow("1").start(Refund { only: Some(500) }).await.unwrap();
+    assert!(stuck_with::<Renamed>(&group).await[0].contains("`only`"));
+    assert!(stuck_with::<Replaced>(&group).await.is_empty());
 }

@@ -59,7 +59,7 @@ pub(crate) fn expand(mut block: Block, owner: Owner) -> Result<TokenStream> {
     })
 }
 
-/// Returns the constants that keep a saga from paying twice, unless the block sets them itself.
+/// Returns the constants that keep a saga from paying twice or a wrong amount, unless the block sets them itself.
 fn saga_defaults(block: &Block) -> TokenStream {
     let duration = quote!(::core::time::Duration);
     let mut defaults = TokenStream::new();
@@ -70,6 +70,12 @@ fn saga_defaults(block: &Block) -> TokenStream {
     }
     if !block.has_constant("KEY_RETENTION") {
         defaults.extend(quote!(const KEY_RETENTION: #duration = #duration::MAX;));
+    }
+    if !block.has_constant("MIGRATION") {
+        let actors = &block.actors;
+        defaults.extend(
+            quote!(const MIGRATION: #actors::MigrationRules = #actors::MigrationRules::CHECKED;),
+        );
     }
     defaults
 }

@@ -32,7 +32,7 @@ pub mod codec {
     //! Encodes stored values, and compares their types between releases.
 
     pub use crate::codec::{
-        Difference, Ignored, MARK, Marker, Rewrite, are_permutations, changed_field,
+        Difference, Ignored, MARK, Marker, Reach, Rewrite, are_permutations, changed_field,
         decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
         encode_unmarked_leniently, lost_field, lost_field_except, lost_variant, lost_zero,
         map_entries, narrowed_field, renamed_field, sample, unknown_field, unread_field,

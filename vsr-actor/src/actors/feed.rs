@@ -23,10 +23,7 @@ use super::{
         connection::{Commits, READ_INTERVAL, is_temporary},
         watch::feed::read_events,
     },
-    model::{
-        ActorError, Position, Publish, bugs::Bug, command::Command, limits::PAGE_MAX,
-        losses::decode_received,
-    },
+    model::{ActorError, Position, Publish, bugs::Bug, command::Command, limits::PAGE_MAX},
     reads::Page,
     state::{
         events::{Batch, Event, Filter},
@@ -230,7 +227,7 @@ impl<A: Publish> EventFeed<A> {
 
         // Events stop at a waiting page, so that all copied actors are as of one position.
         let position = self.page.as_ref().map_or(through, |page| page.position.min(through));
-        let items = event_items::<A>(&events, position, copied.as_ref())?;
+        let items = event_items::<A>(&self.system, &events, position, copied.as_ref())?;
         if let Some(page) = self.page.take_if(|page| page.position == position) {
             return Ok(Some(with_page(items, page)));
         }
@@ -317,6 +314,7 @@ async fn page_after<A: Publish>(
 /// Decodes the events through a position. During a copy, it skips those of the actors behind
 /// `copied`, because their states will contain them.
 fn event_items<A: Publish>(
+    system: &ActorSystem,
     events: &[(Position, Event)],
     through: Position,
     copied: Option<&Cursor>,
@@ -337,7 +335,7 @@ fn event_items<A: Publish>(
         items.push(if event.is_deletion() {
             FeedItem::Deleted { key, position, time }
         } else {
-            let event = decode_received(&event.bytes, A::MIGRATION)?;
+            let event = system.connection.decode::<A, _>(&event.bytes)?;
             FeedItem::Event { key, event, position, time }
         });
     }

@@ -94,6 +94,9 @@ build!(abandoned, only, credit, { #[serde(default)] tier: Tier }, {
     pub(super) fn set_tier(&mut self, tier: Tier) {
         self.tier = tier;
     }
+
+    #[message(since = 2)]
+    pub(super) fn confirm(&mut self) {}
 });
 
 build!(renamed, part, store_credit, { nickname: Option<String> }, {
@@ -167,9 +170,19 @@ async fn a_reply_or_an_event_with_a_renamed_field_is_unreadable() {
     assert_refused(ada.query(renamed::Offer).await, "`only`");
     assert_refused(ada.watch(position).next().await.unwrap(), "`only`");
     assert_refused(system.feed::<renamed::Account>(position.into()).next().await, "`only`");
+}
 
-    let reply = ada.request(renamed::Announce.into()).await.unwrap();
-    assert_refused(reply.read::<renamed::Announce>(), "`only`");
+/// It cannot tell this from a declared removal, and its call has already committed.
+#[tokio::test(start_paused = true)]
+async fn an_older_client_reads_the_replies_and_events_of_the_active_version() {
+    let directory = after(first::Announce).await;
+    let system = older_client(started(&directory, ACTIVATE).await).await;
+    let ada = system.actor::<first::Account>("ada");
+    let position = system.position().await.unwrap();
+
+    assert_eq!(ada.invoke(first::Announce).await.unwrap().only, None);
+    assert_eq!(ada.query(first::Offer).await.unwrap().only, None);
+    assert!(matches!(ada.watch(position).next().await, Some(Ok(Watched::Event { .. }))));
 }
 
 #[tokio::test(start_paused = true)]
@@ -336,4 +349,28 @@ async fn an_activation_waits_for_the_trial() {
     started::<abandoned::Binary<2>>(&directory, HOLD).await.shutdown().await.unwrap();
     assert_refused(activate_at_once(&directory).await, "`credit`");
     assert_eq!(activate_at_once(&after(first::Announce).await).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_trial_covers_a_result_that_waits_for_the_version() {
+    #[derive(Serialize, Deserialize)]
+    struct Confirmed(first::Amount);
+
+    impl Effect for Confirmed {
+        const NAME: &str = first::Amount::NAME;
+        type Actor = abandoned::Account;
+        type Output = ();
+
+        fn into_message(self, _: Result<(), GaveUp>) -> Option<abandoned::AccountMessage> {
+            Some(abandoned::Confirm.into())
+        }
+    }
+
+    let directory = after(first::RefundCard).await;
+    let replica = started::<abandoned::Binary<2>>(&directory, HOLD).await;
+    tokio::spawn(Effects::new().on(async |_: Confirmed, _| Ok(())).run(replica.clone()));
+    sleep(SECOND).await;
+    replica.shutdown().await.unwrap();
+
+    assert_refused(activate_at_once(&directory).await, "(early-result)");
 }

@@ -25,6 +25,7 @@ mod nesting;
 mod read_observer;
 mod read_trace;
 mod removals;
+mod renamed_fields;
 mod round_trip;
 mod serializer;
 mod sorted;
@@ -59,8 +60,9 @@ pub use named::{
 pub(crate) use named::{
     MARK_BYTES, decode_named, encode_named, is_named, named_schema, restore_named,
 };
+pub use renamed_fields::{Reach, renamed_field};
 pub use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
-pub use unread_fields::{renamed_field, unread_field};
+pub use unread_fields::unread_field;

@@ -6,7 +6,7 @@ use super::{
     watch::Watch,
 };
 use crate::actors::{
-    model::{Actor, ActorError, ActorId, ActorMethod, Position, Publish, losses::decode_received},
+    model::{Actor, ActorError, ActorId, ActorMethod, Position, Publish},
     state::events::Filter,
     wire::operation::encode_call,
 };
@@ -95,7 +95,8 @@ impl<A: Actor> ActorRef<A> {
         // A parsed value can be a hundred times as large as its bytes.
         drop(message);
 
-        Ok(decode_received(&self.system.connection.execute(call, bytes).await?, A::MIGRATION)?)
+        let connection = &self.system.connection;
+        Ok(connection.decode::<A, _>(&connection.execute(call, bytes).await?)?)
     }
 
     /// Returns a copy of the actor, and the position from which a [watch](Self::watch) sees all later events.
@@ -107,7 +108,7 @@ impl<A: Actor> ActorRef<A> {
     /// The errors of a linearizable read, and [`Unreadable`](ActorError::Unreadable).
     pub async fn state(&self) -> Result<(A, Position), ActorError> {
         let (stored, position) = self.system.read_actor(self.id.clone()).await?;
-        let actor = stored.map(|stored| decode_received(&stored.state, A::MIGRATION));
+        let actor = stored.map(|stored| self.system.connection.decode::<A, _>(&stored.state));
         Ok((actor.transpose()?.unwrap_or_default(), position))
     }
 

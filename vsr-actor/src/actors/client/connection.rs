@@ -5,7 +5,10 @@ use crate::{
     actors::{
         handler::type_list::{ActorTypes, find},
         machine::Actors,
-        model::{ActorError, Failure, caller::Caller, command::Command},
+        model::{
+            Actor, ActorError, Failure, caller::Caller, command::Command, losses::decode_received,
+            value::decode,
+        },
         wire::{
             operation::{CheckedCommand, ReplyBytes},
             read::{Read, ReadAnswer},
@@ -14,6 +17,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
@@ -41,6 +45,22 @@ pub(in crate::actors) trait GroupClient: Send + Sync {
 
     /// Returns the runtime on which the client's own tasks run.
     fn runtime(&self) -> &Runtime;
+
+    /// Whether the group has a higher version than this client.
+    fn is_outdated(&self) -> bool;
+}
+
+impl dyn GroupClient {
+    /// Decodes a reply, an event or a state of the actor type `A`.
+    #[inline]
+    pub(in crate::actors) fn decode<A: Actor, T: Serialize + DeserializeOwned>(
+        &self,
+        bytes: &[u8],
+    ) -> Result<T, PayloadError> {
+        // An older client cannot know what later versions have removed, so it must not take that for a rename.
+        decode_received(bytes, A::MIGRATION)
+            .or_else(|error| if self.is_outdated() { decode(bytes) } else { Err(error) })
+    }
 }
 
 macro_rules! connection {
@@ -95,6 +115,10 @@ macro_rules! connection {
 
             fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient> {
                 Arc::new(Self::with_trace(self, trace))
+            }
+
+            fn is_outdated(&self) -> bool {
+                Caller::with(VERSION, self.active_version()) == Caller::Older
             }
 
             fn runtime(&self) -> &Runtime {

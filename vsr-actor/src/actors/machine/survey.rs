@@ -13,7 +13,7 @@ use crate::{
             type_list::ActorTypes,
             types::Find,
         },
-        model::{ActorId, Encoded, Failure, ask::AskHeader},
+        model::{ActorId, Encoded, Failure, ask::AskHeader, command::EARLY_RESULT},
         state::{
             State,
             effects::Kind,
@@ -340,8 +340,15 @@ impl Survey {
         let binary = self.versions.binary;
 
         for effect in state.head.effects.iter().filter(|effect| effect.writer <= binary) {
-            let Some(trial) = self.effects.get(&effect.kind()) else { continue };
-            let tried = guarded(sites::of_effect(Code::Message, effect), || trial(effect, binary));
+            let tried = match self.effects.get(&effect.kind()) {
+                Some(trial) => {
+                    guarded(sites::of_effect(Code::Message, effect), || trial(effect, binary))
+                }
+                None if effect.name == EARLY_RESULT => {
+                    self.check_parts(&effect.actor, None, &effect.effect, effect.writer)
+                }
+                None => continue,
+            };
             self.note(
                 format_args!("the pending effect {:?} of {}", effect.name, effect.actor),
                 tried,

@@ -7,7 +7,8 @@
 //! | the same or higher | is refused. A read accepts it, unless it may be renamed |
 //! | lower, or not known | is dropped, unless it may be renamed and the type declares its removals |
 //!
-//! A field may be renamed if its struct also misses a field, and its removal is not declared.
+//! A field may be renamed if the value also misses a field, and its removal is not declared. For a read, both must be in
+//! one struct.
 
 use super::{
     Failure, MigrationRules,
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::{
     PayloadError,
-    codec::{self, Ignored, Rewrite},
+    codec::{self, Ignored, Reach, Rewrite},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::cmp::Ordering;
@@ -40,7 +41,7 @@ pub(in crate::actors) fn describe_renaming(field: &str) -> String {
     format!(
         "this binary does not know its field `{field}`, and would use a default for another one. If the field was \
          renamed, keep its stored name with `#[serde(rename)]`. If it was removed, list it with `removes` in the \
-         actor type's `MIGRATION`"
+         type's `MIGRATION`"
     )
 }
 
@@ -91,7 +92,7 @@ impl<'a> Comparison<'a> {
         // This binary cannot declare what a later version has changed.
         if writer.is_le()
             && self.rules.removed.is_some()
-            && let Some(field) = self.renamed()
+            && let Some(field) = self.renamed(Reach::WholeValue)
         {
             return Err(Loss::Renamed(field));
         }
@@ -100,7 +101,7 @@ impl<'a> Comparison<'a> {
 
     /// Like [`check`](Self::check), for a read. That drops nothing, so only a default in place of a value is wrong.
     pub(in crate::actors) fn check_read(&self, writer: Ordering) -> Result<(), Loss> {
-        if self.renamed().is_some() { self.check(writer) } else { Ok(()) }
+        if self.renamed(Reach::SameStruct).is_some() { self.check(writer) } else { Ok(()) }
     }
 
     /// Returns a field that is set, and that the type does not know.
@@ -108,11 +109,11 @@ impl<'a> Comparison<'a> {
         lost_part(self.rules.declared(), self.written, &self.known, self.ignored, self.rewrite)
     }
 
-    fn renamed(&self) -> Option<String> {
+    fn renamed(&self, reach: Reach) -> Option<String> {
         if self.ignored == Ignored::Nothing {
             return None;
         }
-        codec::renamed_field(self.rules.declared(), self.written, &self.known, self.rewrite)
+        codec::renamed_field(self.rules.declared(), reach, self.written, &self.known, self.rewrite)
     }
 
     /// Returns any value that is dropped or narrowed without a declaration. The trial can be this strict, because it
@@ -124,7 +125,7 @@ impl<'a> Comparison<'a> {
         codec::unread_field(removed, written, known, *rewrite)
             .or_else(|| codec::lost_field_except(removed, written, known, Ignored::Unknown))
             .or_else(|| codec::narrowed_field(removed, written, known))
-            .or_else(|| self.renamed())
+            .or_else(|| self.renamed(Reach::WholeValue))
     }
 }
 
@@ -167,7 +168,7 @@ pub(in crate::actors) fn decode_received<T: Serialize + DeserializeOwned>(
     // The receiver need not be able to encode the value.
     if rules.removed.is_some()
         && let Ok(Some(comparison)) = Comparison::if_ignored(&value, bytes, ignored, rules)
-        && let Some(field) = comparison.renamed()
+        && let Some(field) = comparison.renamed(Reach::SameStruct)
     {
         return Err(codec::payload_error::<T>(describe_renaming(&field)));
     }

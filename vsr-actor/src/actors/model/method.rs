@@ -3,7 +3,6 @@
 use super::{
     actor::Actor,
     error::Failure,
-    losses::decode_received,
     value::{decode, encode_checked, mark_message},
 };
 use crate::PayloadError;
@@ -60,19 +59,15 @@ impl MethodReply {
     /// # Errors
     /// If it has another type.
     pub fn read<M: ActorMethod>(&self) -> Result<M::Reply, PayloadError> {
-        decode_received(&self.bytes_for::<M::Reply>()?, M::Actor::MIGRATION)
+        self.decode()
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
-        decode(&self.bytes_for::<T>()?)
-    }
-
-    fn bytes_for<T>(&self) -> Result<Vec<u8>, PayloadError> {
         let mut bytes = Vec::new();
         self.value
             .encode(&mut bytes)
             .map_err(|failure| crate::codec::payload_error::<T>(failure.to_string()))?;
-        Ok(bytes)
+        decode(&bytes)
     }
 }
 

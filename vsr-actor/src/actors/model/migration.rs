@@ -20,7 +20,7 @@ pub struct MigrationRules {
 impl MigrationRules {
     /// A version drops no stored value, and skips no number. This is the default of [`#[actor]`](macro@crate::actor).
     ///
-    /// A call, a message, an effect or a read also fails if one struct has both an unknown field with a value and a missing
+    /// A call, a message, an effect or a read also fails if a value has both an unknown field that is set and a missing
     /// field, because that field may have been renamed.
     pub const CHECKED: Self = Self { removed: Some(&[]), oldest: None };
 

@@ -5,7 +5,7 @@ use crate::actors::{
     handler::declared::{ActorQuery, Index},
     model::{
         Actor, ActorError, Encoded, Failure, Position, command::Command, limits::check_key,
-        losses::decode_received, value::encode,
+        value::encode,
     },
     state::index_key::IndexKey,
     wire::{
@@ -156,7 +156,7 @@ impl<A: Actor> ActorRef<A> {
     {
         let (answer, position) =
             self.system.query_one(A::NAME, self.id.key(), A::QUERY, query).await?;
-        Ok((decode_received(&answer, A::MIGRATION)?, position))
+        Ok((self.system.connection.decode::<A, _>(&answer)?, position))
     }
 }
 
@@ -188,7 +188,7 @@ impl<A> Find<A> {
     async fn read<T>(
         self,
         select: Select,
-        row: fn((String, Encoded)) -> Result<T, ActorError>,
+        row: impl Fn((String, Encoded)) -> Result<T, ActorError>,
     ) -> Result<Page<T>, ActorError> {
         let group = &self.system.connection;
         let read = Read::Search(Box::new(Search { select, ..self.search }));
@@ -216,7 +216,7 @@ impl<A> Find<A> {
 impl<A: Actor> Find<A> {
     /// Returns the key and a copy of each actor.
     pub async fn states(self) -> Result<Page<(String, A)>, ActorError> {
-        self.read(Select::State, decoded::<A, _>).await
+        self.read_decoded(Select::State).await
     }
 
     /// Returns the key of each actor, and its answer to a query.
@@ -228,7 +228,15 @@ impl<A: Actor> Find<A> {
         A: ActorQuery<Q>,
     {
         let select = selecting(A::QUERY, query)?;
-        self.read(select, decoded::<A, _>).await
+        self.read_decoded(select).await
+    }
+
+    async fn read_decoded<T: Serialize + DeserializeOwned>(
+        self,
+        select: Select,
+    ) -> Result<Page<(String, T)>, ActorError> {
+        let connection = self.system.connection.clone();
+        self.read(select, |(key, value)| Ok((key, connection.decode::<A, T>(&value)?))).await
     }
 }
 
@@ -254,12 +262,6 @@ fn selecting(name: &str, query: impl Serialize) -> Result<Select, ActorError> {
     let mut bytes = Vec::new();
     encode(&query, &mut bytes)?;
     Ok(Select::Query(name.into(), Encoded(bytes.into())))
-}
-
-fn decoded<A: Actor, T: Serialize + DeserializeOwned>(
-    (key, value): (String, Encoded),
-) -> Result<(String, T), ActorError> {
-    Ok((key, decode_received(&value, A::MIGRATION)?))
 }
 
 impl<A> fmt::Debug for Find<A> {

@@ -7,7 +7,7 @@ use super::{
     state_change::{StateChange, StateDifference},
     terms::Terms,
 };
-use crate::actors::model::{Encoded, value::decode_whole};
+use crate::actors::model::Encoded;
 use bincode::error::DecodeError;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
@@ -189,21 +189,6 @@ pub(in crate::actors) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<
     let (value, length) = bincode::serde::decode_from_slice(bytes, bincode::config::standard())?;
     *bytes = &bytes[length..];
     Ok(value)
-}
-
-/// Decodes a value for the code. A panic here makes the workflow stuck.
-pub(in crate::actors) fn from_journal<T: Serialize + DeserializeOwned>(
-    value: &Encoded,
-    may_drop_fields: bool,
-) -> T {
-    match decode_whole(value) {
-        Ok((_, Some(field))) if !may_drop_fields => panic!(
-            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
-             if it was renamed, or raise the version of `Actors` to drop it"
-        ),
-        Ok((value, _)) => value,
-        Err(error) => panic!("a value in the journal has another type: {error}"),
-    }
 }
 
 /// Returns whether a value is encoded as an `Err`.

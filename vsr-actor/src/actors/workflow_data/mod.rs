@@ -12,6 +12,7 @@ pub(super) mod journal;
 pub(super) mod listing;
 pub(super) mod maintenance;
 pub(super) mod question;
+pub(super) mod reading;
 pub(super) mod reason;
 pub(super) mod standing;
 pub(super) mod state_change;

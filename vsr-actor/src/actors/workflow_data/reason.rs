@@ -1,6 +1,6 @@
 //! Failures that have a type of the application.
 
-use super::{error::WorkflowError, journal::from_journal};
+use super::{error::WorkflowError, reading::JournalReader};
 use crate::actors::model::value::encoded_checked;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{cell::Cell, fmt::Display};
@@ -9,8 +9,8 @@ use std::{cell::Cell, fmt::Display};
 const REASON_BYTES_MAX: usize = 4096;
 
 thread_local! {
-    /// Set while the code of a workflow runs: whether its binary may drop fields of the journal.
-    static MAY_DROP_FIELDS: Cell<Option<bool>> = const { Cell::new(None) };
+    /// Set while the code of a workflow runs.
+    static READER: Cell<Option<JournalReader>> = const { Cell::new(None) };
 }
 
 /// Why a workflow or a step has failed, as a value that its code, its parent, callers and feeds can
@@ -45,8 +45,8 @@ impl WorkflowError {
         if name != E::REASON {
             return None;
         }
-        match MAY_DROP_FIELDS.get() {
-            Some(may_drop_fields) => Some(from_journal(value, may_drop_fields)),
+        match READER.get() {
+            Some(reader) => Some(reader.decode(value)),
             None => value.decode().ok(),
         }
     }
@@ -59,17 +59,17 @@ impl WorkflowError {
 
 /// Marks this thread as running the code of a workflow, until it is dropped.
 pub(in crate::actors) struct Replaying {
-    outer: Option<bool>,
+    outer: Option<JournalReader>,
 }
 
 impl Replaying {
-    pub(in crate::actors) fn begin(may_drop_fields: bool) -> Self {
-        Self { outer: MAY_DROP_FIELDS.replace(Some(may_drop_fields)) }
+    pub(in crate::actors) fn begin(reader: JournalReader) -> Self {
+        Self { outer: READER.replace(Some(reader)) }
     }
 }
 
 impl Drop for Replaying {
     fn drop(&mut self) {
-        MAY_DROP_FIELDS.set(self.outer);
+        READER.set(self.outer);
     }
 }

@@ -112,7 +112,7 @@ pub(super) use replay::Code;
 pub(super) use runner::{MissingCode, Replays, WorkflowFunction};
 pub(super) use state::DeclaredUpdate;
 
-use super::handler::declared::Reads;
+use super::{handler::declared::Reads, model::MigrationRules};
 use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -150,6 +150,11 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// Whether a signal may go unread, as a second approval may. Otherwise a workflow that ends with one is shown to an
     /// operator as a [possible loss](WorkflowInfo::possible_loss), because its sender was told that it was accepted.
     const IGNORES_UNREAD_SIGNALS: bool = false;
+
+    /// Which fields of its input, signals, state and results a higher version may drop. With
+    /// [`CHECKED`](MigrationRules::CHECKED), the default of [`#[saga]`](macro@crate::saga), a field that may have been renamed
+    /// makes a workflow stuck, and fails a start or a signal.
+    const MIGRATION: MigrationRules = MigrationRules::LENIENT;
 
     /// What callers can [send](WorkflowRef::signal) to a running workflow.
     type Signal: Serialize + DeserializeOwned + Send + 'static;

@@ -4,10 +4,7 @@ use super::{
     WorkflowError,
     replay::{LoadedWorkflow, Ticket},
 };
-use crate::actors::{
-    model::Encoded,
-    workflow_data::{control::Command, journal::from_journal},
-};
+use crate::actors::{model::Encoded, workflow_data::control::Command};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,
@@ -25,7 +22,7 @@ pub(super) fn decoded<T: Serialize + DeserializeOwned>(
     value: Encoded,
     workflow: &LoadedWorkflow,
 ) -> T {
-    from_journal(&value, workflow.origin.deployed > workflow.version)
+    workflow.reader().decode(&value)
 }
 
 /// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.

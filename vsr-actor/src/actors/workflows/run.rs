@@ -15,7 +15,7 @@ use crate::actors::{
         transaction::Transaction,
     },
     model::{
-        Actor, Encoded, Failure, Publish,
+        Actor, Encoded, Failure, MigrationRules, Publish,
         actor::Compare,
         value::{decode, encoded_checked},
         workflow::{Retention, WorkflowStatus},
@@ -218,6 +218,8 @@ fn input_of<W: Workflow>(
 impl<W: Workflow> Actor for Run<W> {
     const NAME: &str = W::NAME;
     const SINCE: u32 = W::SINCE;
+    // A workflow has no `upgrade` that a skipped version could have had.
+    const MIGRATION: MigrationRules = W::MIGRATION.upgrades_from(0);
     const IS_WORKFLOW: bool = true;
     const WORKFLOW_RETENTION: Option<Retention> = Some(retention::<W>());
     const COMPARE_MESSAGES: Option<Compare> = Some(compare_message::<W>);

@@ -4,7 +4,7 @@ use super::Workflow;
 use crate::actors::{
     handler::repeats::compare,
     model::{
-        Encoded, Failure, MigrationRules,
+        Encoded, Failure,
         actor::Compare,
         losses::decode_written,
         summary::content_hash,
@@ -119,8 +119,7 @@ impl StoredState {
         if self.value.is_empty() {
             return Ok(W::State::default());
         }
-        decode_written(&self.value, self.writer, binary, MigrationRules::LENIENT)
-            .map(|(state, _)| state)
+        decode_written(&self.value, self.writer, binary, W::MIGRATION).map(|(state, _)| state)
     }
 }
 

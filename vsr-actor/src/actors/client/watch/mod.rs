@@ -10,7 +10,7 @@ use super::connection::is_temporary;
 use crate::{
     PayloadError,
     actors::{
-        model::{ActorError, Position, Publish, losses::decode_received},
+        model::{ActorError, Position, Publish},
         state::events::Filter,
         wire::read::Read,
     },
@@ -85,7 +85,7 @@ pub enum Watched<E> {
 pub struct Watch<E> {
     next: ReusableBoxFuture<'static, Next>,
     time: Option<SystemTime>,
-    decode_event: fn(&[u8]) -> Result<E, PayloadError>,
+    decode_event: fn(&Feed, &[u8]) -> Result<E, PayloadError>,
 }
 
 type Next = (Box<Watcher>, Option<Result<Item, ActorError>>);
@@ -144,7 +144,7 @@ impl<E: DeserializeOwned> Watch<E> {
         Self {
             next: ReusableBoxFuture::new(watcher.next()),
             time: None,
-            decode_event: |bytes| decode_received(bytes, A::MIGRATION),
+            decode_event: |feed, bytes| feed.connection.decode::<A, _>(bytes),
         }
     }
 
@@ -155,12 +155,16 @@ impl<E: DeserializeOwned> Watch<E> {
         self.time
     }
 
-    fn decode(&mut self, item: Item) -> Result<Watched<E>, ActorError> {
+    fn decode(&mut self, feed: &Feed, item: Item) -> Result<Watched<E>, ActorError> {
         match item {
             Item::Event(position, event) => {
                 self.time = event.system_time();
                 let key = event.actor.key.into();
-                Ok(Watched::Event { key, event: (self.decode_event)(&event.bytes)?, position })
+                Ok(Watched::Event {
+                    key,
+                    event: (self.decode_event)(feed, &event.bytes)?,
+                    position,
+                })
             }
             Item::Progress(position) => Ok(Watched::Progress(position)),
             Item::Reset => {
@@ -181,8 +185,9 @@ impl<E: DeserializeOwned> Stream for Watch<E> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let (watcher, item) = ready!(self.next.poll(context));
+        let feed = watcher.feed.clone();
         self.next.set(watcher.next());
-        Poll::Ready(item.map(|item| self.decode(item?)))
+        Poll::Ready(item.map(|item| self.decode(&feed, item?)))
     }
 }
 

@@ -33,7 +33,7 @@ use super::{Workflow, WorkflowContext, WorkflowError, pending::decoded, state::S
 use crate::{
     actors::{
         model::{
-            ActorId, Encoded, Failure,
+            ActorId, Encoded, Failure, MigrationRules,
             value::{append, encoded_checked},
         },
         workflow_data::{
@@ -73,6 +73,7 @@ pub(in crate::actors) struct Code {
     start: Arc<dyn Fn(Encoded, Arc<LoadedWorkflow>) -> Boxed<Returned> + Send + Sync>,
     /// `None` unless the type declares an update.
     state_type: Option<StateType>,
+    rules: &'static MigrationRules,
 }
 
 impl Code {
@@ -84,6 +85,7 @@ impl Code {
     {
         Self {
             state_type: W::reads().0.updates.values().next().map(|update| update.state_type),
+            rules: &W::MIGRATION,
             start: Arc::new(move |input, workflow| {
                 let running = code(decoded(input, &workflow), WorkflowContext::new(workflow));
                 Box::pin(async move { Ok(encoded_checked(&running.await?)) })

@@ -17,6 +17,7 @@ use crate::actors::{
         control::Command,
         format::Format,
         journal::{Details, Kind, Label, Outcome},
+        reading::JournalReader,
         state_change::StoredState,
         terms::Terms,
     },
@@ -50,6 +51,13 @@ pub(in crate::actors::workflows) struct LoadedWorkflow {
 }
 
 impl LoadedWorkflow {
+    pub(in crate::actors::workflows) fn reader(&self) -> JournalReader {
+        JournalReader {
+            writer: self.version.cmp(&self.origin.deployed),
+            rules: self.origin.code.rules,
+        }
+    }
+
     pub(super) fn format(&self) -> Format {
         Format::of(self.seed)
     }

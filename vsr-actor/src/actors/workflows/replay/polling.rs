@@ -24,7 +24,7 @@ impl Replay {
     /// Polls the future, and shows it outcomes, until it has seen all that it waits for.
     pub(super) fn poll(&mut self) -> Result<(), String> {
         let Some(Started { workflow, future }) = &mut self.started else { return Ok(()) };
-        let _replaying = Replaying::begin(workflow.origin.deployed > workflow.version);
+        let _replaying = Replaying::begin(workflow.reader());
         let waker = Waker::from(self.woken.clone());
         workflow.lock().poller = Some(thread::current().id());
 
