@@ -10,10 +10,12 @@ use tokio::{net::TcpListener, task::spawn_blocking};
 use vsr_server::{Program, ServeError, prelude::*, settings::Layer};
 use vsr_test_support::{Directory, Ports, get};
 
-static APP: App = App { sender: String::new() };
+fn app() -> Arc<App> {
+    Arc::new(App { sender: String::new() })
+}
 
 fn server() -> Server<Billing> {
-    Server::with_actors("billing", Billing::workflows(&APP))
+    Server::with_actors("billing", Billing::workflows(app()))
 }
 
 fn flags(id: usize, ports: &[Ports], directory: &Directory) -> ReplicaFlags {
