@@ -19,7 +19,8 @@ impl TopUp {
 
         // After a restore, the reference tells which sagas the provider has heard from.
         let body = json!({ "wallet": wallet, "cents": cents, "reference": cx.key() });
-        cx.irreversible(step("charge", (), |(), attempt| provider.charge(attempt, body))).await?;
+        cx.irreversible(step("charge", cents, |_cents, attempt| provider.charge(attempt, body)))
+            .await?;
         cx.irreversible(call::<Wallet>(wallet, WalletMessage::Credit(cents))).await
     }
 }

@@ -139,7 +139,7 @@ fn a_running_saga_keeps_its_keys_under_the_other_attribute() {
     assert_eq!(key_after_switch(Order, EarlierOrder), of_saga);
 }
 
-/// Declares one release of a saga that refunds the whole order unless it has an amount.
+/// Declares one release of a saga whose input and output have an optional amount.
 macro_rules! refund {
     ($name:ident, $only:ident, $($constant:tt)*) => {
         #[derive(Serialize, Deserialize)]
@@ -151,8 +151,8 @@ macro_rules! refund {
         impl $name {
             $($constant)*
 
-            async fn run(self, cx: Saga<Self>) -> Result<u64, Aborted> {
-                cx.sleep(HOUR).await.and(Ok(self.$only.unwrap_or(10_000)))
+            async fn run(self, cx: Saga<Self>) -> Result<Self, Aborted> {
+                cx.sleep(MINUTE).await.and(Ok(self))
             }
         }
     };
@@ -178,4 +178,29 @@ async fn a_higher_version_drops_a_replaced_field_only_if_that_is_declared() {
     group.system.workflow("1").start(Refund { only: Some(500) }).await.unwrap();
     assert!(stuck_with::<Renamed>(&group).await[0].contains("`only`"));
     assert!(stuck_with::<Replaced>(&group).await.is_empty());
+
+    sleep(2 * MINUTE).await;
+    assert!(matches!(
+        group.system.workflow::<Renamed>("1").result().await,
+        Err(ActorError::Unreadable(_))
+    ));
+}
+
+#[test]
+fn a_child_declares_the_removals_from_its_own_output() {
+    async fn parent<C: Workflow>(input: C, cx: Saga<Order>) -> Result<i64, Aborted> {
+        cx.independent(child("refund", input)).await?;
+        cx.sleep(HOUR).await.and(Ok(0))
+    }
+
+    let mut actor = TestActor::new("1");
+    actor.deploy(1);
+    let mut test =
+        TestWorkflow::start_in(actor, Order, |_, cx| cx.saga(Refund { only: None }, parent));
+    test.on_child::<Refund>(|_, _| Ok(Refund { only: Some(500) }));
+
+    test.deploy(|_, cx| cx.saga(Renamed { part: None }, parent));
+    assert_eq!(test.status(), Stuck);
+    test.deploy(|_, cx| cx.saga(Replaced { part: None }, parent));
+    assert_eq!(test.status(), Running);
 }

@@ -139,6 +139,39 @@ fn a_new_field_with_its_default_is_the_same_input() {
 }
 
 #[test]
+fn a_large_input_that_loses_a_field_continues_and_asks_before_its_undo() {
+    #[derive(Serialize, Deserialize)]
+    struct BareCard {
+        cents: i64,
+    }
+
+    impl Workflow for BareCard {
+        const NAME: &str = "card";
+        type Signal = ();
+        type Output = ();
+    }
+
+    async fn pay_and_wait<C: Workflow<Output = ()>>(
+        card: C,
+        mut cx: Saga<Job>,
+    ) -> Result<i64, Aborted> {
+        cx.undoable(child("card", card), |()| bank("refund", 100)).await?;
+        cx.sleep(HOUR).await.and(Ok(0))
+    }
+
+    for (length, asks) in [(5, false), (5000, true)] {
+        let card = move || Card { cents: 100, note: "x".repeat(length) };
+        let mut test = TestWorkflow::start_saga("1", Job, move |_, cx| pay_and_wait(card(), cx));
+        test.on_child::<Card>(|_, _| Ok(()));
+        test.deploy(|_, cx| cx.saga(BareCard { cents: 100 }, pay_and_wait));
+        assert_eq!(test.status(), Running);
+
+        test.cancel();
+        assert_eq!(test.question().is_some(), asks);
+    }
+}
+
+#[test]
 fn another_input_of_an_independent_child_is_a_warning() {
     let code = |cents| {
         move |_, cx: WorkflowContext<Job>| {

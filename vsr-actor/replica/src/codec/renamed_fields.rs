@@ -50,8 +50,13 @@ pub fn renamed_field(
 
         let is_set = |field: &&Field<'_, '_>| has_value(field) && !is_empty_default(field, stored);
         let mut vanished = undeclared(removed, missing_from(&new, &old).collect(), &new);
-        // The trials are limited, so they go to the outermost fields that are set.
-        vanished.sort_by_cached_key(|path| (old[*path].iter().find(is_set).is_none(), path.len()));
+
+        // The trials are limited, so they go to the outermost fields that are set, and not to the equal entries of a map.
+        let mut seen = BTreeSet::new();
+        vanished.sort_by_cached_key(|path| {
+            let is_repeat = !seen.insert((path.last().copied(), plain_value(&old, path)));
+            (is_repeat, old[*path].iter().find(is_set).is_none(), path.len())
+        });
         let unread = take_unread(&mut vanished, |path| {
             let fields = &old[path];
             is_unread(fields.iter().find(is_set).unwrap_or(&fields[0]), stored, rewritten, rewrite)
@@ -147,9 +152,6 @@ fn without_aliases<'p, 'b>(
     read: &[&Path<'b>],
     old: &Fields<'_, 'b>,
 ) -> Vec<&'p Path<'b>> {
-    let plain_value = |fields: &Fields<'_, 'b>, path: &Path<'b>| {
-        within(fields, path).next().is_none().then(|| fields[path][0].value.to_string())
-    };
     let mut sources: HashMap<_, Vec<_>> = HashMap::new();
     for path in read {
         sources.entry(plain_value(old, path)).or_default().push(path);
@@ -160,6 +162,11 @@ fn without_aliases<'p, 'b>(
         value.is_some() && sources.get_mut(&value).and_then(Vec::pop).is_none()
     });
     appeared
+}
+
+/// Returns the value at a path as text, unless it has fields of its own.
+fn plain_value<'b>(fields: &Fields<'_, 'b>, path: &Path<'b>) -> Option<String> {
+    within(fields, path).next().is_none().then(|| fields[path][0].value.to_string())
 }
 
 /// Empty values count as equal, apart from nil, because `Some(0)` is not `None`.
@@ -188,9 +195,9 @@ mod tests {
         only: Option<String>,
     }
 
-    fn rewrite(stored: &[u8]) -> Option<Vec<u8>> {
+    fn rewrite<T: Serialize + serde::de::DeserializeOwned>(stored: &[u8]) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
-        encode_unmarked(&decode_unmarked::<Refund>(stored).ok()?.0, &mut bytes).ok()?;
+        encode_unmarked(&decode_unmarked::<T>(stored).ok()?.0, &mut bytes).ok()?;
         Some(bytes)
     }
 
@@ -198,6 +205,7 @@ mod tests {
         let mut stored = Vec::new();
         encode_unmarked(&serde_json::from_str::<serde_json::Value>(json).unwrap(), &mut stored)
             .unwrap();
+        let rewrite = rewrite::<Refund>;
         renamed_field(removed, reach, &stored, &rewrite(&stored).unwrap(), rewrite)
     }
 
@@ -209,6 +217,24 @@ mod tests {
 
         let aliased = r#"{"amount": "9", "details": {"part": "5"}, "parts": []}"#;
         assert_eq!(renamed(&[], Reach::WholeValue, aliased).unwrap(), "details.part");
+    }
+
+    #[test]
+    fn the_entries_of_a_map_that_equal_the_default_hide_no_other() {
+        #[derive(Default, Serialize, Deserialize)]
+        #[serde(default)]
+        struct Item {
+            quantity: u64,
+        }
+
+        let item = |number| (format!("item {number}"), BTreeMap::from([("count", number / 99)]));
+        let mut stored = Vec::new();
+        encode_unmarked(&(0..100_u64).map(item).collect::<BTreeMap<_, _>>(), &mut stored).unwrap();
+
+        let rewrite = rewrite::<BTreeMap<String, Item>>;
+        let found =
+            renamed_field(&[], Reach::WholeValue, &stored, &rewrite(&stored).unwrap(), rewrite);
+        assert_eq!(found.unwrap(), "item 99.count");
     }
 
     #[test]

@@ -61,6 +61,11 @@ impl Fingerprint {
     }
 }
 
+/// Returns whether two fingerprints are of messages with the same names of fields.
+pub(in crate::actors) fn have_same_fields(one: u64, other: u64) -> bool {
+    Fingerprint::unpack(one).names == Fingerprint::unpack(other).names
+}
+
 /// Returns the fingerprint of a message, and whether it repeats the one with the fingerprint `first`.
 pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     bytes: &[u8],

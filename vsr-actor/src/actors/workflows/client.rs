@@ -75,7 +75,9 @@ impl<W: Workflow> WorkflowRef<W> {
         loop {
             let (info, position) = self.status_with_position().await?;
             match info.ok_or(Failure::NoWorkflow)? {
-                WorkflowInfo { output: Some(output), .. } => return Ok(Ok(output.decode()?)),
+                WorkflowInfo { output: Some(output), .. } => {
+                    return Ok(Ok(self.0.system.connection.decode::<Run<W>, _>(&output)?));
+                }
                 WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
                 _ => {}
             }

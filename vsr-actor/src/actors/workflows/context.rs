@@ -5,7 +5,7 @@ use super::{
     describing::{
         child_seed, erased, message_signature, milliseconds, rehash, sending, step_signature,
     },
-    pending::{Convert, decoded},
+    pending::{Convert, decoded, decoded_from},
     replay::{
         LoadedWorkflow, Signature, StepCode, Ticket,
         inferred::{UndoCode, stand_in},
@@ -192,7 +192,12 @@ impl<W: Workflow> WorkflowContext<W> {
         let to = ActorId::of::<A>(key);
         let mut ticket = self.prepare_message(Kind::Call, &to, content_hash(&message));
         ticket.stand_in = stand_in::<R>;
-        Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&message)), decoded)
+        Pending::start(
+            self.workflow(),
+            &ticket,
+            sending(to, encoded_checked(&message)),
+            decoded_from::<A, R>,
+        )
     }
 
     /// Sends a message to an actor exactly once. It completes when the message is queued.
@@ -224,7 +229,12 @@ impl<W: Workflow> WorkflowContext<W> {
             }
             None => WorkflowMessage::StartChild(input, waiter),
         };
-        Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&start)), decoded)
+        Pending::start(
+            self.workflow(),
+            &ticket,
+            sending(to, encoded_checked(&start)),
+            decoded_from::<Run<C>, _>,
+        )
     }
 
     /// Waits for at least this long. A sleeping workflow can leave memory, and is replayed when it wakes.

@@ -4,7 +4,10 @@ use super::{
     WorkflowError,
     replay::{LoadedWorkflow, Ticket},
 };
-use crate::actors::{model::Encoded, workflow_data::control::Command};
+use crate::actors::{
+    model::{Actor, Encoded},
+    workflow_data::control::Command,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,
@@ -23,6 +26,18 @@ pub(super) fn decoded<T: Serialize + DeserializeOwned>(
     workflow: &LoadedWorkflow,
 ) -> T {
     workflow.reader().decode(&value)
+}
+
+/// Like [`decoded`], for the reply of an actor or the output of a child, which declares its own removals.
+pub(super) fn decoded_from<A: Actor, T: Serialize + DeserializeOwned>(
+    value: Encoded,
+    workflow: &LoadedWorkflow,
+) -> T {
+    let mut reader = workflow.reader();
+    if reader.rules.removed.is_some() {
+        reader.rules = &A::MIGRATION;
+    }
+    reader.decode(&value)
 }
 
 /// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.

@@ -17,6 +17,7 @@ use crate::actors::{
     model::{
         Actor, Encoded, Failure, MigrationRules, Publish,
         actor::Compare,
+        losses::decode_received,
         value::{decode, encoded_checked},
         workflow::{Retention, WorkflowStatus},
     },
@@ -69,7 +70,7 @@ impl<W: Workflow> Run<W> {
             Entry::Start { input, .. } => Some(input),
             _ => None,
         })?;
-        match input.decode() {
+        match decode_received(&input, W::MIGRATION) {
             Ok(input) => Some(input),
             Err(error) => panic!("the stored input has another type: {error}"),
         }
@@ -156,7 +157,8 @@ fn compare_message<W: Workflow>(
 }
 
 pub(super) fn typed<W: Workflow>(outcome: &Outcome) -> Result<W::Output, WorkflowError> {
-    outcome.clone()?.decode().map_err(|error| Failure::unencodable::<W::Output>(error.why).into())
+    decode_received(&outcome.clone()?, W::MIGRATION)
+        .map_err(|error| Failure::unencodable::<W::Output>(error.why).into())
 }
 
 const fn retention<W: Workflow>() -> Retention {

@@ -6,7 +6,7 @@ use crate::actors::{
     model::{
         Encoded, Failure,
         actor::Compare,
-        losses::decode_written,
+        losses::{decode_received, decode_written},
         summary::content_hash,
         value::{decode_whole, encoded_checked},
     },
@@ -125,7 +125,7 @@ impl StoredState {
 
 /// Decodes a state for a reader.
 pub(super) fn shown<W: WorkflowState>(value: &Encoded) -> Result<W::State, crate::PayloadError> {
-    if value.is_empty() { Ok(W::State::default()) } else { value.decode() }
+    if value.is_empty() { Ok(W::State::default()) } else { decode_received(value, W::MIGRATION) }
 }
 
 /// The encoded reply to an update.

@@ -1,7 +1,7 @@
 //! The caller's side of the state and of updates.
 
 use super::{
-    WorkflowInfo, WorkflowMessage, WorkflowRef, WorkflowState, WorkflowUpdate,
+    Run, WorkflowInfo, WorkflowMessage, WorkflowRef, WorkflowState, WorkflowUpdate,
     describing::milliseconds,
     messages::Untyped,
     state::{Verdict, shown, typed_verdict},
@@ -52,7 +52,11 @@ impl<W: WorkflowState> WorkflowRef<W> {
     /// It is `None` if the workflow does not exist. It is also `None` until the code first uses it, unless the type had
     /// an update when the workflow started, and always for a workflow of format 1.
     pub async fn state(&self) -> Result<Option<W::State>, ActorError> {
-        self.status().await?.map_or(Ok(None), |info| Ok(info.state_of::<W>()?))
+        Ok(match self.status().await?.and_then(|info| info.state) {
+            None => None,
+            Some(state) if state.is_empty() => Some(W::State::default()),
+            Some(state) => Some(self.0.system.connection.decode::<Run<W>, _>(&state)?),
+        })
     }
 
     /// Asks for a change of the state, and returns the reply of [`WorkflowUpdate::update`]. It waits in a queue until the code has

@@ -100,6 +100,11 @@ pub(super) fn issue(
         && Clause::CompareMessages.holds()
     {
         saga.changed.insert(id);
+        if saga.has_fixed_inputs
+            && start.message.is_some_and(|message| message.is_comparable(&details))
+        {
+            saga.mismatched.insert(id);
+        }
     }
     changed.0.push((id, details.hash));
     Ok(())
@@ -161,8 +166,8 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
 /// The undo action and the later operations come from today's code, so they would move another amount than a changed
 /// operation has. One that was not done has moved nothing, so a deploy may correct it for a retry.
 fn check_binding_inputs(operations: &Operations) -> Result<(), String> {
-    let saga = operations.saga.as_ref().filter(|saga| saga.has_fixed_inputs);
-    let Some(id) = saga.and_then(|saga| saga.changed.difference(&saga.not_done).next()) else {
+    let saga = operations.saga.as_ref();
+    let Some(id) = saga.and_then(|saga| saga.mismatched.difference(&saga.not_done).next()) else {
         return Ok(());
     };
 

@@ -1,6 +1,7 @@
 //! Records the message of a saga's call or the input of its child, and recognises it after its type has changed.
 
 use crate::actors::{
+    handler::repeats::have_same_fields,
     model::{Encoded, actor::Compare},
     workflow_data::journal::Details,
 };
@@ -30,6 +31,15 @@ impl SagaMessage {
         } else if let Ok((fingerprint, _)) = (self.of_type.compare)(&self.value, None) {
             details.hash = Some(fingerprint);
         }
+    }
+
+    /// Whether a difference is one of values. A fingerprint also differs if a field was only removed or renamed.
+    pub(super) fn is_comparable(&self, recorded: &Details) -> bool {
+        let own = (self.of_type.compare)(&self.value, None).ok();
+        recorded.input.is_some()
+            || own
+                .zip(recorded.hash)
+                .is_some_and(|((own, _), recorded)| have_same_fields(own, recorded))
     }
 
     pub(super) fn matches(&self, recorded: &Details) -> bool {

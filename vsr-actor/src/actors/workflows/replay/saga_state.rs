@@ -15,6 +15,8 @@ pub(super) struct SagaState {
     pub(super) has_fixed_inputs: bool,
     /// The binding operations that have run with another input than the code now has.
     pub(super) changed: BTreeSet<u32>,
+    /// Those of them that make it stuck, unless they were not done. It asks before it undoes one of the others.
+    pub(super) mismatched: BTreeSet<u32>,
     pub(super) not_done: BTreeSet<u32>,
     /// The questions about each operation that the journal has, perhaps ahead of the code.
     pub(super) asked: BTreeMap<u32, Vec<QuestionKind>>,

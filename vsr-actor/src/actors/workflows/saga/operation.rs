@@ -12,7 +12,7 @@ use crate::actors::{
     workflows::{
         Run, Workflow,
         describing::{erased, message_signature, milliseconds, rehash, step_signature},
-        pending::decoded,
+        pending::{decoded, decoded_from},
         replay::MessageType,
         run::start_for,
     },
@@ -104,7 +104,7 @@ fn call_as<A: Actor, R: Serialize + DeserializeOwned + 'static>(
     let to = ActorId::of::<A>(key);
     let signature = message_signature(Kind::Call, &to, content_hash(message));
     let receiver = Receiver::Actor(to, message_type::<A::Message>());
-    Call(Work::new(signature, receiver, encoded_checked(message), Box::new(decoded)))
+    Call(Work::new(signature, receiver, encoded_checked(message), Box::new(decoded_from::<A, R>)))
 }
 
 fn message_type<M: Serialize + DeserializeOwned>() -> MessageType {
@@ -122,7 +122,7 @@ pub fn child<C: Workflow>(key: impl AsRef<str>, input: C) -> Child<C::Output> {
         signature,
         Receiver::Child(to, start_for::<C>, message_type::<C>()),
         encoded_checked(&input),
-        Box::new(decoded),
+        Box::new(decoded_from::<Run<C>, _>),
     ))
 }
 
