@@ -47,7 +47,8 @@ fn the_table_keeps_its_history_through_a_restore() {
     server.kill();
 
     let _server = shop.restore();
-    shop.ok("effects resume");
+    assert!(shop.ok("effects resume").contains("workflows release"));
+    shop.ok("workflows release");
     let _feeder = start_feeder(&shop);
     assert_eq!(order(&shop, "new").len(), 1);
 
@@ -71,7 +72,8 @@ fn a_running_feeder_follows_the_restored_group() {
     server.kill();
 
     let _server = shop.restore();
-    shop.ok("effects resume");
+    assert!(shop.ok("effects resume").contains("workflows release"));
+    shop.ok("workflows release");
     assert_eq!(order(&shop, "new").len(), 1);
 }
 

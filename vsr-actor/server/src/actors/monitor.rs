@@ -13,7 +13,7 @@ const PAUSED: &str = "There are more than dead_letters_max dead letters of a typ
     message is delivered and no timer fires for the actors of that type that have many. Check `dead-letters list`, \
     then retry or discard them.";
 
-const SAGAS_HELD: &str = "Sagas from before the restore or the force are held. Redeliver the webhooks since then, run \
+const SAGAS_HELD: &str = "All sagas are held after the restore or the force, also new ones. Redeliver the lost webhooks, run \
     `workflows question` for each workflow that a provider has heard from, and then `workflows release`.";
 
 #[derive(Debug, Default)]

@@ -91,7 +91,11 @@ impl ResidentState {
     /// Whether there are sagas that an operator must release.
     pub(in crate::actors) fn holds_sagas(&self) -> bool {
         let Some(sagas) = &self.sagas else { return false };
-        sagas.is_held && (sagas.had_unfinished || self.waiting.has_line(&Cause::SagaHold))
+        // The next saga would wait, which the operator must learn before a customer does.
+        let holds_next =
+            sagas.holds(u64::MAX) && self.workflows.keys().any(|name| sagas.types.contains(name));
+        sagas.is_held
+            && (sagas.had_unfinished || holds_next || self.waiting.has_line(&Cause::SagaHold))
     }
 
     /// In format 1, all deliveries then wait for an operator.
