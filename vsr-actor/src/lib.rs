@@ -22,10 +22,10 @@
 //!
 //! #[vsr_actor::actor(name = "account")]
 //! impl Account {
-//!     #[message]
-//!     fn deposit(&mut self, cents: u64) -> u64 {
-//!         self.cents += cents;
-//!         self.cents
+//!     #[transaction]
+//!     fn deposit(&mut self, cents: u64) -> Result<u64, String> {
+//!         self.cents = self.cents.checked_add(cents).ok_or("too much money")?;
+//!         Ok(self.cents)
 //!     }
 //! }
 //!
@@ -33,7 +33,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
 //! let ada = ActorSystem::new(cluster.client()).actor::<Account>("ada");
-//! assert_eq!(ada.invoke(Deposit { cents: 5 }).await?, 5);
+//! assert_eq!(ada.invoke(Deposit { cents: 5 }).await?, Ok(5));
 //! # Ok(cluster.shutdown().await?)
 //! # }
 //! ```

@@ -78,13 +78,13 @@ thread_local! {
 ///
 /// impl StateMachine for Account {
 ///     type Operation = i64;
-///     type Reply = i64;
-///     fn handle_commit(&mut self, _commit: &Commit, cents: i64) -> i64 {
-///         self.balance.cents += cents;
+///     type Reply = Option<i64>;
+///     fn handle_commit(&mut self, _commit: &Commit, cents: i64) -> Option<i64> {
+///         self.balance.cents = self.balance.cents.checked_add(cents)?;
 ///         for caller in self.waiting.drain(..) {
 ///             caller.reply(self.balance.cents);
 ///         }
-///         self.balance.cents
+///         Some(self.balance.cents)
 ///     }
 /// }
 ///
@@ -92,8 +92,8 @@ thread_local! {
 ///
 /// struct Deposit(i64);
 /// impl HandleCall<Deposit> for Account {
-///     type Answer = i64;
-///     fn handle_call(&mut self, Deposit(cents): Deposit, from: ReplyToken<i64>, ctx: &mut Context<Self>) -> Next {
+///     type Answer = Option<i64>;
+///     fn handle_call(&mut self, Deposit(cents): Deposit, from: ReplyToken<Option<i64>>, ctx: &mut Context<Self>) -> Next {
 ///         ctx.request(cents, from, |balance| balance) // answers the caller after the commit
 ///     }
 /// }
@@ -112,7 +112,7 @@ thread_local! {
 /// let cluster = Cluster::servers(3, Account::default).await?;
 /// let account = cluster.handle(cluster.primary().await?)?.server();
 /// let (change, balance) = tokio::join!(account.call(NextChange), account.call(Deposit(5)));
-/// assert_eq!((change?, balance?), (5, 5));
+/// assert_eq!((change?, balance?), (5, Some(5)));
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```

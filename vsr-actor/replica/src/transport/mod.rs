@@ -29,7 +29,7 @@ use vsr_core::{Membership, Message, ReplicaId};
 ///         self.inner.send_vsr(to, message);
 ///     }
 ///
-///     // A wrapper forwards these two methods, which the inner transport needs to find new members.
+///     // A wrapper forwards these three methods, which the inner transport needs to find new members.
 ///     fn members(&mut self, members: &Membership) {
 ///         self.inner.members(members);
 ///     }

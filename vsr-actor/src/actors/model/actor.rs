@@ -55,7 +55,7 @@ use std::{fmt, ops::RangeInclusive};
 ///
 ///     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
 ///         match message {
-///             Message::Deposit(cents) => self.cents += cents,
+///             Message::Deposit(cents) => self.cents = self.cents.checked_add(cents).expect("too much money"),
 ///             Message::Close => cx.delete(),
 ///         }
 ///         if cx.version() >= 2 {
