@@ -32,11 +32,11 @@ pub mod codec {
     //! Encodes stored values, and compares their types between releases.
 
     pub use crate::codec::{
-        Difference, Ignored, MARK, Marker, Reach, Rewrite, are_permutations, changed_field,
-        decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
+        Difference, Ignored, MARK, Marker, Rewrite, Rewritten, Writer, are_permutations,
+        changed_field, decode_unmarked, encode_sorted, encode_unmarked, encode_unmarked_checked,
         encode_unmarked_leniently, lost_field, lost_field_except, lost_variant, lost_zero,
-        map_entries, narrowed_field, renamed_field, sample, unknown_field, unread_field,
-        with_unknown_fields, without_unknown_defaults, write_bincode,
+        map_entries, narrowed_field, sample, unknown_field, with_unknown_fields,
+        without_unknown_defaults, write_bincode,
     };
 
     /// Returns the error for bytes that are not a `T`.

@@ -35,6 +35,7 @@ mod migration_trials;
 mod migrations;
 #[allow(dead_code, unused_imports, reason = "the other program uses the rest")]
 mod probe;
+mod renamed_forms;
 mod renames;
 mod restores;
 #[cfg(feature = "tls")]

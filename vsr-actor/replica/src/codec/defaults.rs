@@ -221,9 +221,9 @@ pub fn lost_zero(stored: &[u8], known: &[u8]) -> Option<String> {
     })
 }
 
-/// Whether a field is empty, and its writer has marked that as its default.
-pub(super) fn is_empty_default(field: &Field<'_, '_>, bytes: &[u8]) -> bool {
-    is_empty(field.value) && Mark::Default.is_on(&field.name, bytes)
+/// Whether the writer of a field has marked its value as the default.
+pub(super) fn is_marked_default(field: &Field<'_, '_>, bytes: &[u8]) -> bool {
+    Mark::Default.is_on(&field.name, bytes)
 }
 
 fn have_same_values(some: &[Field<'_, '_>], others: &[Field<'_, '_>]) -> bool {

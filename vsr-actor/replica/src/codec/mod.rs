@@ -9,6 +9,7 @@
 
 mod bulk;
 mod carried_fields;
+mod changed_structs;
 mod defaults;
 mod description;
 mod deserializer;
@@ -60,9 +61,9 @@ pub use named::{
 pub(crate) use named::{
     MARK_BYTES, decode_named, encode_named, is_named, named_schema, restore_named,
 };
-pub use renamed_fields::{Reach, renamed_field};
+pub use renamed_fields::Writer;
 pub use sorted::encode_sorted;
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};
-pub use unread_fields::unread_field;
+pub use unread_fields::Rewritten;

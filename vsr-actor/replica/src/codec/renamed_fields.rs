@@ -1,254 +1,146 @@
-//! Finds a stored value that a type has replaced with a default.
-//!
-//! Decoding and encoding again makes some fields vanish and others appear. An alias does both, but the type reads its
-//! value. A field that appears without such a source is a default, and may be the new name of one that was not read.
+//! Decides whether a default may stand in place of a stored field that a type has not read.
 
 use super::{
-    defaults::is_empty_default,
-    field_paths::{Field, Path, fields_of, parent, shown_path},
-    lost_fields::{Rewrite, TRIALS_MAX, is_empty, parse},
+    changed_structs::{ChangedStruct, changed_structs},
+    defaults::is_marked_default,
+    field_paths::{Field, Path, shown_path},
+    lost_fields::{is_empty, parse},
     nesting::with_stack_for,
     removals::{declares, is_removed},
-    unread_fields::{has_value, is_unread},
+    unread_fields::Rewritten,
 };
 use rmpv::ValueRef;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
-type Fields<'v, 'b> = BTreeMap<Path<'b>, Vec<Field<'v, 'b>>>;
-
-/// Where a default counts as the replacement of an unread field.
+/// How the writer of a value relates to the binary that reads it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Reach {
-    /// In the struct of that field, which is enough for a reader.
-    SameStruct,
-    /// Anywhere, because the field may also have moved.
-    WholeValue,
+pub enum Writer {
+    /// The reader can declare what it has removed since. A default in any struct casts doubt, because a field may have moved.
+    NotLater,
+    /// The writer may have added a field, and removed another. Only a default in the same struct casts doubt, and only on
+    /// a value that is neither empty nor the writer's default.
+    MayBeLater,
 }
 
-/// Returns the path of an unread field that is set, not `removed`, and within `reach` of a default. `rewritten` is what
-/// the type makes of `stored`.
-pub fn renamed_field(
-    removed: &[&str],
-    reach: Reach,
-    stored: &[u8],
-    rewritten: &[u8],
-    rewrite: Rewrite,
-) -> Option<String> {
-    with_stack_for(stored.len().max(rewritten.len()), || {
-        let before = parse(stored)?;
-        let after = parse(rewritten)?;
-        let old = fields_of(&before, stored, &|_| true);
-        let new = fields_of(&after, rewritten, &|_| true);
+impl Rewritten<'_> {
+    /// Returns the path of an unread field that is set and not `removed`, and that a default may have replaced.
+    pub fn renamed_field(self, removed: &[&str], writer: Writer) -> Option<String> {
+        with_stack_for(self.stored.len().max(self.rewritten.len()), || {
+            let before = parse(self.stored)?;
+            let after = parse(self.rewritten)?;
 
-        // A newer writer may leave out a field whose removal this reader expects.
-        let expected = if reach == Reach::SameStruct { removed } else { &[] };
-        let appeared: Vec<_> =
-            missing_from(&old, &new).filter(|path| !is_removed(expected, path)).collect();
-        if appeared.is_empty() {
-            return None;
-        }
+            // Most values gain no field, which shows without any trial.
+            let untried = changed_structs(self.stored, &before, &after, &mut |_, _| true);
+            if untried.iter().all(|changed| changed.defaults.is_empty()) {
+                return None;
+            }
 
-        let is_set = |field: &&Field<'_, '_>| has_value(field) && !is_empty_default(field, stored);
-        let mut vanished = undeclared(removed, missing_from(&new, &old).collect(), &new);
+            let structs = self.changed_structs(&before, &after);
+            Search::new(self.stored, removed, writer, &structs)
+                .first_renamed()
+                .map(|path| shown_path(path))
+        })
+    }
+}
 
-        // The trials are limited, so they go to the outermost fields that are set, and not to the equal entries of a map.
+/// The names of the defaults of a struct, which tell one change from another.
+type Gain<'v> = Vec<&'v [u8]>;
+
+fn gain_of<'v>(changed: &ChangedStruct<'v>) -> Gain<'v> {
+    changed.defaults.iter().filter_map(|(path, _)| path.last().copied()).collect()
+}
+
+struct Search<'a, 'v> {
+    stored: &'v [u8],
+    removed: &'a [&'a str],
+    writer: Writer,
+    structs: &'a [ChangedStruct<'v>],
+    /// The defaults that each declaration allows in place of its field.
+    replacements: Vec<(&'a str, Gain<'v>)>,
+    /// The different values of all defaults.
+    defaults: Vec<&'v ValueRef<'v>>,
+}
+
+impl<'a, 'v> Search<'a, 'v> {
+    fn new(
+        stored: &'v [u8],
+        removed: &'a [&'a str],
+        writer: Writer,
+        structs: &'a [ChangedStruct<'v>],
+    ) -> Self {
+        let replacement =
+            |declaration: &&'a str| Some((*declaration, meant_by(declaration, structs)?));
+        let replacements = removed.iter().filter_map(replacement).collect();
+
         let mut seen = BTreeSet::new();
-        vanished.sort_by_cached_key(|path| {
-            let is_repeat = !seen.insert((path.last().copied(), plain_value(&old, path)));
-            (is_repeat, old[*path].iter().find(is_set).is_none(), path.len())
-        });
-        let unread = take_unread(&mut vanished, |path| {
-            let fields = &old[path];
-            is_unread(fields.iter().find(is_set).unwrap_or(&fields[0]), stored, rewritten, rewrite)
-        });
-        let defaults = without_aliases(appeared, &new, &vanished, &old);
-
-        let is_replaced = |path: &&Path<'_>| {
-            // Only its own struct can cast doubt on a field whose name is declared.
-            let looks_everywhere = reach == Reach::WholeValue && !is_removed(removed, path);
-            let is_near = |default: &Path<'_>| {
-                let depth = path.len();
-                default.starts_with(parent(path))
-                    && default.get(..depth).is_some_and(|sibling| !old.contains_key(sibling))
-            };
-            defaults.iter().filter(|default| looks_everywhere || is_near(default)).any(|default| {
-                old[*path]
-                    .iter()
-                    .filter(is_set)
-                    .any(|field| differs(field.value, new[*default][0].value))
-            })
-        };
-        unread.into_iter().find(is_replaced).map(|path| shown_path(path))
-    })
-}
-
-fn missing_from<'f, 'b>(
-    other: &Fields<'_, 'b>,
-    fields: &'f Fields<'_, 'b>,
-) -> impl Iterator<Item = &'f Path<'b>> {
-    fields.keys().filter(|path| !other.contains_key(*path))
-}
-
-/// Returns the paths within this one.
-fn within<'f, 'b>(
-    fields: &'f Fields<'_, 'b>,
-    outer: &[&'b [u8]],
-) -> impl Iterator<Item = &'f Path<'b>> {
-    let following = fields.range(outer.to_vec()..).map(|(path, _)| path);
-    following
-        .take_while(move |path| path.starts_with(outer))
-        .filter(move |path| path.len() > outer.len())
-}
-
-/// A declaration stands for the outermost structs that it matches, and for others with the same fields. So `note` does not
-/// hide a renamed `lines.note`.
-fn undeclared<'p, 'b>(
-    removed: &[&str],
-    mut vanished: Vec<&'p Path<'b>>,
-    new: &Fields<'_, 'b>,
-) -> Vec<&'p Path<'b>> {
-    let siblings = |path: &Path<'b>| -> Vec<_> {
-        let direct = within(new, parent(path)).filter(|other| other.len() == path.len());
-        direct.map(|other| other[path.len() - 1]).collect()
-    };
-
-    let mut declared = BTreeSet::new();
-    for declaration in removed {
-        let matches = vanished.iter().copied().filter(|path| declares(declaration, path));
-        let depth = matches.clone().map(Vec::len).min();
-        let structs: BTreeSet<_> =
-            matches.clone().filter(|path| Some(path.len()) == depth).map(siblings).collect();
-        declared
-            .extend(matches.filter(|path| structs.contains(&siblings(path))).map(Vec::as_slice));
+        let all = structs.iter().flat_map(|changed| &changed.defaults).map(|(_, value)| *value);
+        let defaults = all.filter(|value| seen.insert(value.to_string())).collect();
+        Self { stored, removed, writer, structs, replacements, defaults }
     }
 
-    vanished.retain(|path| !(1..=path.len()).any(|end| declared.contains(&path[..end])));
-    vanished
-}
+    fn first_renamed(&self) -> Option<&'a Path<'v>> {
+        self.structs.iter().find_map(|changed| {
+            let mut unread = changed.unread.iter();
+            let (path, _) =
+                unread.find(|(path, field)| self.may_be_renamed(changed, path, field))?;
+            Some(path)
+        })
+    }
 
-/// Removes the unread fields with all that is within them, and returns them.
-fn take_unread<'p, 'b>(
-    vanished: &mut Vec<&'p Path<'b>>,
-    is_unread: impl Fn(&Path<'b>) -> bool,
-) -> Vec<&'p Path<'b>> {
-    let mut unread: Vec<&Path<'_>> = Vec::new();
-    let mut trials = 0..TRIALS_MAX;
-    vanished.retain(|path| {
-        if unread.iter().any(|outer| path.starts_with(outer)) {
+    fn may_be_renamed(
+        &self,
+        changed: &ChangedStruct<'v>,
+        path: &Path<'v>,
+        field: &Field<'_, '_>,
+    ) -> bool {
+        let is_named = is_removed(self.removed, path);
+        if !self.is_set(field, is_named) || self.is_declared(changed, path) {
             return false;
         }
 
-        let is_lost = trials.next().is_some() && is_unread(path);
-        unread.extend(is_lost.then_some(*path));
-        !is_lost
-    });
-    unread
-}
+        let is_lost_in = |default: &ValueRef<'_>| differs(field.value, default);
+        if self.writer == Writer::NotLater && !is_named {
+            return self.defaults.iter().any(|default| is_lost_in(default));
+        }
 
-/// Returns the innermost fields that have appeared, except one for each equal value that was `read` under another name.
-fn without_aliases<'p, 'b>(
-    mut appeared: Vec<&'p Path<'b>>,
-    new: &Fields<'_, 'b>,
-    read: &[&Path<'b>],
-    old: &Fields<'_, 'b>,
-) -> Vec<&'p Path<'b>> {
-    let mut sources: HashMap<_, Vec<_>> = HashMap::new();
-    for path in read {
-        sources.entry(plain_value(old, path)).or_default().push(path);
+        // A later writer may leave out a field whose removal this reader expects.
+        let is_expected =
+            |path: &Path<'_>| self.writer == Writer::MayBeLater && is_removed(self.removed, path);
+        changed.defaults.iter().any(|(path, default)| !is_expected(path) && is_lost_in(default))
     }
 
-    appeared.retain(|path| {
-        let value = plain_value(new, path);
-        value.is_some() && sources.get_mut(&value).and_then(Vec::pop).is_none()
-    });
-    appeared
+    /// The default of a field without a declaration counts, because a new name may have another one.
+    fn is_set(&self, field: &Field<'_, '_>, is_named: bool) -> bool {
+        let is_default = is_marked_default(field, self.stored);
+        let is_unset = match self.writer {
+            Writer::NotLater => is_default && (is_named || is_empty(field.value)),
+            Writer::MayBeLater => is_default || is_empty(field.value),
+        };
+        *field.value != ValueRef::Nil && !is_unset
+    }
+
+    fn is_declared(&self, changed: &ChangedStruct<'v>, path: &Path<'v>) -> bool {
+        let mut replacements = self.replacements.iter();
+        replacements
+            .any(|(declaration, gain)| declares(declaration, path) && *gain == gain_of(changed))
+    }
 }
 
-/// Returns the value at a path as text, unless it has fields of its own.
-fn plain_value<'b>(fields: &Fields<'_, 'b>, path: &Path<'b>) -> Option<String> {
-    within(fields, path).next().is_none().then(|| fields[path][0].value.to_string())
+/// A declaration stands for the change of the outermost structs that it matches, if they agree. So `note` does not hide a
+/// renamed `lines.note`.
+fn meant_by<'v>(declaration: &str, structs: &[ChangedStruct<'v>]) -> Option<Gain<'v>> {
+    let mut matches = BTreeSet::new();
+    for changed in structs {
+        let named = changed.unread.iter().filter(|(path, _)| declares(declaration, path));
+        matches.extend(named.map(|(path, _)| (path.len(), gain_of(changed))));
+    }
+
+    let (depth, gain) = matches.pop_first()?;
+    matches.first().is_none_or(|(next_depth, _)| *next_depth > depth).then_some(gain)
 }
 
 /// Empty values count as equal, apart from nil, because `Some(0)` is not `None`.
 fn differs(value: &ValueRef<'_>, default: &ValueRef<'_>) -> bool {
     let are_empty = is_empty(value) && is_empty(default) && *default != ValueRef::Nil;
     value != default && !are_empty
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::codec::{decode_unmarked, encode_unmarked};
-    use serde::{Deserialize, Serialize};
-
-    #[derive(Serialize, Deserialize)]
-    struct Refund {
-        #[serde(alias = "cents")]
-        amount: String,
-        #[serde(alias = "details")]
-        options: Options,
-        parts: Vec<Refund>,
-    }
-
-    #[derive(Serialize, Deserialize)]
-    struct Options {
-        only: Option<String>,
-    }
-
-    fn rewrite<T: Serialize + serde::de::DeserializeOwned>(stored: &[u8]) -> Option<Vec<u8>> {
-        let mut bytes = Vec::new();
-        encode_unmarked(&decode_unmarked::<T>(stored).ok()?.0, &mut bytes).ok()?;
-        Some(bytes)
-    }
-
-    fn renamed(removed: &[&str], reach: Reach, json: &str) -> Option<String> {
-        let mut stored = Vec::new();
-        encode_unmarked(&serde_json::from_str::<serde_json::Value>(json).unwrap(), &mut stored)
-            .unwrap();
-        let rewrite = rewrite::<Refund>;
-        renamed_field(removed, reach, &stored, &rewrite(&stored).unwrap(), rewrite)
-    }
-
-    #[test]
-    fn a_field_that_has_moved_or_is_under_an_alias_is_found() {
-        let moved = r#"{"amount": "9", "only": "5", "options": {}, "parts": []}"#;
-        assert_eq!(renamed(&[], Reach::WholeValue, moved).unwrap(), "only");
-        assert_eq!(renamed(&[], Reach::SameStruct, moved), None);
-
-        let aliased = r#"{"amount": "9", "details": {"part": "5"}, "parts": []}"#;
-        assert_eq!(renamed(&[], Reach::WholeValue, aliased).unwrap(), "details.part");
-    }
-
-    #[test]
-    fn the_entries_of_a_map_that_equal_the_default_hide_no_other() {
-        #[derive(Default, Serialize, Deserialize)]
-        #[serde(default)]
-        struct Item {
-            quantity: u64,
-        }
-
-        let item = |number| (format!("item {number}"), BTreeMap::from([("count", number / 99)]));
-        let mut stored = Vec::new();
-        encode_unmarked(&(0..100_u64).map(item).collect::<BTreeMap<_, _>>(), &mut stored).unwrap();
-
-        let rewrite = rewrite::<BTreeMap<String, Item>>;
-        let found =
-            renamed_field(&[], Reach::WholeValue, &stored, &rewrite(&stored).unwrap(), rewrite);
-        assert_eq!(found.unwrap(), "item 99.count");
-    }
-
-    #[test]
-    fn an_alias_is_no_missing_field() {
-        let stored = r#"{"cents": "9", "fax": "1", "details": {"only": null}, "parts": []}"#;
-        assert_eq!(renamed(&[], Reach::WholeValue, stored), None);
-    }
-
-    #[test]
-    fn either_side_of_a_replacement_can_be_declared_for_all_depths() {
-        let part = r#""amount": "9", "options": {"fax": "1"}"#;
-        let stored = format!(r#"{{{part}, "parts": [{{{part}, "parts": []}}]}}"#);
-        assert_eq!(renamed(&[], Reach::SameStruct, &stored).unwrap(), "options.fax");
-        assert_eq!(renamed(&["fax"], Reach::WholeValue, &stored), None);
-        assert_eq!(renamed(&["only"], Reach::SameStruct, &stored), None);
-    }
 }

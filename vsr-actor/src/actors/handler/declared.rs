@@ -10,7 +10,7 @@ use crate::{
     actors::{
         model::{
             Actor, ActorId, Encoded, Failure,
-            losses::decode_received,
+            losses::decode_argument,
             value::{decode, encoded_checked},
         },
         state::{
@@ -117,7 +117,7 @@ impl<A: Actor> Reads<A> {
         A: ActorQuery<Q>,
     {
         self.add_query::<Q>(|id, record, versions, query| {
-            run_query::<A, Q>(id, record, versions, decode_received(query, A::MIGRATION))
+            run_query::<A, Q>(id, record, versions, decode_argument(query, A::MIGRATION))
         })
     }
 

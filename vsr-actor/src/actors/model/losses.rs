@@ -7,8 +7,8 @@
 //! | the same or higher | is refused. A read accepts it, unless it may be renamed |
 //! | lower, or not known | is dropped, unless it may be renamed and the type declares its removals |
 //!
-//! A field may be renamed if the value also misses a field, and its removal is not declared. For a read, both must be in
-//! one struct.
+//! A field may be renamed if the value also misses a field, and its removal is not declared. If a later version may have
+//! written it, both must be in one struct.
 
 use super::{
     Failure, MigrationRules,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     PayloadError,
-    codec::{self, Ignored, Reach, Rewrite},
+    codec::{self, Ignored, Rewrite, Rewritten, Writer},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::cmp::Ordering;
@@ -40,7 +40,7 @@ impl Loss {
 pub(in crate::actors) fn describe_renaming(field: &str) -> String {
     format!(
         "this binary does not know its field `{field}`, and would use a default for another one. If the field was \
-         renamed, keep its stored name with `#[serde(rename)]`. If it was removed, list it with `removes` in the \
+         renamed, keep its stored name with `#[serde(rename)]`. If it was removed, list that path with `removes` in the \
          type's `MIGRATION`"
     )
 }
@@ -92,7 +92,7 @@ impl<'a> Comparison<'a> {
         // This binary cannot declare what a later version has changed.
         if writer.is_le()
             && self.rules.removed.is_some()
-            && let Some(field) = self.renamed(Reach::WholeValue)
+            && let Some(field) = self.renamed(Writer::NotLater)
         {
             return Err(Loss::Renamed(field));
         }
@@ -101,7 +101,8 @@ impl<'a> Comparison<'a> {
 
     /// Like [`check`](Self::check), for a read. That drops nothing, so only a default in place of a value is wrong.
     pub(in crate::actors) fn check_read(&self, writer: Ordering) -> Result<(), Loss> {
-        if self.renamed(Reach::SameStruct).is_some() { self.check(writer) } else { Ok(()) }
+        let relation = if writer.is_gt() { Writer::MayBeLater } else { Writer::NotLater };
+        if self.renamed(relation).is_some() { self.check(writer) } else { Ok(()) }
     }
 
     /// Returns a field that is set, and that the type does not know.
@@ -109,23 +110,28 @@ impl<'a> Comparison<'a> {
         lost_part(self.rules.declared(), self.written, &self.known, self.ignored, self.rewrite)
     }
 
-    fn renamed(&self, reach: Reach) -> Option<String> {
+    fn renamed(&self, writer: Writer) -> Option<String> {
         if self.ignored == Ignored::Nothing {
             return None;
         }
-        codec::renamed_field(self.rules.declared(), reach, self.written, &self.known, self.rewrite)
+        self.rewritten().renamed_field(self.rules.declared(), writer)
+    }
+
+    fn rewritten(&self) -> Rewritten<'_> {
+        Rewritten { stored: self.written, rewritten: &self.known, rewrite: self.rewrite }
     }
 
     /// Returns any value that is dropped or narrowed without a declaration. The trial can be this strict, because it
     /// fails no message.
     pub(in crate::actors) fn undeclared(&self) -> Option<String> {
-        let Self { written, known, rewrite, .. } = self;
+        let Self { written, known, .. } = self;
         let removed = self.rules.removed?;
 
-        codec::unread_field(removed, written, known, *rewrite)
+        self.rewritten()
+            .unread_field(removed)
             .or_else(|| codec::lost_field_except(removed, written, known, Ignored::Unknown))
             .or_else(|| codec::narrowed_field(removed, written, known))
-            .or_else(|| self.renamed(Reach::WholeValue))
+            .or_else(|| self.renamed(Writer::NotLater))
     }
 }
 
@@ -157,18 +163,35 @@ pub(in crate::actors) fn decode_written<T: Serialize + DeserializeOwned>(
     Ok((decoded.0, dropped))
 }
 
-/// Decodes a value that does not tell the version of its writer, such as a reply, an event or the argument of a query.
+/// Decodes a value that does not tell the version of its writer, such as a reply or an event.
 #[inline]
 pub(in crate::actors) fn decode_received<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     rules: MigrationRules,
+) -> Result<T, PayloadError> {
+    decode_unless_renamed(bytes, rules, Writer::MayBeLater)
+}
+
+/// Decodes the argument of a query, which is as strict about a renamed field as that of a call.
+pub(in crate::actors) fn decode_argument<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    rules: MigrationRules,
+) -> Result<T, PayloadError> {
+    decode_unless_renamed(bytes, rules, Writer::NotLater)
+}
+
+#[inline]
+fn decode_unless_renamed<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    rules: MigrationRules,
+    writer: Writer,
 ) -> Result<T, PayloadError> {
     let (value, ignored) = codec::decode_unmarked(bytes)?;
 
     // The receiver need not be able to encode the value.
     if rules.removed.is_some()
         && let Ok(Some(comparison)) = Comparison::if_ignored(&value, bytes, ignored, rules)
-        && let Some(field) = comparison.renamed(Reach::SameStruct)
+        && let Some(field) = comparison.renamed(writer)
     {
         return Err(codec::payload_error::<T>(describe_renaming(&field)));
     }
