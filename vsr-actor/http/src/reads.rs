@@ -152,7 +152,8 @@ where
     let cursor = call.parsed::<Cursor>(AFTER)?;
     let page = listing.after(cursor).query_by_name(A::QUERY, call.message(identity::<Q>)?).await?;
 
-    let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
+    let row = |(key, value)| Ok(Row { key, value: call.system.__decode::<A, _>(&value)? });
+    let rows = page.rows.into_iter().map(row);
     ok(&Page::<A::Answer> {
         rows: rows.collect::<Result<_, ActorError>>()?,
         missing: page.missing,

@@ -10,6 +10,7 @@ mod floats;
 mod followers;
 mod listings;
 mod methods;
+mod renames;
 mod repeats;
 mod steering;
 mod streams;

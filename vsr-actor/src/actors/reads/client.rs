@@ -56,6 +56,15 @@ pub struct Find<A> {
 pub type UntypedFind = Find<Encoded>;
 
 impl ActorSystem {
+    /// Decodes a row of [`UntypedFind::query_by_name`] with the same checks as a typed search.
+    #[doc(hidden)]
+    pub fn __decode<A: Actor, T: Serialize + DeserializeOwned>(
+        &self,
+        value: &Encoded,
+    ) -> Result<T, ActorError> {
+        Ok(self.connection.decode::<A, T>(value)?)
+    }
+
     /// Lists the actors whose keys in an index are within a range, such as `..` or `from..to`.
     pub fn find<I: Index>(&self, range: impl RangeBounds<I::Key>) -> Find<I::Actor> {
         self.in_index::<I>(Range::of::<I::Key, _>(&range))
