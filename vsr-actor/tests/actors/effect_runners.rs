@@ -37,6 +37,25 @@ async fn only_a_crash_of_the_primary_cuts_off_the_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_crash_of_an_isolated_former_primary_cuts_off_its_attempts() {
+    let (cluster, system) = start().await;
+    let (mut gateway, effects) = Gateway::new(|_| ());
+    tokio::spawn(effects.run_in(&cluster));
+    system.run("ada", [Charge(1)]).await;
+    let call = gateway.call().await;
+
+    let former = cluster.primary().await.unwrap();
+    cluster.isolate(former).unwrap();
+    sleep(5 * SECOND).await;
+    assert_ne!(cluster.primary().await.unwrap(), former);
+
+    cluster.crash(former).await.unwrap();
+    sleep(SECOND).await;
+    assert!(call.answer.is_closed());
+    assert_eq!(gateway.call().await.attempt, call.attempt);
+}
+
+#[tokio::test(start_paused = true)]
 async fn effects_without_a_runner_cause_one_warning_and_can_still_run() {
     let warnings = Warnings::collect();
     let (cluster, system) = start().await;

@@ -2,7 +2,7 @@
 
 use super::{Client, endpoints::Endpoint};
 use crate::StateMachine;
-use std::{future::pending, mem, sync::atomic::Ordering::Relaxed};
+use std::{collections::BTreeMap, future::pending, sync::atomic::Ordering::Relaxed};
 
 /// Tells the group's replicas in this process that a task runs their effects.
 pub fn announce_runner<M: StateMachine>(client: &Client<M>) {
@@ -11,13 +11,14 @@ pub fn announce_runner<M: StateMachine>(client: &Client<M>) {
     }
 }
 
-/// Completes when a replica stops while it is the latest primary.
+/// Completes when a replica stops that has been the primary since this call. An isolated one may have a successor by then.
 pub async fn primary_stopped<M: StateMachine>(client: &Client<M>) {
     let mut endpoints = client.route.endpoints.clone();
-    let mut primary = None;
+    let mut primaries = BTreeMap::<usize, u64>::new();
     let stopped = endpoints.wait_for(|endpoints| {
-        let former = mem::replace(&mut primary, latest_primary(endpoints));
-        former.is_some_and(|(index, stops)| endpoints[index].stops != stops)
+        let has_stopped = primaries.iter().any(|(index, stops)| endpoints[*index].stops != *stops);
+        primaries.extend(latest_primary(endpoints));
+        has_stopped
     });
 
     if stopped.await.is_err() {
