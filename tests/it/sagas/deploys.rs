@@ -70,7 +70,7 @@ async fn a_fee_that_rises_after_the_debit_is_stuck_until_the_rollback() {
     assert_eq!(group.balance().await, 0);
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Card {
     cents: i64,
     note: String,
@@ -138,9 +138,47 @@ fn a_new_field_with_its_default_is_the_same_input() {
     }
 }
 
+/// Cancels a saga after a deploy has changed how it pays, and returns whether it asks instead of refunding.
+fn asks_before_undo<Old, New>(
+    old: impl Fn() -> Old + Clone + Send + Sync + 'static,
+    new: fn() -> New,
+) -> bool
+where
+    Old: UndoableOperation<Done = ()> + Send + 'static,
+    New: UndoableOperation<Done = ()> + Send + 'static,
+{
+    async fn pay(
+        payment: impl UndoableOperation<Done = ()>,
+        mut cx: Saga<Job>,
+    ) -> Result<i64, Aborted> {
+        cx.undoable(payment, |()| bank("refund", 100)).await?;
+        cx.sleep(HOUR).await.and(Ok(0))
+    }
+
+    let mut test = TestWorkflow::start_saga("1", Job, move |_, cx| pay(old(), cx));
+    test.on_child::<Card>(|_, _| Ok(()));
+    test.on_child::<Lines>(|_, _| Ok(()));
+    test.on_step("charge", |_| Ok(()));
+    test.deploy(move |_, cx| cx.saga(new(), pay));
+    assert_eq!(test.status(), Running);
+
+    test.cancel();
+    test.question().is_some()
+}
+
+#[derive(Serialize, Deserialize)]
+struct Lines(Vec<(String, i64)>);
+
+impl Workflow for Lines {
+    const NAME: &str = "lines";
+    type Signal = ();
+    type Output = ();
+}
+
+/// The field may have been a fee, which today's undo action no longer pays back.
 #[test]
-fn a_large_input_that_loses_a_field_continues_and_asks_before_its_undo() {
-    #[derive(Serialize, Deserialize)]
+fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
+    #[derive(Clone, Serialize, Deserialize)]
     struct BareCard {
         cents: i64,
     }
@@ -151,23 +189,44 @@ fn a_large_input_that_loses_a_field_continues_and_asks_before_its_undo() {
         type Output = ();
     }
 
-    async fn pay_and_wait<C: Workflow<Output = ()>>(
-        card: C,
-        mut cx: Saga<Job>,
-    ) -> Result<i64, Aborted> {
-        cx.undoable(child("card", card), |()| bank("refund", 100)).await?;
-        cx.sleep(HOUR).await.and(Ok(0))
+    const BARE: BareCard = BareCard { cents: 100 };
+    for length in [0, 5, 5000] {
+        let card = move || Card { cents: 100, note: "x".repeat(length) };
+        let as_child = asks_before_undo(move || child("card", card()), || child("card", BARE));
+        let as_step = asks_before_undo(
+            move || step("charge", card(), async |_, _| Ok(())),
+            || step("charge", BARE, async |_, _| Ok(())),
+        );
+        assert_eq!([as_child, as_step], [length > 0; 2], "{length}");
+    }
+}
+
+/// A list that is collected from a `HashMap` has another order in each replay.
+#[test]
+fn an_input_in_another_order_continues_and_asks_before_its_undo() {
+    fn lines(numbers: impl Iterator<Item = i64>) -> Child<()> {
+        child("lines", Lines(numbers.map(|number| (format!("line {number}"), number)).collect()))
     }
 
-    for (length, asks) in [(5, false), (5000, true)] {
-        let card = move || Card { cents: 100, note: "x".repeat(length) };
-        let mut test = TestWorkflow::start_saga("1", Job, move |_, cx| pay_and_wait(card(), cx));
-        test.on_child::<Card>(|_, _| Ok(()));
-        test.deploy(|_, cx| cx.saga(BareCard { cents: 100 }, pay_and_wait));
-        assert_eq!(test.status(), Running);
+    assert!(asks_before_undo(|| lines(0..3), || lines((0..3).rev())));
+    assert!(asks_before_undo(|| lines(0..300), || lines((0..300).rev())));
+    assert!(!asks_before_undo(|| lines(0..300), || lines(0..300)));
+}
 
-        test.cancel();
-        assert_eq!(test.question().is_some(), asks);
+#[tokio::test(start_paused = true)]
+async fn a_refused_call_that_a_deploy_has_corrected_takes_any_answer() {
+    let code = |cents| {
+        saga(move |mut cx| async move {
+            cx.irreversible(bank("charge", 100)).await?;
+            cx.irreversible(book(cents)).await
+        })
+    };
+
+    for (choice, value) in [(Choice::Retry, None), (Choice::Done, Some(100))] {
+        let mut group = JobGroup::running(code(10_000), 10).await;
+        group.deploy(code(100));
+        group.answer("1", choice, value).await.unwrap();
+        assert_eq!(group.later().await.status, Completed, "{choice:?}");
     }
 }
 

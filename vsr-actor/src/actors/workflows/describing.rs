@@ -1,12 +1,15 @@
 //! Turns the arguments of an operation into what the journal needs, for plain workflows and for sagas.
 
-use super::replay::{Signature, StepCode};
+use super::replay::{Reread, Signature, StepCode};
 use crate::{
     actors::{
         effects::{Attempt, EffectError},
         model::{
-            ActorId, Encoded, Failure, limits::check_key, summary::content_hash,
-            value::encoded_checked, workflow::TURN,
+            ActorId, Encoded, Failure,
+            limits::check_key,
+            summary::content_hash,
+            value::{decode_whole, encoded_checked},
+            workflow::TURN,
         },
         workflow_data::{
             control::Command,
@@ -30,8 +33,11 @@ pub(super) fn message_signature(kind: Kind, to: &ActorId, hash: Option<u64>) -> 
     Signature { kind, name: format_smolstr!("{} {key}", to.type_name()), hash }
 }
 
-pub(super) fn rehash<I: Serialize + DeserializeOwned>(recorded: &Encoded) -> Option<u64> {
-    content_hash(&recorded.decode::<I>().ok()?)
+pub(super) fn rehash<I: Serialize + DeserializeOwned>(recorded: &Encoded) -> Reread {
+    Reread {
+        hash: recorded.decode::<I>().ok().and_then(|input| content_hash(&input)),
+        has_lost_field: matches!(decode_whole::<I>(recorded), Ok((_, Some(_)))),
+    }
 }
 
 pub(super) fn child_seed(parent_seed: u64, child: &ActorId, number: u64) -> u64 {

@@ -91,7 +91,12 @@ pub(super) fn issue(
     }
 
     compare_details(&start, &details).map_err(|how| differs(how.into()))?;
-    if !recorded.kind.is_message() || has_same_message(&start, &details) {
+    let is_same = if recorded.kind.is_message() {
+        has_same_message(&start, &details)
+    } else {
+        !(start.is_binding() && has_lost_field(&start, &details))
+    };
+    if is_same {
         return Ok(());
     }
 
@@ -101,7 +106,7 @@ pub(super) fn issue(
     {
         saga.changed.insert(id);
         if saga.has_fixed_inputs
-            && start.message.is_some_and(|message| message.is_comparable(&details))
+            && start.message.is_some_and(|message| message.has_other_values(&details))
         {
             saga.mismatched.insert(id);
         }
@@ -116,6 +121,13 @@ fn has_same_message(start: &Start, recorded: &Details) -> bool {
         Some(message) => has_same_hash && recorded.hash.is_some() || message.matches(recorded),
         None => has_same_hash,
     }
+}
+
+/// Whether the input of a step had a value that its type no longer has.
+fn has_lost_field(start: &Start, recorded: &Details) -> bool {
+    let reread = start.rehash.zip(recorded.input.as_ref());
+    start.details.hash != recorded.hash
+        && reread.is_some_and(|(rehash, input)| rehash(input).has_lost_field)
 }
 
 fn compare_terms(own: &Terms, recorded: &Terms) -> Result<(), String> {
@@ -152,7 +164,9 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
     match (start.rehash, &recorded.input) {
         // `has_same_message` compares these inputs.
         _ if start.terms.is_some() && start.label.kind.is_message() => Ok(()),
-        (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => {
+        (Some(rehash), Some(input))
+            if own.hash == recorded.hash || own.hash == rehash(input).hash =>
+        {
             Ok(())
         }
         (None, None) if own.number == recorded.number => Ok(()),

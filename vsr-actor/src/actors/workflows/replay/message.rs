@@ -1,13 +1,20 @@
 //! Records the message of a saga's call or the input of its child, and recognises it after its type has changed.
 
 use crate::actors::{
-    handler::repeats::have_same_fields,
+    handler::repeats::{have_same_fields, have_same_values},
     model::{Encoded, actor::Compare},
     workflow_data::journal::Details,
 };
 
-/// Returns the hash of a recorded input as today's type reads it.
-pub(in crate::actors::workflows) type Rehash = fn(&Encoded) -> Option<u64>;
+pub(in crate::actors::workflows) type Rehash = fn(&Encoded) -> Reread;
+
+/// A recorded input as today's type reads it.
+#[derive(PartialEq)]
+pub(in crate::actors::workflows) struct Reread {
+    pub(in crate::actors::workflows) hash: Option<u64>,
+    /// The hash leaves such a field out, although it may have been a fee.
+    pub(in crate::actors::workflows) has_lost_field: bool,
+}
 
 /// The functions that need the type of a message.
 #[derive(Clone, Copy)]
@@ -28,18 +35,26 @@ impl SagaMessage {
     pub(super) fn record_in(&self, details: &mut Details) {
         if self.is_kept {
             details.input = Some(self.value.clone());
-        } else if let Ok((fingerprint, _)) = (self.of_type.compare)(&self.value, None) {
+        } else if let Some(fingerprint) = self.fingerprint_of(&self.value) {
             details.hash = Some(fingerprint);
         }
     }
 
-    /// Whether a difference is one of values. A fingerprint also differs if a field was only removed or renamed.
-    pub(super) fn is_comparable(&self, recorded: &Details) -> bool {
-        let own = (self.of_type.compare)(&self.value, None).ok();
-        recorded.input.is_some()
-            || own
-                .zip(recorded.hash)
-                .is_some_and(|((own, _), recorded)| have_same_fields(own, recorded))
+    fn fingerprint_of(&self, value: &Encoded) -> Option<u64> {
+        (self.of_type.compare)(value, None).ok().map(|(fingerprint, _)| fingerprint)
+    }
+
+    /// Whether it surely has other values. It may also differ in a removed or renamed field, or in the order of a list.
+    pub(super) fn has_other_values(&self, recorded: &Details) -> bool {
+        let Some(own) = self.fingerprint_of(&self.value) else { return true };
+        match &recorded.input {
+            Some(input) => {
+                self.fingerprint_of(input).is_none_or(|first| !have_same_values(own, first))
+            }
+            None => recorded
+                .hash
+                .is_some_and(|first| have_same_fields(own, first) && !have_same_values(own, first)),
+        }
     }
 
     pub(super) fn matches(&self, recorded: &Details) -> bool {
@@ -49,7 +64,7 @@ impl SagaMessage {
             (None, Some(hash)) => {
                 // Release 0.1.5 has recorded a plain hash for a call.
                 matches!(compare(&self.value, Some(hash)), Ok((_, true)))
-                    || rehash(&self.value) == Some(hash)
+                    || rehash(&self.value).hash == Some(hash)
             }
             // That release has recorded nothing for a child.
             (None, None) => true,

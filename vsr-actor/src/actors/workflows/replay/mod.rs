@@ -24,7 +24,7 @@ mod stopping;
 
 pub(super) use end::idle;
 pub(super) use history::Signature;
-pub(super) use message::{MessageType, Rehash, SagaMessage};
+pub(super) use message::{MessageType, Rehash, Reread, SagaMessage};
 pub(super) use operations::{LoadedWorkflow, StepCode};
 pub(super) use saga::Recorded;
 pub(super) use starting::Ticket;
@@ -37,7 +37,6 @@ use crate::{
             value::{append, encoded_checked},
         },
         workflow_data::{
-            control::Command,
             journal::{Attempts, Details, Entry, Outcome},
             stored::Stored,
             terms::Terms,
@@ -283,16 +282,6 @@ impl Replay {
     pub(super) fn is_always_done(&self, step: u32) -> bool {
         let Some(workflow) = self.workflow() else { return false };
         workflow.lock().saga.as_ref().is_some_and(|saga| saga.always_done.contains(&step))
-    }
-
-    /// Whether a saga has just taken an answer of this step for a refusal.
-    pub(super) fn is_refused(&self, step: u32) -> bool {
-        let Some(workflow) = self.workflow() else { return false };
-        workflow
-            .lock()
-            .starts
-            .iter()
-            .any(|start| matches!(start.command, Command::Refusal(id, _) if id == step))
     }
 
     /// Returns what this replay cannot prove, although it matches its journal.

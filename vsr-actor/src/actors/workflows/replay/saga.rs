@@ -11,7 +11,7 @@ use crate::actors::{
     workflows::{WorkflowError, stated_value::CheckValue},
 };
 
-const CHANGED: &str = "a deploy has changed the input of the operation that it undoes. Retry only if its own input takes \
+const CHANGED: &str = "the code now gives another input to the operation that it undoes. Retry only if its own input takes \
     back exactly what stands. Otherwise take that back by hand, and answer done";
 
 /// What the journal says about an operation that has ended.
@@ -140,13 +140,9 @@ impl Operations {
         self.saga_mut().checks.insert(id, check);
     }
 
-    pub(in crate::actors::workflows) fn note_verdict(&mut self, id: u32, is_not_done: bool) {
-        let not_done = &mut self.saga_mut().not_done;
-        if is_not_done {
-            not_done.insert(id);
-        } else {
-            not_done.remove(&id);
-        }
+    /// It stays noted if an operator then does the work by hand, because its recorded input has still moved nothing.
+    pub(in crate::actors::workflows) fn note_not_done(&mut self, id: u32) {
+        self.saga_mut().not_done.insert(id);
     }
 
     pub(super) fn note_asked(&mut self, id: u32, kinds: Vec<QuestionKind>) {

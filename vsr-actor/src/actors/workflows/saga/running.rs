@@ -63,9 +63,9 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
     pub(super) async fn settle(&mut self) -> Verdict<T> {
         let mut verdict = self.read_outcome().await;
         loop {
-            self.workflow()
-                .lock()
-                .note_verdict(self.pending.id, matches!(verdict, Verdict::NotDone(_)));
+            if matches!(verdict, Verdict::NotDone(_)) {
+                self.workflow().lock().note_not_done(self.pending.id);
+            }
             let Some(doubt) = self.doubt_about(&verdict) else { return verdict };
 
             let is_unknown = doubt.kind == QuestionKind::Unknown;

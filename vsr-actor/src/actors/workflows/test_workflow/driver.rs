@@ -87,8 +87,9 @@ impl<W: Workflow> Driver<W> {
         let attempt = Attempt { undoes: step.undoes.clone(), ..first };
         let line =
             self.timeline().entries.into_iter().rfind(|line| line.effect == Some(requested.id));
-        let input =
-            line.and_then(|line| Some(self.faults.input_for(step.operation.id, line.input?)));
+        let undone = self.terms_of(step.operation.id).and_then(|terms| terms.undoes);
+        let input = line
+            .and_then(|line| Some(self.faults.input_for(step.operation.id, undone, line.input?)));
         let generated = self.generated_answer(&requested.name, step.operation.id);
         let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
             (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),

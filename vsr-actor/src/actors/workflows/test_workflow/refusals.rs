@@ -19,8 +19,8 @@ impl<W: Workflow> Driver<W> {
 
     /// Returns a planned refusal as the step's own answer, if the saga would take that for done.
     fn hidden_refusal(&self, name: &str, id: u32) -> Option<Encoded> {
-        // An undo action or a mail may ignore a refusal on purpose.
-        if !self.terms_of(id)?.role.is_binding() {
+        // An undo action or a mail may ignore a refusal on purpose, and `answer` may rightly take "already paid" for done.
+        if !self.terms_of(id)?.role.is_binding() || !self.replay().ok()?.is_always_done(id) {
             return None;
         }
 
@@ -29,15 +29,7 @@ impl<W: Workflow> Driver<W> {
             Some(WorkflowError::Rejected { value, .. }) => (answer_type.refusal_with)(value),
             _ => None,
         };
-        let mut replay = self.replay().ok()?;
-        if replay.is_always_done(id) {
-            return stated.or_else(answer_type.any_refusal);
-        }
-
-        // A generated reason might be one such as "already paid", which `answer` rightly takes for done.
-        let answer = stated?;
-        replay.guess(id, answer.clone(), 0).ok()?;
-        (!replay.is_refused(id)).then_some(answer)
+        stated.or_else(answer_type.any_refusal)
     }
 
     /// Whether the operation of a question is an independent step that a refusal or a short outage makes fail.

@@ -22,6 +22,8 @@ pub(super) enum Fault {
     Skipped,
     /// The step's mock receives the next number in place of its input.
     OtherNumber,
+    /// The step loses its answer, and the mock of its void receives the next number.
+    OtherNumberInVoid,
 }
 
 /// What a run has seen of a step.
@@ -56,6 +58,7 @@ impl Fault {
             Self::LateRequest => "a request that arrives after its void",
             Self::Skipped => "a skipped request",
             Self::OtherNumber => "another number",
+            Self::OtherNumberInVoid => "another number in its void",
         }
     }
 }
@@ -114,9 +117,11 @@ impl SagaFaults {
         self.issued.get(&label.id) == Some(label)
     }
 
-    /// Returns the input that the mock of a step receives.
-    pub(super) fn input_for(&self, id: u32, input: Encoded) -> Encoded {
-        let number = (self.at(id) == Some(Fault::OtherNumber)).then(|| input.decode::<i64>().ok());
+    /// Returns the input for the mock of the step `id`, which may take back the step `undone`.
+    pub(super) fn input_for(&self, id: u32, undone: Option<u32>, input: Encoded) -> Encoded {
+        let is_changed = self.at(id) == Some(Fault::OtherNumber)
+            || undone.and_then(|step| self.at(step)) == Some(Fault::OtherNumberInVoid);
+        let number = is_changed.then(|| input.decode::<i64>().ok());
         number.flatten().map_or(input, |number| encoded(&number.wrapping_add(1)))
     }
 
@@ -169,7 +174,7 @@ impl SagaFaults {
         };
 
         self.answers.insert(step.key.clone(), answer.clone());
-        if fault == Some(Fault::LostAnswer) {
+        if matches!(fault, Some(Fault::LostAnswer | Fault::OtherNumberInVoid)) {
             Err("the test has lost its answer".into())
         } else {
             Ok(answer)

@@ -51,7 +51,7 @@ impl<W: Workflow> TestWorkflow<W> {
     /// - **A missing `.catch()`** on an independent step after the commit that has a deadline or can refuse. A further run
     ///   skips its mock. The step may stay uncaught if `test` then fails, or if the saga uses the step's value.
     /// - **A void that is a plain refund**: the same step as the undo action, with only the amount as its input. A number
-    ///   counts as an amount if `test` fails with another. The lost request then reaches its mock after the void.
+    ///   counts as an amount if `test` fails when the step gets another, but not when the void does. The lost request then reaches its mock after the void.
     ///
     /// `test` sets the mocks, drives the saga to its end, and asserts that the books of its mocks and
     /// [actors](Self::with_actor) agree with the result. A signal fails once the saga has aborted, so ignore that error.
@@ -100,8 +100,8 @@ impl<W: Workflow> TestWorkflow<W> {
         }
     }
 
-    /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. That also
-    /// tests a conversion with `.answer(…)`. Call it before you set their mock.
+    /// Gives the refusals that [`check_saga`](Self::check_saga) adds to these steps a type, for code that matches it. Call
+    /// it before you set their mock.
     pub fn refuse_with(&mut self, step: &'static str, reason: impl FailureReason) -> &mut Self {
         self.driver().faults.refusals.insert(step, reason.into());
         self

@@ -42,6 +42,8 @@ impl<W: Workflow> Driver<W> {
         let is_returned = steps.filter_map(|step| step.value.as_ref()).any(|value| {
             value.decode().ok() == Some(number) || value.decode().ok() == Some(Ok::<_, ()>(number))
         });
-        !is_returned && !self.actor.member.id.key().contains(&number.to_string())
+        let mut numbers_in_key =
+            self.actor.member.id.key().split(|letter: char| !letter.is_ascii_digit());
+        !is_returned && !numbers_in_key.any(|digits| digits.parse() == Ok(number))
     }
 }
