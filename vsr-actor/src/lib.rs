@@ -192,8 +192,11 @@ pub use vsr_macros::actor;
 ///
 /// The third parameter is optional, and receives the [resources](actors::Actors::workflows). If its type is written as
 /// `Arc<…>`, each `move` closure in `run` that uses it gets a clone. If closures are nested, as in a `map` that makes steps,
-/// give the outer one `move` too. No clone is added if `run` has another variable with the same name, or inside macros
-/// other than `vec!`, `join!` and `try_join!`.
+/// give the outer one `move` too. Clone it yourself in these cases:
+///
+/// - `run` has another variable with the same name, even from `let app = app.clone()`.
+/// - The closure is inside a macro other than `vec!`, `join!` and `try_join!`, or uses the `Arc` only inside `json!`.
+/// - The closure is an argument, but not the last one, or not the only closure.
 ///
 /// `#[update]` marks an [update](actors::workflows::WorkflowUpdate), which takes `state: &mut T` and returns a `Result`.
 /// `#[query]` and `#[index]` take `run: &Run<Self>`. Constants and the unmarked functions `introduced_in`,

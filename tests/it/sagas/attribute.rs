@@ -116,6 +116,29 @@ impl EarlierOrder {
     }
 }
 
+#[derive(Serialize, Deserialize)]
+struct Count;
+
+#[vsr_actor::workflow(name = "count")]
+impl Count {
+    async fn run(
+        self,
+        _cx: WorkflowContext<Self>,
+        app: Arc<String>,
+    ) -> Result<usize, WorkflowError> {
+        fn apply<T>(measure: impl Fn(T) -> usize, value: T) -> usize {
+            measure(value)
+        }
+        Ok(apply(move |name| name.len() + app.len(), String::from("ada")))
+    }
+}
+
+#[test]
+fn a_closure_with_the_resources_still_infers_its_type_from_a_later_argument() {
+    let code = |count, cx| Count::run(count, cx, Arc::new("shop".into()));
+    assert_eq!(TestWorkflow::start("1", Count, code).result(), Some(Ok(7)));
+}
+
 /// Starts a saga as the type `Old`, and returns the key of the step that it then runs as `New`.
 fn key_after_switch<Old: Workflow, New: Workflow<Output = i64>>(old: Old, new: New) -> String {
     let mut before = TestActor::<Run<Old>>::new("1");

@@ -7,7 +7,8 @@ use crate::tokens::name_of;
 use quote::ToTokens;
 use std::mem;
 use syn::{
-    Expr, FnArg, Ident, ImplItemFn, Macro, Pat, PatIdent, Token, parse_quote,
+    Expr, ExprCall, ExprMethodCall, FnArg, Ident, ImplItemFn, Macro, Pat, PatIdent, Token,
+    parse_quote,
     punctuated::Punctuated,
     visit_mut::{self, VisitMut},
 };
@@ -93,6 +94,22 @@ impl VisitMut for Uses<'_> {
 
 struct Cloner<'a>(&'a Ident);
 
+impl Cloner<'_> {
+    /// The compiler infers the types of closures after those of the other arguments, but not if a block is around them. So
+    /// only a closure that comes last, and is the only one, gets a clone.
+    fn visit_arguments(&mut self, arguments: &mut Arguments) {
+        let is_closure = |argument: &Expr| matches!(argument, Expr::Closure(_));
+        let first_closure = arguments.iter().position(is_closure);
+        let keeps_order = first_closure.is_none_or(|index| index + 1 == arguments.len());
+
+        for argument in arguments {
+            if keeps_order || !is_closure(argument) {
+                self.visit_expr_mut(argument);
+            }
+        }
+    }
+}
+
 impl VisitMut for Cloner<'_> {
     fn visit_expr_mut(&mut self, expression: &mut Expr) {
         let Some(has_move) = has_move(expression) else {
@@ -113,6 +130,16 @@ impl VisitMut for Cloner<'_> {
             let #name = ::core::clone::Clone::clone(&#name);
             #expression
         });
+    }
+
+    fn visit_expr_call_mut(&mut self, call: &mut ExprCall) {
+        self.visit_expr_mut(&mut call.func);
+        self.visit_arguments(&mut call.args);
+    }
+
+    fn visit_expr_method_call_mut(&mut self, call: &mut ExprMethodCall) {
+        self.visit_expr_mut(&mut call.receiver);
+        self.visit_arguments(&mut call.args);
     }
 
     fn visit_macro_mut(&mut self, call: &mut Macro) {
