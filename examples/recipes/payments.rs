@@ -114,7 +114,7 @@ impl Checkout {
 #[derive(Serialize, Deserialize)]
 struct Batch(Vec<u64>);
 
-#[saga(name = "batch")]
+#[saga(name = "batch", state = usize)]
 impl Batch {
     /// Returns how many have completed. One that fails has undone itself.
     async fn run(self, cx: Saga<Self>) -> Result<usize, Aborted> {
@@ -123,7 +123,10 @@ impl Batch {
         });
         // Unlike `try_collect`, this also gets the checkouts that complete after a cancellation.
         let results: Vec<_> = checkouts.buffer_unordered(64).collect().await;
-        Ok(results.iter().filter(|result| matches!(result, Ok(Ok(_)))).count())
+
+        let completed = results.iter().filter(|result| matches!(result, Ok(Ok(_)))).count();
+        cx.state(|state| *state = completed); // a cancelled batch has no output
+        Ok(completed)
     }
 }
 
@@ -240,6 +243,19 @@ mod tests {
             test.on_step("mail", counting(&parcels, |count| count));
 
             assert_eq!([paid.get(), parcels.get()], [i32::from(test.result().unwrap().is_ok()); 2]);
+        });
+    }
+
+    #[test]
+    fn a_batch_counts_what_was_paid_even_if_it_is_cancelled() {
+        TestWorkflow::check_saga("may", Batch(vec![1, 2, 3]), Batch::run, |test| {
+            let paid = Rc::new(Cell::new(0));
+            let books = paid.clone();
+            test.on_child::<Checkout>(move |key, _| {
+                books.update(|count| count + 1);
+                Ok(key.into())
+            });
+            assert_eq!(test.state(), Some(paid.get()));
         });
     }
 
