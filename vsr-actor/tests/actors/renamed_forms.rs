@@ -218,3 +218,64 @@ async fn a_client_may_declare_the_removal_that_it_expects() {
 
     assert_eq!(refused_in_reply::<Card>(json!({"points": 5})).await, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_name_covers_the_variants_of_a_list_that_gain_different_fields() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Line {
+        Goods { tax: Option<u64> },
+        Shipping {},
+    }
+
+    let lines = json!([{"type": "Goods", "note": "a"}, {"type": "Shipping", "note": "b"}]);
+    assert_eq!(refused_in_call::<Vec<Line>>(lines).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_elements_of_a_set_are_compared_with_themselves() {
+    #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    enum Action {
+        Refund { part: Option<u64> },
+        Mail { to: u64 },
+        Notify,
+    }
+
+    let renamed = json!(["Notify", {"Refund": {"only": 500}}]);
+    assert_eq!(refused_in_call::<BTreeSet<Action>>(renamed).await.unwrap(), "Refund.only");
+
+    let extended = json!([{"Mail": {"to": 1, "copy": 2}}, {"Refund": {"part": 500}}]);
+    assert_eq!(refused_in_reply::<BTreeSet<Action>>(extended).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_aliases_in_a_large_map_do_not_vouch_for_another_struct() {
+    #[derive(Serialize, Deserialize)]
+    struct Item {
+        id: u64,
+        #[serde(alias = "part")]
+        only: u64,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Order {
+        items: BTreeMap<String, Item>,
+        refund: Options,
+    }
+
+    let item = |id: u64| (id.to_string(), json!({"id": id, "part": 1}));
+    let order =
+        json!({"items": Value::Object((0..40).map(item).collect()), "refund": {"part": 500}});
+    assert_eq!(refused_in_call::<Order>(order).await.unwrap(), "refund.part");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zero_under_an_alias_may_become_a_float() {
+    #[derive(Serialize, Deserialize)]
+    struct Price {
+        #[serde(alias = "cents")]
+        amount: f64,
+    }
+
+    assert_eq!(refused_in_call::<Price>(json!({"cents": 0, "reason": "gift"})).await, None);
+}

@@ -4,6 +4,7 @@
 //! value. A field that appears without such a source is a default.
 
 use super::{
+    contents::{content, originals_by_content},
     field_paths::{Field, Path, place_of},
     lost_fields::{encoded, is_empty, text_of},
 };
@@ -18,8 +19,8 @@ const CANDIDATES_MAX: usize = 64;
 
 type Entry<'v> = (ValueRef<'v>, ValueRef<'v>);
 
-/// Tells whether the type ignores the stored field at a path.
-pub(super) type IsUnread<'a, 'v> = &'a mut dyn FnMut(&Path<'v>, &Field<'v, 'v>) -> bool;
+/// Tells whether the type ignores the stored field at a path. It also gets the [shape](shape_of) of that field's struct.
+pub(super) type IsUnread<'a, 'v> = &'a mut dyn FnMut(&Path<'v>, &Field<'v, 'v>, u64) -> bool;
 
 /// A struct that has lost or gained a field.
 pub(super) struct ChangedStruct<'v> {
@@ -49,11 +50,25 @@ impl<'v> Walk<'_, 'v> {
     fn compare(&mut self, path: &Path<'v>, before: &'v ValueRef<'v>, after: &'v ValueRef<'v>) {
         match (before, after) {
             (ValueRef::Map(old), ValueRef::Map(new)) => self.compare_fields(path, old, new),
-            // A set may have another order, but all its elements have one type.
-            (ValueRef::Array(old), ValueRef::Array(new)) => {
-                old.iter().zip(new).for_each(|(old, new)| self.compare(path, old, new));
-            }
+            (ValueRef::Array(old), ValueRef::Array(new)) => self.compare_elements(path, old, new),
             _ => {}
+        }
+    }
+
+    fn compare_elements(
+        &mut self,
+        path: &Path<'v>,
+        old: &'v [ValueRef<'v>],
+        new: &'v [ValueRef<'v>],
+    ) {
+        if !old.iter().any(|element| matches!(element, ValueRef::Map(_) | ValueRef::Array(_))) {
+            return;
+        }
+
+        // If the type converts the values, only their places tell which belong together.
+        let originals = originals_by_content(old, new).unwrap_or_else(|| old.iter().collect());
+        for (old, new) in originals.into_iter().zip(new) {
+            self.compare(path, old, new);
         }
     }
 
@@ -68,6 +83,7 @@ impl<'v> Walk<'_, 'v> {
             .map(|(key, value)| (extended(path, key), value))
             .collect();
 
+        let shape = shape_of(old);
         let mut unread = Vec::new();
         for ((key, value), counterpart) in old.iter().zip(counterparts) {
             let path = extended(path, key);
@@ -76,7 +92,7 @@ impl<'v> Walk<'_, 'v> {
 
             if !is_kept && let Some(name) = place_of(key, self.stored) {
                 let field = Field { name, value };
-                if (self.is_unread)(&path, &field) {
+                if (self.is_unread)(&path, &field, shape) {
                     unread.push((path, field));
                     continue;
                 }
@@ -92,18 +108,26 @@ impl<'v> Walk<'_, 'v> {
     }
 }
 
+/// Returns a hash of the names of the fields. Structs with one shape usually have one type.
+fn shape_of(fields: &[Entry<'_>]) -> u64 {
+    fields.iter().map(|(key, _)| content(key)).fold(0, u64::wrapping_add)
+}
+
 fn extended<'v>(path: &Path<'v>, key: &'v ValueRef<'v>) -> Path<'v> {
     path.iter().copied().chain(text_of(key).map(str::as_bytes)).collect()
 }
 
-/// Removes the field as which a `value` was read, and returns its value. An empty one may just be left out when written.
+/// Removes the field as which a `value` was read, and returns its value. The type may just leave an empty one out.
 fn take_new_name<'v>(
     appeared: &mut VecDeque<(Path<'v>, &'v ValueRef<'v>)>,
     value: &ValueRef<'v>,
 ) -> Option<&'v ValueRef<'v>> {
+    let is_alike = |new: &ValueRef<'_>| {
+        is_empty(new) == is_empty(value) && (*new == ValueRef::Nil) == (*value == ValueRef::Nil)
+    };
     let candidates = appeared.iter().map(|(_, new)| *new).take(CANDIDATES_MAX).enumerate();
     let (index, _) = candidates
-        .filter(|(_, new)| *new == value || !is_empty(new) && !is_empty(value))
+        .filter(|(_, new)| is_alike(new))
         .min_by_key(|(_, new)| (*new != value, discriminant(*new) != discriminant(value)))?;
     appeared.remove(index).map(|(_, new)| new)
 }

@@ -10,6 +10,7 @@
 mod bulk;
 mod carried_fields;
 mod changed_structs;
+mod contents;
 mod defaults;
 mod description;
 mod deserializer;

@@ -30,7 +30,7 @@ impl Rewritten<'_> {
             let after = parse(self.rewritten)?;
 
             // Most values gain no field, which shows without any trial.
-            let untried = changed_structs(self.stored, &before, &after, &mut |_, _| true);
+            let untried = changed_structs(self.stored, &before, &after, &mut |_, _, _| true);
             if untried.iter().all(|changed| changed.defaults.is_empty()) {
                 return None;
             }
@@ -56,7 +56,7 @@ struct Search<'a, 'v> {
     writer: Writer,
     structs: &'a [ChangedStruct<'v>],
     /// The defaults that each declaration allows in place of its field.
-    replacements: Vec<(&'a str, Gain<'v>)>,
+    replacements: Vec<(&'a str, BTreeSet<Gain<'v>>)>,
     /// The different values of all defaults.
     defaults: Vec<&'v ValueRef<'v>>,
 }
@@ -68,9 +68,8 @@ impl<'a, 'v> Search<'a, 'v> {
         writer: Writer,
         structs: &'a [ChangedStruct<'v>],
     ) -> Self {
-        let replacement =
-            |declaration: &&'a str| Some((*declaration, meant_by(declaration, structs)?));
-        let replacements = removed.iter().filter_map(replacement).collect();
+        let allowed_by = |declaration: &&'a str| (*declaration, meant_by(declaration, structs));
+        let replacements = removed.iter().map(allowed_by).collect();
 
         let mut seen = BTreeSet::new();
         let all = structs.iter().flat_map(|changed| &changed.defaults).map(|(_, value)| *value);
@@ -121,22 +120,27 @@ impl<'a, 'v> Search<'a, 'v> {
 
     fn is_declared(&self, changed: &ChangedStruct<'v>, path: &Path<'v>) -> bool {
         let mut replacements = self.replacements.iter();
-        replacements
-            .any(|(declaration, gain)| declares(declaration, path) && *gain == gain_of(changed))
+        replacements.any(|(declaration, gains)| {
+            declares(declaration, path) && gains.contains(&gain_of(changed))
+        })
     }
 }
 
-/// A declaration stands for the change of the outermost structs that it matches, if they agree. So `note` does not hide a
-/// renamed `lines.note`.
-fn meant_by<'v>(declaration: &str, structs: &[ChangedStruct<'v>]) -> Option<Gain<'v>> {
-    let mut matches = BTreeSet::new();
+/// A path stands for the changes of all structs that it matches. A bare name stands for those of the outermost structs, if
+/// they have one path or agree. So `note` does not hide a renamed `lines.note`.
+fn meant_by<'v>(declaration: &str, structs: &[ChangedStruct<'v>]) -> BTreeSet<Gain<'v>> {
+    let mut matches = Vec::new();
     for changed in structs {
         let named = changed.unread.iter().filter(|(path, _)| declares(declaration, path));
-        matches.extend(named.map(|(path, _)| (path.len(), gain_of(changed))));
+        matches.extend(named.map(|(path, _)| (path, gain_of(changed))));
     }
 
-    let (depth, gain) = matches.pop_first()?;
-    matches.first().is_none_or(|(next_depth, _)| *next_depth > depth).then_some(gain)
+    let is_path = declaration.contains('.');
+    let depth = matches.iter().map(|(path, _)| path.len()).min();
+    matches.retain(|(path, _)| is_path || Some(path.len()) == depth);
+
+    let (paths, gains): (BTreeSet<_>, BTreeSet<_>) = matches.into_iter().unzip();
+    if is_path || paths.len() == 1 || gains.len() == 1 { gains } else { BTreeSet::new() }
 }
 
 /// Empty values count as equal, apart from nil, because `Some(0)` is not `None`.

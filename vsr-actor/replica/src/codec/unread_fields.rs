@@ -4,7 +4,7 @@
 use super::{
     changed_structs::{ChangedStruct, changed_structs},
     field_paths::{Field, Path, shown_path},
-    lost_fields::{Rewrite, TRIALS_MAX, are_permutations, parse, with_nonsense_at},
+    lost_fields::{Rewrite, TRIALS_MAX, are_permutations, is_empty, parse, with_nonsense_at},
     nesting::with_stack_for,
     removals::is_removed,
 };
@@ -25,15 +25,22 @@ pub struct Rewritten<'a> {
 impl<'v> Rewritten<'v> {
     /// Returns the path of an unread field, unless it is nil or within one of the `removed`.
     pub fn unread_field(self, removed: &[&str]) -> Option<String> {
+        self.find_unread(&|path, value| *value != ValueRef::Nil && !is_removed(removed, path))
+    }
+
+    /// Whether an unread field has a value other than nil, zero or an empty one.
+    pub fn has_unread_value(self) -> bool {
+        self.find_unread(&|_, value| !is_empty(value)).is_some()
+    }
+
+    fn find_unread(self, counts: &dyn Fn(&Path<'_>, &ValueRef<'_>) -> bool) -> Option<String> {
         with_stack_for(self.stored.len().max(self.rewritten.len()), || {
             let before = parse(self.stored)?;
             let after = parse(self.rewritten)?;
             let structs = self.changed_structs(&before, &after);
 
             let mut unread = structs.iter().flat_map(|changed| &changed.unread);
-            let (path, _) = unread.find(|(path, field)| {
-                *field.value != ValueRef::Nil && !is_removed(removed, path)
-            })?;
+            let (path, _) = unread.find(|(path, field)| counts(path, field.value))?;
             Some(shown_path(path))
         })
     }
@@ -44,23 +51,25 @@ impl<'v> Rewritten<'v> {
         after: &'v ValueRef<'v>,
     ) -> Vec<ChangedStruct<'v>> {
         let mut by_path = HashMap::new();
-        let mut by_name = HashMap::new();
+        let mut by_kind = HashMap::new();
 
-        // The trials are limited. Each entry of a map has its own path, so a new name has a limit of its own.
-        let mut is_unread = |path: &Path<'v>, field: &Field<'v, 'v>| {
-            let name = &self.stored[field.name.clone()];
-            let of_namesake = by_name.get(name).copied();
-            let trials = if of_namesake.is_some() { by_path.len() } else { by_name.len() };
-            match by_path.get(path) {
-                Some(verdict) => *verdict,
-                None if trials >= TRIALS_MAX => of_namesake.unwrap_or(false),
-                None => {
-                    let verdict = self.ignores(field);
-                    by_path.insert(path.clone(), verdict);
-                    by_name.insert(name, verdict);
-                    verdict
-                }
+        // The trials are limited. Each entry of a map has its own path, so a new kind of field has a limit of its own.
+        let mut is_unread = |path: &Path<'v>, field: &Field<'v, 'v>, shape: u64| {
+            let kind = (&self.stored[field.name.clone()], shape);
+            if let Some(verdict) = by_path.get(&(path.clone(), shape)) {
+                return *verdict;
             }
+
+            let of_kind = by_kind.get(&kind).copied();
+            let trials = if of_kind.is_some() { by_path.len() } else { by_kind.len() };
+            if trials >= TRIALS_MAX {
+                return of_kind.unwrap_or(false);
+            }
+
+            let verdict = self.ignores(field);
+            by_path.insert((path.clone(), shape), verdict);
+            by_kind.insert(kind, verdict);
+            verdict
         };
         changed_structs(self.stored, before, after, &mut is_unread)
     }

@@ -135,6 +135,13 @@ impl<'a> Comparison<'a> {
     }
 }
 
+/// Whether `T` no longer reads a value in `bytes`, even if that removal is declared.
+pub(in crate::actors) fn loses_value<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
+    let Ok((value, ignored)) = decode_stored::<T>(bytes) else { return false };
+    let comparison = Comparison::if_ignored(&value, bytes, ignored, MigrationRules::LENIENT);
+    matches!(comparison, Ok(Some(comparison)) if comparison.rewritten().has_unread_value())
+}
+
 /// Checks a message, a reply or an effect that the version `writer` has stored. Returns a field that `binary` drops.
 #[inline]
 pub(in crate::actors) fn check_written<T: Serialize + DeserializeOwned>(

@@ -5,10 +5,10 @@
 mod moves;
 
 use super::{
-    lost_fields::{encoded, field_names, is_empty, parse, text_of},
+    contents::{content, originals_by_content},
+    lost_fields::{encoded, is_empty, parse},
     nesting::with_stack_for,
 };
-use crate::util::random::mix;
 use rmpv::ValueRef;
 use std::{
     cell::RefCell,
@@ -189,18 +189,7 @@ fn originals<'v, 'a>(
     if stored.iter().zip(known).all(|(stored, known)| agree(stored, known)) {
         return Some(stored.iter().collect());
     }
-
-    let [stored_names, known_names] = [stored, known].map(|elements| {
-        let mut names = HashSet::new();
-        elements.iter().for_each(|element| field_names(element, &mut names));
-        names
-    });
-    let left_out = &stored_names ^ &known_names;
-    let mut left: HashMap<_, Vec<_>> = HashMap::new();
-    for element in stored {
-        left.entry(content_without(element, &left_out)).or_default().push(element);
-    }
-    known.iter().map(|element| left.get_mut(&content_without(element, &left_out))?.pop()).collect()
+    originals_by_content(stored, known)
 }
 
 /// Whether two values are equal in all fields that both have.
@@ -239,26 +228,6 @@ fn has_unknown(
 
 fn by_name<'v, 'a>(fields: &'v Fields<'a>) -> HashMap<Vec<u8>, &'v ValueRef<'a>> {
     fields.iter().map(|(name, value)| (encoded(name), value)).collect()
-}
-
-/// Returns a hash that ignores the order of fields and elements.
-fn content(value: &ValueRef<'_>) -> u64 {
-    content_without(value, &HashSet::new())
-}
-
-fn content_without(value: &ValueRef<'_>, left_out: &HashSet<&str>) -> u64 {
-    let content = |part| content_without(part, left_out);
-    match value {
-        ValueRef::Array(elements) => mix(elements.iter().map(content).fold(1, u64::wrapping_add)),
-        ValueRef::Map(fields) => {
-            let counted = fields
-                .iter()
-                .filter(|(name, _)| text_of(name).is_none_or(|name| !left_out.contains(name)));
-            let hashes = counted.map(|(name, value)| mix(mix(content(name)) ^ content(value)));
-            mix(hashes.fold(2, u64::wrapping_add))
-        }
-        leaf => vsr_core::checksum(&encoded(leaf)),
-    }
 }
 
 #[cfg(test)]
