@@ -22,8 +22,8 @@ pub(super) enum Fault {
     Skipped,
     /// The step's mock receives the next number in place of its input.
     OtherNumber,
-    /// The step loses its answer, and the mock of its void receives the next number.
-    OtherNumberInVoid,
+    /// The step loses its answer, and the mock of its void receives the number in two parts: all but 1, and then 1.
+    VoidInParts,
 }
 
 /// What a run has seen of a step.
@@ -58,7 +58,7 @@ impl Fault {
             Self::LateRequest => "a request that arrives after its void",
             Self::Skipped => "a skipped request",
             Self::OtherNumber => "another number",
-            Self::OtherNumberInVoid => "another number in its void",
+            Self::VoidInParts => "a void in two parts",
         }
     }
 }
@@ -113,16 +113,22 @@ impl SagaFaults {
         self.sightings.push((self.issued[&id].clone(), sighting));
     }
 
+    pub(super) fn name_of(&self, id: u32) -> &str {
+        &self.issued[&id].name
+    }
+
     pub(super) fn has_issued(&self, label: &Label) -> bool {
         self.issued.get(&label.id) == Some(label)
     }
 
     /// Returns the input for the mock of the step `id`, which may take back the step `undone`.
     pub(super) fn input_for(&self, id: u32, undone: Option<u32>, input: Encoded) -> Encoded {
-        let is_changed = self.at(id) == Some(Fault::OtherNumber)
-            || undone.and_then(|step| self.at(step)) == Some(Fault::OtherNumberInVoid);
-        let number = is_changed.then(|| input.decode::<i64>().ok());
-        number.flatten().map_or(input, |number| encoded(&number.wrapping_add(1)))
+        let change = match (self.at(id), undone.and_then(|step| self.at(step))) {
+            (Some(Fault::OtherNumber), _) => 1,
+            (_, Some(Fault::VoidInParts)) => -1,
+            _ => return input,
+        };
+        input.decode::<i64>().map_or(input, |number| encoded(&number.wrapping_add(change)))
     }
 
     pub(super) fn note_issued<'a>(&mut self, labels: impl Iterator<Item = &'a Label>) {
@@ -174,7 +180,7 @@ impl SagaFaults {
         };
 
         self.answers.insert(step.key.clone(), answer.clone());
-        if matches!(fault, Some(Fault::LostAnswer | Fault::OtherNumberInVoid)) {
+        if matches!(fault, Some(Fault::LostAnswer | Fault::VoidInParts)) {
             Err("the test has lost its answer".into())
         } else {
             Ok(answer)

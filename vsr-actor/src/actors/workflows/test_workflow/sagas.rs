@@ -51,7 +51,7 @@ impl<W: Workflow> TestWorkflow<W> {
     /// - **A missing `.catch()`** on an independent step after the commit that has a deadline or can refuse. A further run
     ///   skips its mock. The step may stay uncaught if `test` then fails, or if the saga uses the step's value.
     /// - **A void that is a plain refund**: the same step as the undo action, with only the amount as its input. A number
-    ///   counts as an amount if `test` fails when the step gets another, but not when the void does. The lost request then reaches its mock after the void.
+    ///   counts as an amount if `test` fails with another, but passes if the void gets it in two parts. The lost request then reaches its mock after the void.
     ///
     /// `test` sets the mocks, drives the saga to its end, and asserts that the books of its mocks and
     /// [actors](Self::with_actor) agree with the result. A signal fails once the saga has aborted, so ignore that error.

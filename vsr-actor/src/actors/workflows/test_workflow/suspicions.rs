@@ -41,10 +41,10 @@ pub(super) fn examine(
             }
             Sighting::VoidWithNumber(void) => {
                 let is_undo_too = sightings.contains(&(step.clone(), Sighting::Undo(void.clone())));
-                // A void that needs the right number finds the work by it.
+                // Unlike an id, an amount can be paid back in parts.
                 let is_amount = is_undo_too
                     && run_with(Fault::OtherNumber).is_err()
-                    && run_with(Fault::OtherNumberInVoid).is_ok();
+                    && run_with(Fault::VoidInParts).is_ok();
                 if is_amount {
                     run_with(Fault::LateRequest).map_err(|problem| {
                         format!("{problem}\nA void must block that request: pass it the key, and not only the amount")

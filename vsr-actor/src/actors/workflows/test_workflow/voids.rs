@@ -6,7 +6,8 @@ use super::{
 };
 use crate::actors::{
     effects::Attempt,
-    workflow_data::control::Step,
+    model::Encoded,
+    workflow_data::control::{Step, encoded},
     workflows::{Run, TimelineEntry, Workflow},
 };
 
@@ -19,17 +20,24 @@ impl<W: Workflow> Driver<W> {
         };
         let lines = self.timeline().entries;
         let line_of = |key| lines.iter().rfind(|line| line.key.as_ref() == Some(key));
-        let Some((undone, action)) = line_of(key).zip(line_of(&action.key)) else { return };
+        let Some((undone, reversal)) = line_of(key).zip(line_of(&action.key)) else { return };
 
         if self.faults.at(id) == Some(Fault::LateRequest) {
-            let attempt = Attempt::new::<Run<W>>(self.actor.member.id.key(), key.clone());
-            if let Some(mock) = self.steps.get_mut(self.issued[&id].name.as_str()) {
-                _ = mock(undone.input.clone(), attempt);
-            }
+            self.call_mock(id, undone.input.clone(), key);
+        } else if self.faults.at(id) == Some(Fault::VoidInParts) {
+            self.call_mock(action.operation.id, Some(encoded(&1)), &action.key);
         } else if !undone.has_failed {
-            self.faults.note(id, Sighting::Undo(action.to_string()));
-        } else if action.input == undone.input && self.has_only_number(action, &lines) {
-            self.faults.note(id, Sighting::VoidWithNumber(action.to_string()));
+            self.faults.note(id, Sighting::Undo(reversal.to_string()));
+        } else if reversal.input == undone.input && self.has_only_number(reversal, &lines) {
+            self.faults.note(id, Sighting::VoidWithNumber(reversal.to_string()));
+        }
+    }
+
+    /// Sends the mock of a step a request whose answer the saga never sees.
+    fn call_mock(&mut self, step: u32, input: Option<Encoded>, key: &str) {
+        let attempt = Attempt::new::<Run<W>>(self.actor.member.id.key(), key);
+        if let Some(mock) = self.steps.get_mut(self.faults.name_of(step)) {
+            _ = mock(input, attempt);
         }
     }
 
