@@ -1,6 +1,7 @@
 //! Changes of the code of running sagas.
 
 use crate::bank::*;
+use serde::de::DeserializeOwned;
 
 #[tokio::test(start_paused = true)]
 async fn a_deploy_corrects_the_input_of_a_refused_refund() {
@@ -157,22 +158,12 @@ where
 
     let mut test = TestWorkflow::start_saga("1", Job, move |_, cx| pay(old(), cx));
     test.on_child::<Card>(|_, _| Ok(()));
-    test.on_child::<Lines>(|_, _| Ok(()));
     test.on_step("charge", |_| Ok(()));
     test.deploy(move |_, cx| cx.saga(new(), pay));
     assert_eq!(test.status(), Running);
 
     test.cancel();
     test.question().is_some()
-}
-
-#[derive(Serialize, Deserialize)]
-struct Lines(Vec<(String, i64)>);
-
-impl Workflow for Lines {
-    const NAME: &str = "lines";
-    type Signal = ();
-    type Output = ();
 }
 
 /// The field may have been a fee, which today's undo action no longer pays back.
@@ -190,7 +181,7 @@ fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
     }
 
     const BARE: BareCard = BareCard { cents: 100 };
-    for length in [0, 5, 5000] {
+    for length in [0, 5] {
         let card = move || Card { cents: 100, note: "x".repeat(length) };
         let as_child = asks_before_undo(move || child("card", card()), || child("card", BARE));
         let as_step = asks_before_undo(
@@ -201,33 +192,94 @@ fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
     }
 }
 
-/// A list that is collected from a `HashMap` has another order in each replay.
 #[test]
-fn an_input_in_another_order_continues_and_asks_before_its_undo() {
-    fn lines(numbers: impl Iterator<Item = i64>) -> Child<()> {
-        child("lines", Lines(numbers.map(|number| (format!("line {number}"), number)).collect()))
+fn a_value_that_only_one_variant_loses_asks_before_the_undo() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Line<Rest> {
+        Goods { fee: i64 },
+        Shipping(Rest),
     }
 
-    assert!(asks_before_undo(|| lines(0..3), || lines((0..3).rev())));
-    assert!(asks_before_undo(|| lines(0..300), || lines((0..300).rev())));
-    assert!(!asks_before_undo(|| lines(0..300), || lines(0..300)));
+    #[derive(Clone, Serialize, Deserialize)]
+    struct WithFee {
+        fee: i64,
+    }
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Free {}
+
+    fn charge<Rest: Clone + Serialize + DeserializeOwned + Send + Sync + 'static>(
+        rest: Rest,
+    ) -> Step<()> {
+        step("charge", vec![Line::Goods { fee: 5 }, Line::Shipping(rest)], async |_, _| Ok(()))
+    }
+    assert!(asks_before_undo(|| charge(WithFee { fee: 10 }), || charge(Free {})));
+}
+
+#[derive(Serialize, Deserialize)]
+struct Shares {
+    cents: Vec<i64>,
+    fee: Option<Card>,
+    note: String,
+}
+
+impl Workflow for Shares {
+    const NAME: &str = "shares";
+    type Signal = ();
+    type Output = ();
+}
+
+/// A saga that only asked before an undo would go on, and pay the new amounts.
+#[test]
+fn swapped_amounts_and_a_new_fee_are_stuck_at_any_size() {
+    for length in [0, 5000] {
+        let code = move |cents: [i64; 2], has_fee: bool| {
+            move |_, cx: WorkflowContext<Job>| {
+                let fee = has_fee.then(|| Card { cents: 10, note: String::new() });
+                cx.saga(Shares { cents: cents.into(), fee, note: "x".repeat(length) }, pay_by)
+            }
+        };
+
+        for changed in [code([60, 40], false), code([40, 60], true)] {
+            let mut test = TestWorkflow::start("1", Job, code([40, 60], false));
+            test.deploy(changed);
+            assert_eq!(test.status(), Stuck, "{length}");
+        }
+    }
+}
+
+fn debit_after_commit(cents: i64) -> Effects {
+    saga(move |mut cx| async move {
+        cx.irreversible(bank("ship", 1)).await?;
+        cx.irreversible(book(-cents)).await?;
+        cx.signal(HOUR).await?;
+        cx.irreversible(bank("wire", cents)).await
+    })
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_call_that_a_deploy_has_corrected_takes_any_answer() {
-    let code = |cents| {
-        saga(move |mut cx| async move {
-            cx.irreversible(bank("charge", 100)).await?;
-            cx.irreversible(book(cents)).await
-        })
-    };
+async fn a_refused_call_that_a_deploy_has_corrected_takes_retry_but_not_done() {
+    let mut group = JobGroup::running(debit_after_commit(10_000), 10).await;
+    group.deploy(debit_after_commit(100));
+    let refusal = group.answer("1", Choice::Done, Some(0)).await.unwrap_err();
+    assert!(refusal.to_string().contains("answer retry"), "{refusal}");
 
-    for (choice, value) in [(Choice::Retry, None), (Choice::Done, Some(100))] {
-        let mut group = JobGroup::running(code(10_000), 10).await;
-        group.deploy(code(100));
-        group.answer("1", choice, value).await.unwrap();
-        assert_eq!(group.later().await.status, Completed, "{choice:?}");
-    }
+    group.answer("1", Choice::Retry, None).await.unwrap();
+    group.job("1").signal(true).await.unwrap();
+    assert_eq!(group.result().await, Ok(100));
+    assert_eq!(group.balance().await, -100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_was_done_by_hand_keeps_its_input() {
+    let mut group = JobGroup::running(debit_after_commit(1100), 10).await;
+    group.answer("1", Choice::Done, Some(0)).await.unwrap();
+
+    group.deploy(debit_after_commit(1200));
+    group.job("1").signal(true).await.unwrap();
+    assert!(group.later().await.stuck.unwrap().contains("another input"));
+    assert_eq!(sum("wire"), 0);
 }
 
 #[test]

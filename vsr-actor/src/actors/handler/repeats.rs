@@ -61,16 +61,6 @@ impl Fingerprint {
     }
 }
 
-/// Returns whether two fingerprints are of messages with the same names of fields.
-pub(in crate::actors) fn have_same_fields(one: u64, other: u64) -> bool {
-    Fingerprint::unpack(one).names == Fingerprint::unpack(other).names
-}
-
-/// Returns whether two fingerprints are of messages that differ at most in the order of their lists.
-pub(in crate::actors) fn have_same_values(one: u64, other: u64) -> bool {
-    Fingerprint::unpack(one).any_order == Fingerprint::unpack(other).any_order
-}
-
 /// Returns the fingerprint of a message, and whether it repeats the one with the fingerprint `first`.
 pub(in crate::actors) fn compare<M: Serialize + DeserializeOwned>(
     bytes: &[u8],

@@ -5,11 +5,8 @@ use crate::{
     actors::{
         effects::{Attempt, EffectError},
         model::{
-            ActorId, Encoded, Failure,
-            limits::check_key,
-            summary::content_hash,
-            value::{decode_whole, encoded_checked},
-            workflow::TURN,
+            ActorId, Encoded, Failure, limits::check_key, losses::loses_value,
+            summary::content_hash, value::encoded_checked, workflow::TURN,
         },
         workflow_data::{
             control::Command,
@@ -36,7 +33,7 @@ pub(super) fn message_signature(kind: Kind, to: &ActorId, hash: Option<u64>) -> 
 pub(super) fn rehash<I: Serialize + DeserializeOwned>(recorded: &Encoded) -> Reread {
     Reread {
         hash: recorded.decode::<I>().ok().and_then(|input| content_hash(&input)),
-        has_lost_field: matches!(decode_whole::<I>(recorded), Ok((_, Some(_)))),
+        has_lost_field: loses_value::<I>(recorded),
     }
 }
 

@@ -106,7 +106,7 @@ pub(super) fn issue(
     {
         saga.changed.insert(id);
         if saga.has_fixed_inputs
-            && start.message.is_some_and(|message| message.has_other_values(&details))
+            && start.message.is_some_and(|message| !message.keeps_remaining_values(&details))
         {
             saga.mismatched.insert(id);
         }

@@ -1,7 +1,6 @@
 //! Records the message of a saga's call or the input of its child, and recognises it after its type has changed.
 
 use crate::actors::{
-    handler::repeats::{have_same_fields, have_same_values},
     model::{Encoded, actor::Compare},
     workflow_data::journal::Details,
 };
@@ -35,26 +34,15 @@ impl SagaMessage {
     pub(super) fn record_in(&self, details: &mut Details) {
         if self.is_kept {
             details.input = Some(self.value.clone());
-        } else if let Some(fingerprint) = self.fingerprint_of(&self.value) {
+        } else if let Ok((fingerprint, _)) = (self.of_type.compare)(&self.value, None) {
             details.hash = Some(fingerprint);
         }
     }
 
-    fn fingerprint_of(&self, value: &Encoded) -> Option<u64> {
-        (self.of_type.compare)(value, None).ok().map(|(fingerprint, _)| fingerprint)
-    }
-
-    /// Whether it surely has other values. It may also differ in a removed or renamed field, or in the order of a list.
-    pub(super) fn has_other_values(&self, recorded: &Details) -> bool {
-        let Some(own) = self.fingerprint_of(&self.value) else { return true };
-        match &recorded.input {
-            Some(input) => {
-                self.fingerprint_of(input).is_none_or(|first| !have_same_values(own, first))
-            }
-            None => recorded
-                .hash
-                .is_some_and(|first| have_same_fields(own, first) && !have_same_values(own, first)),
-        }
+    /// Whether all fields that its type still has are unchanged. A fingerprint cannot show that.
+    pub(super) fn keeps_remaining_values(&self, recorded: &Details) -> bool {
+        let rehash = self.of_type.rehash;
+        recorded.input.as_ref().is_some_and(|input| rehash(input).hash == rehash(&self.value).hash)
     }
 
     pub(super) fn matches(&self, recorded: &Details) -> bool {

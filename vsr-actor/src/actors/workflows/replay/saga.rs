@@ -140,9 +140,18 @@ impl Operations {
         self.saga_mut().checks.insert(id, check);
     }
 
-    /// It stays noted if an operator then does the work by hand, because its recorded input has still moved nothing.
-    pub(in crate::actors::workflows) fn note_not_done(&mut self, id: u32) {
-        self.saga_mut().not_done.insert(id);
+    pub(in crate::actors::workflows) fn note_verdict(&mut self, id: u32, is_not_done: bool) {
+        let not_done = &mut self.saga_mut().not_done;
+        if is_not_done {
+            not_done.insert(id);
+        } else {
+            not_done.remove(&id);
+        }
+    }
+
+    /// Whether the code gives an operation another input, so that the saga would be stuck if that was done.
+    pub(in crate::actors::workflows) fn is_mismatched(&self, id: u32) -> bool {
+        self.saga.as_ref().is_some_and(|saga| saga.mismatched.contains(&id))
     }
 
     pub(super) fn note_asked(&mut self, id: u32, kinds: Vec<QuestionKind>) {

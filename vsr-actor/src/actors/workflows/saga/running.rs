@@ -23,6 +23,9 @@ use crate::{
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::Arc;
 
+const CORRECTED: &str = "the code now gives this operation another input: answer retry. If you have done it by hand, \
+    guard the change with `cx.version()`, and answer done then";
+
 /// The characters of a refusal that the journal keeps beside its value.
 const REFUSAL_CHARS: usize = 150;
 
@@ -63,13 +66,12 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
     pub(super) async fn settle(&mut self) -> Verdict<T> {
         let mut verdict = self.read_outcome().await;
         loop {
-            if matches!(verdict, Verdict::NotDone(_)) {
-                self.workflow().lock().note_not_done(self.pending.id);
-            }
+            let is_not_done = matches!(verdict, Verdict::NotDone(_));
+            self.workflow().lock().note_verdict(self.pending.id, is_not_done);
             let Some(doubt) = self.doubt_about(&verdict) else { return verdict };
 
             let is_unknown = doubt.kind == QuestionKind::Unknown;
-            verdict = match ask(self.workflow(), doubt, check_value::<T>).await {
+            verdict = match ask(self.workflow(), doubt, self.check_of_done()).await {
                 Ok(Ruling::Retry) => {
                     self.retry(is_unknown);
                     self.read_outcome().await
@@ -81,6 +83,15 @@ impl<T: Serialize + DeserializeOwned + 'static> Running<T> {
                 ),
                 Err(error) => unreachable!("only an answer ends a question, but not: {error}"),
             };
+        }
+    }
+
+    /// After a deploy has corrected the input, nothing would tell which of the two inputs an operator has carried out.
+    fn check_of_done(&self) -> CheckValue {
+        if self.workflow().lock().is_mismatched(self.pending.id) {
+            |_| Err(CORRECTED.into())
+        } else {
+            check_value::<T>
         }
     }
 
