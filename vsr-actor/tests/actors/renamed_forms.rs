@@ -279,3 +279,24 @@ async fn a_zero_under_an_alias_may_become_a_float() {
 
     assert_eq!(refused_in_call::<Price>(json!({"cents": 0, "reason": "gift"})).await, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_shapes_in_a_list_hide_no_later_rename() {
+    #[derive(Serialize, Deserialize)]
+    struct Line {}
+
+    #[derive(Serialize, Deserialize)]
+    struct Order {
+        lines: Vec<Line>,
+        refund: Options,
+    }
+
+    // Each line has another subset of six optional fields.
+    let line = |subset: u8| {
+        let present = (0..6).filter(|bit| (subset >> bit) & 1 == 1);
+        Value::Object(present.map(|bit| (format!("option {bit}"), Value::Null)).collect())
+    };
+    let order =
+        json!({"lines": Value::Array((0..64).map(line).collect()), "refund": {"part": 500}});
+    assert_eq!(refused_in_call::<Order>(order).await.unwrap(), "refund.part");
+}

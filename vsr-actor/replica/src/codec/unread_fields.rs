@@ -9,7 +9,10 @@ use super::{
     removals::is_removed,
 };
 use rmpv::ValueRef;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+
+/// The most shapes of structs in which fields with one name are tried.
+const SHAPES_MAX: usize = 8;
 
 /// A stored value, and what a type makes of it.
 #[derive(Clone, Copy, Debug)]
@@ -50,28 +53,10 @@ impl<'v> Rewritten<'v> {
         before: &'v ValueRef<'v>,
         after: &'v ValueRef<'v>,
     ) -> Vec<ChangedStruct<'v>> {
-        let mut by_path = HashMap::new();
-        let mut by_kind = HashMap::new();
-
-        // The trials are limited. Each entry of a map has its own path, so a new kind of field has a limit of its own.
-        let mut is_unread = |path: &Path<'v>, field: &Field<'v, 'v>, shape: u64| {
-            let kind = (&self.stored[field.name.clone()], shape);
-            if let Some(verdict) = by_path.get(&(path.clone(), shape)) {
-                return *verdict;
-            }
-
-            let of_kind = by_kind.get(&kind).copied();
-            let trials = if of_kind.is_some() { by_path.len() } else { by_kind.len() };
-            if trials >= TRIALS_MAX {
-                return of_kind.unwrap_or(false);
-            }
-
-            let verdict = self.ignores(field);
-            by_path.insert((path.clone(), shape), verdict);
-            by_kind.insert(kind, verdict);
-            verdict
-        };
-        changed_structs(self.stored, before, after, &mut is_unread)
+        let mut verdicts = Verdicts::default();
+        changed_structs(self.stored, before, after, &mut |path, field, shape| {
+            verdicts.get_or_try(path, shape, || self.ignores(field))
+        })
     }
 
     /// Whether the type makes the same of the value with nonsense in this field.
@@ -79,5 +64,43 @@ impl<'v> Rewritten<'v> {
         let spoilt = with_nonsense_at(self.stored, field.name.end);
         let again = spoilt.and_then(|spoilt| (self.rewrite)(&spoilt));
         again.is_some_and(|again| are_permutations(&again, self.rewritten))
+    }
+}
+
+/// Limits the trials for one value, without letting the many entries of a map or the shapes in a list use up those of
+/// other fields.
+#[derive(Default)]
+struct Verdicts<'v> {
+    by_path: HashMap<(Path<'v>, u64), bool>,
+    /// By the name of a field, and the shape of its struct.
+    by_name: HashMap<&'v [u8], BTreeMap<u64, bool>>,
+}
+
+impl<'v> Verdicts<'v> {
+    /// Returns whether a field is unread. Past the limits, it has the verdict of the most similar one that was tried.
+    fn get_or_try(&mut self, path: &Path<'v>, shape: u64, trial: impl FnOnce() -> bool) -> bool {
+        let place = (path.clone(), shape);
+        if let Some(verdict) = self.by_path.get(&place) {
+            return *verdict;
+        }
+
+        let name = path.last().copied().unwrap_or_default();
+        if self.by_name.len() >= TRIALS_MAX && !self.by_name.contains_key(name) {
+            return false;
+        }
+
+        let by_shape = self.by_name.entry(name).or_default();
+        match by_shape.get(&shape) {
+            Some(verdict) if self.by_path.len() >= TRIALS_MAX => return *verdict,
+            None if by_shape.len() >= SHAPES_MAX => {
+                return by_shape.values().any(|verdict| *verdict);
+            }
+            _ => {}
+        }
+
+        let verdict = trial();
+        by_shape.insert(shape, verdict);
+        self.by_path.insert(place, verdict);
+        verdict
     }
 }
