@@ -25,7 +25,7 @@ impl<W: Workflow> Driver<W> {
         if self.faults.at(id) == Some(Fault::LateRequest) {
             self.call_mock(id, undone.input.clone(), key);
         } else if self.faults.at(id) == Some(Fault::VoidInParts) {
-            self.call_mock(action.operation.id, Some(encoded(&1)), &action.key);
+            self.call_mock(action.operation.id, Some(encoded(&1)), &format!("{}-rest", action.key));
         } else if !undone.has_failed {
             self.faults.note(id, Sighting::Undo(reversal.to_string()));
         } else if reversal.input == undone.input && self.has_only_number(reversal, &lines) {
@@ -41,9 +41,9 @@ impl<W: Workflow> Driver<W> {
         }
     }
 
-    /// Whether the input is a number, and neither in the saga's key nor an id that a receiver has returned.
+    /// Whether the input is a number that has parts, and is neither in the saga's key nor an id that a receiver has returned.
     fn has_only_number(&self, void: &TimelineEntry, lines: &[TimelineEntry]) -> bool {
-        let Some(Ok(number)) = void.input.as_ref().map(|input| input.decode::<i64>()) else {
+        let Some(Ok(number @ 2..)) = void.input.as_ref().map(|input| input.decode::<i64>()) else {
             return false;
         };
         let steps = lines.iter().filter(|line| line.key.is_some());
