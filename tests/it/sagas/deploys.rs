@@ -2,6 +2,7 @@
 
 use crate::bank::*;
 use serde::de::DeserializeOwned;
+use std::collections::HashSet;
 
 #[tokio::test(start_paused = true)]
 async fn a_deploy_corrects_the_input_of_a_refused_refund() {
@@ -139,8 +140,8 @@ fn a_new_field_with_its_default_is_the_same_input() {
     }
 }
 
-/// Cancels a saga after a deploy has changed how it pays, and returns whether it asks instead of refunding.
-fn asks_before_undo<Old, New>(
+/// Returns whether a saga that has paid is stuck after a deploy has changed how it pays.
+fn is_stuck_after<Old, New>(
     old: impl Fn() -> Old + Clone + Send + Sync + 'static,
     new: fn() -> New,
 ) -> bool
@@ -160,15 +161,12 @@ where
     test.on_child::<Card>(|_, _| Ok(()));
     test.on_step("charge", |_| Ok(()));
     test.deploy(move |_, cx| cx.saga(new(), pay));
-    assert_eq!(test.status(), Running);
-
-    test.cancel();
-    test.question().is_some()
+    test.status() == Stuck
 }
 
-/// The field may have been a fee, which today's undo action no longer pays back.
+/// The field may have been a fee, which today's later operations and undo actions leave out.
 #[test]
-fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
+fn an_input_that_loses_a_value_is_another_input() {
     #[derive(Clone, Serialize, Deserialize)]
     struct BareCard {
         cents: i64,
@@ -181,10 +179,10 @@ fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
     }
 
     const BARE: BareCard = BareCard { cents: 100 };
-    for length in [0, 5] {
+    for length in [0, 5, 5000] {
         let card = move || Card { cents: 100, note: "x".repeat(length) };
-        let as_child = asks_before_undo(move || child("card", card()), || child("card", BARE));
-        let as_step = asks_before_undo(
+        let as_child = is_stuck_after(move || child("card", card()), || child("card", BARE));
+        let as_step = is_stuck_after(
             move || step("charge", card(), async |_, _| Ok(())),
             || step("charge", BARE, async |_, _| Ok(())),
         );
@@ -193,7 +191,7 @@ fn an_input_that_loses_a_value_continues_and_asks_before_its_undo() {
 }
 
 #[test]
-fn a_value_that_only_one_variant_loses_asks_before_the_undo() {
+fn a_value_that_only_one_variant_loses_counts_too() {
     #[derive(Clone, Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Line<Rest> {
@@ -214,7 +212,30 @@ fn a_value_that_only_one_variant_loses_asks_before_the_undo() {
     ) -> Step<()> {
         step("charge", vec![Line::Goods { fee: 5 }, Line::Shipping(rest)], async |_, _| Ok(()))
     }
-    assert!(asks_before_undo(|| charge(WithFee { fee: 10 }), || charge(Free {})));
+    assert!(is_stuck_after(|| charge(WithFee { fee: 10 }), || charge(Free {})));
+}
+
+#[test]
+fn a_set_inside_a_flattened_enum_is_the_same_input_in_any_order() {
+    #[derive(Serialize, Deserialize)]
+    enum Places {
+        Train { seats: HashSet<u32> },
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Booking {
+        #[serde(flatten)]
+        places: Places,
+    }
+
+    impl Workflow for Booking {
+        const NAME: &str = "booking";
+        type Signal = ();
+        type Output = ();
+    }
+
+    let book = || child("seats", Booking { places: Places::Train { seats: (0..20).collect() } });
+    assert!(!is_stuck_after(book, book));
 }
 
 #[derive(Serialize, Deserialize)]

@@ -2,6 +2,7 @@
 
 use super::{
     history::Signature,
+    message::Reread,
     operations::{Operations, Start},
 };
 use crate::actors::{
@@ -91,12 +92,7 @@ pub(super) fn issue(
     }
 
     compare_details(&start, &details).map_err(|how| differs(how.into()))?;
-    let is_same = if recorded.kind.is_message() {
-        has_same_message(&start, &details)
-    } else {
-        !(start.is_binding() && has_lost_field(&start, &details))
-    };
-    if is_same {
+    if !recorded.kind.is_message() || has_same_message(&start, &details) {
         return Ok(());
     }
 
@@ -105,11 +101,6 @@ pub(super) fn issue(
         && Clause::CompareMessages.holds()
     {
         saga.changed.insert(id);
-        if saga.has_fixed_inputs
-            && start.message.is_some_and(|message| !message.keeps_remaining_values(&details))
-        {
-            saga.mismatched.insert(id);
-        }
     }
     changed.0.push((id, details.hash));
     Ok(())
@@ -121,13 +112,6 @@ fn has_same_message(start: &Start, recorded: &Details) -> bool {
         Some(message) => has_same_hash && recorded.hash.is_some() || message.matches(recorded),
         None => has_same_hash,
     }
-}
-
-/// Whether the input of a step had a value that its type no longer has.
-fn has_lost_field(start: &Start, recorded: &Details) -> bool {
-    let reread = start.rehash.zip(recorded.input.as_ref());
-    start.details.hash != recorded.hash
-        && reread.is_some_and(|(rehash, input)| rehash(input).has_lost_field)
 }
 
 fn compare_terms(own: &Terms, recorded: &Terms) -> Result<(), String> {
@@ -164,11 +148,14 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
     match (start.rehash, &recorded.input) {
         // `has_same_message` compares these inputs.
         _ if start.terms.is_some() && start.label.kind.is_message() => Ok(()),
-        (Some(rehash), Some(input))
-            if own.hash == recorded.hash || own.hash == rehash(input).hash =>
-        {
-            Ok(())
-        }
+        (Some(_), Some(_)) if own.hash == recorded.hash => Ok(()),
+        (Some(rehash), Some(input)) => match rehash(input) {
+            Reread { hash, .. } if hash != own.hash => Err("gives it another input"),
+            Reread { has_lost_field: true, .. } if start.is_binding() => {
+                Err("gives it another input, which has lost a field")
+            }
+            _ => Ok(()),
+        },
         (None, None) if own.number == recorded.number => Ok(()),
         (None, None) => {
             Err("gives it another key, because an undo action was added or removed before its own")
@@ -180,8 +167,8 @@ fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str
 /// The undo action and the later operations come from today's code, so they would move another amount than a changed
 /// operation has. One that was not done has moved nothing, so a deploy may correct it for a retry.
 fn check_binding_inputs(operations: &Operations) -> Result<(), String> {
-    let saga = operations.saga.as_ref();
-    let Some(id) = saga.and_then(|saga| saga.mismatched.difference(&saga.not_done).next()) else {
+    let saga = operations.saga.as_ref().filter(|saga| saga.has_fixed_inputs);
+    let Some(id) = saga.and_then(|saga| saga.changed.difference(&saga.not_done).next()) else {
         return Ok(());
     };
 

@@ -8,7 +8,6 @@ use crate::actors::{
 pub(in crate::actors::workflows) type Rehash = fn(&Encoded) -> Reread;
 
 /// A recorded input as today's type reads it.
-#[derive(PartialEq)]
 pub(in crate::actors::workflows) struct Reread {
     pub(in crate::actors::workflows) hash: Option<u64>,
     /// The hash leaves such a field out, although it may have been a fee.
@@ -39,16 +38,22 @@ impl SagaMessage {
         }
     }
 
-    /// Whether all fields that its type still has are unchanged. A fingerprint cannot show that.
-    pub(super) fn keeps_remaining_values(&self, recorded: &Details) -> bool {
-        let rehash = self.of_type.rehash;
-        recorded.input.as_ref().is_some_and(|input| rehash(input).hash == rehash(&self.value).hash)
+    fn equals(&self, input: &Encoded) -> bool {
+        let MessageType { rehash, compare } = self.of_type;
+        let Reread { hash, has_lost_field } = rehash(input);
+
+        // Only a fingerprint recognises a set that serde has buffered, as inside a flattened enum.
+        let has_same_fingerprint = || {
+            let first = compare(input, None).ok().map(|(fingerprint, _)| fingerprint);
+            matches!(compare(&self.value, first), Ok((_, true)))
+        };
+        !has_lost_field && (hash == rehash(&self.value).hash || has_same_fingerprint())
     }
 
     pub(super) fn matches(&self, recorded: &Details) -> bool {
         let MessageType { rehash, compare } = self.of_type;
         match (&recorded.input, recorded.hash) {
-            (Some(input), _) => *input == self.value || rehash(input) == rehash(&self.value),
+            (Some(input), _) => *input == self.value || self.equals(input),
             (None, Some(hash)) => {
                 // Release 0.1.5 has recorded a plain hash for a call.
                 matches!(compare(&self.value, Some(hash)), Ok((_, true)))

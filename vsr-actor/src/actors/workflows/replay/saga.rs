@@ -151,7 +151,7 @@ impl Operations {
 
     /// Whether the code gives an operation another input, so that the saga would be stuck if that was done.
     pub(in crate::actors::workflows) fn is_mismatched(&self, id: u32) -> bool {
-        self.saga.as_ref().is_some_and(|saga| saga.mismatched.contains(&id))
+        self.saga.as_ref().is_some_and(|saga| saga.has_fixed_inputs && saga.changed.contains(&id))
     }
 
     pub(super) fn note_asked(&mut self, id: u32, kinds: Vec<QuestionKind>) {

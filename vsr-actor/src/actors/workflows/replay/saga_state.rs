@@ -13,10 +13,9 @@ pub(super) struct SagaState {
     pub(super) is_recorded: bool,
     /// Whether another input of a binding call or child is a mismatch. That holds unless 0.1.5 has begun the saga.
     pub(super) has_fixed_inputs: bool,
-    /// The binding operations that have run with another input than the code now has.
+    /// The binding calls and children that have run with another input than the code now has. Each makes it stuck, unless
+    /// it was not done. Without fixed inputs, it asks before it undoes one.
     pub(super) changed: BTreeSet<u32>,
-    /// Those of them that make it stuck, unless they were not done. It asks before it undoes one of the others.
-    pub(super) mismatched: BTreeSet<u32>,
     pub(super) not_done: BTreeSet<u32>,
     /// The questions about each operation that the journal has, perhaps ahead of the code.
     pub(super) asked: BTreeMap<u32, Vec<QuestionKind>>,
