@@ -251,7 +251,7 @@ impl Workflow for Shares {
     type Output = ();
 }
 
-/// A saga that only asked before an undo would go on, and pay the new amounts.
+/// A question before the undo is not enough, because a saga that completes would pay the new amounts.
 #[test]
 fn swapped_amounts_and_a_new_fee_are_stuck_at_any_size() {
     for length in [0, 5000] {
