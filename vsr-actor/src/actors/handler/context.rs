@@ -384,7 +384,7 @@ impl Call<'_> {
         output: impl FnOnce(&mut Self) -> Result<Output, Failure>,
     ) {
         if self.outputs.failure.is_some() {
-            return;
+            return self.measure_excess(output);
         }
 
         let count = self.outputs.list.len() as u64 + 1;
@@ -392,6 +392,27 @@ impl Call<'_> {
             Ok(output) => self.outputs.list.push(output),
             Err(failure) => self.outputs.failure = Some(failure),
         }
+    }
+
+    /// Raises the size in the kept failure to what a further output needs, so that a limit of that size is enough.
+    #[cold]
+    fn measure_excess(&mut self, output: impl FnOnce(&mut Self) -> Result<Output, Failure>) {
+        // In format 1 every replica runs the handler, and an earlier release must get the same failure.
+        if self.writer.is_none() {
+            return;
+        }
+
+        let mut failure = self.outputs.failure.take();
+        if let Some(Failure::TooLarge { limit, size, .. }) = &mut failure {
+            if limit == "outputs_max" {
+                *size += 1;
+            } else if let Err(Failure::TooLarge { limit: next, size: needed, .. }) = output(self)
+                && next == *limit
+            {
+                *size = needed.max(*size);
+            }
+        }
+        self.outputs.failure = failure;
     }
 
     /// Emits an effect or an event, and returns its position.

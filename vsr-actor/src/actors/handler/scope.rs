@@ -117,8 +117,9 @@ impl Scope {
 
     /// Checks the number of all outputs, including those of the running handler.
     pub(super) fn check_outputs(&self, running: &Outputs, max: u64) -> Result<(), Failure> {
-        let count = self.emitted.len() + running.uncollected().len();
-        within_budget("outputs_max", count as u64, max)
+        let kept = (self.emitted.len() + running.uncollected().len()) as u64;
+        let count = if kept > max { kept + running.excess() } else { kept };
+        within_budget("outputs_max", count, max)
     }
 
     /// The watchdog starts anew with each callee, so it would never notice many slow ones.

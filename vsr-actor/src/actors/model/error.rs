@@ -299,6 +299,9 @@ fn advice_for(limit: &str) -> &'static str {
     match limit {
         "KEY_BYTES_MAX" => "use a shorter actor key, idempotency key or timer name, such as a hash",
         "message_bytes_max" => "send less at once, or raise the limit",
+        "outputs_max" => {
+            "emit less, or raise the limit. A transaction stops at the callee that passes it, so it may need more"
+        }
         TRANSACTION_CALLS => "invoke and read fewer actors in one transaction",
         TRANSACTION_BYTES => {
             "each invocation reads and writes its whole actor, so make fewer in one transaction, or split the actors"

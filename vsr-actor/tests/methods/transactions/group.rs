@@ -112,6 +112,7 @@ async fn all_handlers_share_one_budget() {
         (nested(9), "TRANSACTION_DEPTH_MAX is 8, but the message needs 9"),
         (vec![CancelLater, all_outputs.clone()], "outputs_max is 4096, but the message needs 4097"),
         (vec![all_outputs.clone(), CancelLater], "outputs_max is 4096, but the message needs 4097"),
+        ([vec![at("bob", [CancelLater])], vec![CancelLater; 5000]].concat(), "needs 5001"),
     ];
     for (acts, text) in cases {
         let failure = wallets.fail(acts).await.to_string();
