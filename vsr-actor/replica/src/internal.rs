@@ -74,6 +74,6 @@ pub mod util {
         panics::caught,
         random::{entropy, mix},
         tasks::Boxed,
-        timers::after,
+        timers::{Timers, after},
     };
 }

@@ -39,7 +39,7 @@ use std::{
     str::FromStr,
     time::{Duration, SystemTime},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 /// How often a feed without events moves its cursor, or tries to reach the group again.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -190,7 +190,7 @@ impl<A: Publish> EventFeed<A> {
                 Ok(None) => {}
                 Err(error) if is_temporary(&error) => {
                     tracing::warn!(target: "vsr::actors", %error, "a feed cannot reach the group, and keeps trying");
-                    sleep(INTERVAL).await;
+                    self.system.connection.timers().sleep(INTERVAL).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -240,8 +240,9 @@ impl<A: Publish> EventFeed<A> {
 
         self.scanned = position;
         if through == head {
-            sleep(READ_INTERVAL).await;
-            _ = timeout(INTERVAL, self.commits.next()).await;
+            let timers = self.system.connection.timers();
+            timers.sleep(READ_INTERVAL).await;
+            timers.timeout(INTERVAL, self.commits.next()).await;
         }
         Ok(None)
     }

@@ -44,6 +44,7 @@ mod test_actor;
 mod timers;
 mod unheard_refusals;
 mod upgrades;
+mod waiting_callers;
 
 use probe::*;
 

@@ -28,7 +28,8 @@ pub trait ClientInternals<M: StateMachine> {
         Q: Payload + Clone + Sync;
 
     /// Runs a query at the first replica that has applied `op`, and returns that replica's last operation.
-    /// Unlike `query_after`, it costs an idle group no messages, however long it waits.
+    /// Unlike `query_after`, it costs an idle group no messages, however long it waits. It has no deadline, and
+    /// callers that wait for the same operation may share one query.
     fn query_once_applied<Q>(
         &self,
         op: OpNumber,
@@ -74,6 +75,6 @@ impl<M: StateMachine> ClientInternals<M> for Client<M> {
             let (job, outcome) = ReadJob::new(None, read.clone());
             (ReadJob { waits_for: op, ..job }, outcome)
         };
-        self.reader().run(&new_job).await.map(|((), op)| op)
+        self.with_deadline(Duration::MAX).reader().run(&new_job).await.map(|((), op)| op)
     }
 }

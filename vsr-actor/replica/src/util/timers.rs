@@ -13,11 +13,11 @@ pub fn after(now: Instant, wait: Duration) -> Instant {
 /// The timers of one runtime. Tokio's own timers panic when they are created outside of a runtime, or
 /// polled after it has shut down.
 #[derive(Clone, Debug)]
-pub(crate) struct Timers(pub(crate) Runtime);
+pub struct Timers(pub Runtime);
 
 impl Timers {
     /// Waits for `time`, or until the runtime shuts down.
-    pub(crate) async fn sleep(&self, time: Duration) {
+    pub async fn sleep(&self, time: Duration) {
         // The timer runs in a task, because the runtime drops its tasks before it shuts its timers down.
         let mut timer = Tasks::new();
         {
@@ -28,11 +28,7 @@ impl Timers {
     }
 
     /// Runs `future` for at most `time`. Returns `None` on timeout.
-    pub(crate) async fn timeout<T>(
-        &self,
-        time: Duration,
-        future: impl Future<Output = T>,
-    ) -> Option<T> {
+    pub async fn timeout<T>(&self, time: Duration, future: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             output = future => Some(output),

@@ -9,8 +9,10 @@ pub(crate) use directory::Directory;
 
 use std::{
     future::{Future, poll_fn},
-    pin::Pin,
-    task::Poll,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{self, Poll, Wake, Waker},
+    thread::{self, Thread},
 };
 use vsr_replica::{Client, Cluster, Config, RequestError, linearizability::Model, prelude::*};
 
@@ -81,6 +83,26 @@ pub(crate) async fn read(client: &Client<Journal>) -> Vec<u64> {
 /// Polls once.
 pub(crate) async fn is_pending<F: Future>(mut future: Pin<&mut F>) -> bool {
     poll_fn(|context| Poll::Ready(future.as_mut().poll(context).is_pending())).await
+}
+
+/// An executor that is not tokio.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
+    struct Unpark(Thread);
+
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+
+    let mut future = pin!(future);
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    loop {
+        match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
 }
 
 /// Waits until as many tasks are left: what was aborted is gone after a few turns of the runtime.

@@ -129,7 +129,7 @@ impl<A: Actor> ActorRef<A> {
             if let Some(state) = Some(self.state().await?.0).filter(&mut condition) {
                 return Ok(state);
             }
-            tokio::time::sleep(pause).await;
+            self.system.connection.timers().sleep(pause).await;
             commits.next().await;
             pause = WAIT_INTERVAL.min(2 * pause);
         }

@@ -21,7 +21,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
-use vsr_replica::internal::ClientInternals;
+use vsr_replica::internal::{ClientInternals, util::Timers};
 
 #[async_trait]
 pub(in crate::actors) trait GroupClient: Send + Sync {
@@ -51,6 +51,11 @@ pub(in crate::actors) trait GroupClient: Send + Sync {
 }
 
 impl dyn GroupClient {
+    /// Returns timers for a caller's future, which may be polled on a thread without a runtime.
+    pub(in crate::actors) fn timers(&self) -> Timers {
+        Timers(self.runtime().clone())
+    }
+
     /// Decodes a reply, an event or a state of the actor type `A`.
     #[inline]
     pub(in crate::actors) fn decode<A: Actor, T: Serialize + DeserializeOwned>(
@@ -100,9 +105,7 @@ macro_rules! connection {
             }
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
-                Self::with_deadline(self, Duration::MAX)
-                    .query_once_applied(op.next(), Read::Nothing)
-                    .await
+                self.query_once_applied(op.next(), Read::Nothing).await
             }
 
             fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {
@@ -153,7 +156,7 @@ pub(in crate::actors) fn is_temporary(error: &ActorError) -> bool {
 pub(in crate::actors) struct Commits {
     connection: Arc<dyn GroupClient>,
     seen: OpNumber,
-    /// Outlives a cancelled `next`, because a remote replica keeps the read until it can answer.
+    /// Outlives a cancelled `next`, so that a frequent timeout causes no new reads.
     waiting: Option<Waiting>,
 }
 
@@ -183,7 +186,7 @@ impl Commits {
         match applied {
             Ok(op) => self.seen = op,
             // The caller's next read reports the error, if it lasts.
-            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            Err(_) => self.connection.timers().sleep(RETRY_DELAY).await,
         }
     }
 }

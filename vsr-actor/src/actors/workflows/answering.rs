@@ -7,7 +7,7 @@ use crate::actors::{
     workflow_data::question::OperatorAnswer,
 };
 use std::{collections::BTreeSet, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// The pause before an answer is sent again, while the saga's code checks its value.
 const CHECK_PAUSE: Duration = Duration::from_millis(50);
@@ -31,7 +31,7 @@ impl ActorSystem {
                 let reason = "the saga's code has not checked the value in time: resume any held effects, and answer again";
                 return Err(Failure::not_applicable(reason).into());
             }
-            sleep(CHECK_PAUSE).await;
+            self.connection.timers().sleep(CHECK_PAUSE).await;
         }
         Ok(())
     }

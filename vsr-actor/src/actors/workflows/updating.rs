@@ -27,7 +27,7 @@ use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 /// The longest pause between two questions about an update.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -166,7 +166,7 @@ impl ActorSystem {
                 }
                 verdict => return verdict,
             }
-            pause(began).await;
+            self.pause(began).await;
         }
     }
 
@@ -190,11 +190,13 @@ impl ActorSystem {
                     UpdateReply::Err(refused) => return Ok(Err(refused)),
                     UpdateReply::Queued(key) => key,
                 };
-                pause(began).await;
+                self.pause(began).await;
                 reply = self.stored_reply(key).await?;
             }
         };
-        timeout(patience.saturating_add(GRACE), verdict)
+        self.connection
+            .timers()
+            .timeout(patience.saturating_add(GRACE), verdict)
             .await
             .unwrap_or(Err(RequestError::UpdateUnanswered.into()))
     }
@@ -207,9 +209,10 @@ impl ActorSystem {
             _ => Ok(UpdateReply::Queued(key)),
         }
     }
-}
 
-/// The pause grows with the wait, so that the callers in a long queue cause few reads.
-async fn pause(waiting_since: Instant) {
-    sleep((waiting_since.elapsed() / 4).clamp(READ_INTERVAL, PAUSE_MAX)).await;
+    /// The pause grows with the wait, so that the callers in a long queue cause few reads.
+    async fn pause(&self, waiting_since: Instant) {
+        let pause = (waiting_since.elapsed() / 4).clamp(READ_INTERVAL, PAUSE_MAX);
+        self.connection.timers().sleep(pause).await;
+    }
 }

@@ -381,3 +381,10 @@ async fn write_the_fixture() {
     let primary = store.cluster.primary().await.unwrap();
     store.cluster.handle(primary).unwrap().backup(BACKUP, |_| ()).await.unwrap();
 }
+
+#[test]
+fn an_update_works_on_a_thread_without_a_runtime() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let store = runtime.block_on(Store::start(until_closed));
+    assert_eq!(crate::common::block_on(store.cart.update(line("first"))), Ok(Ok(0)));
+}

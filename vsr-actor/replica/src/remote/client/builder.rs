@@ -189,7 +189,7 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
         if !self.is_lazy {
             first_connection(&links.directory, self.config).await?;
         }
-        Ok(RemoteClient { client, telemetry })
+        Ok(RemoteClient { client, telemetry, waits: Arc::default() })
     }
 }
 

@@ -7,6 +7,7 @@ mod error;
 mod links;
 mod queries;
 mod turns;
+mod waits;
 
 pub use builder::RemoteClientBuilder;
 pub use error::ConnectError;
@@ -53,6 +54,7 @@ use vsr_core::{ReplicaId, TraceContext};
 pub struct RemoteClient<M: StateMachine> {
     client: Client<M>,
     telemetry: Arc<ClientTelemetry>,
+    waits: Arc<waits::Waits>,
 }
 
 impl<M: StateMachine> RemoteClient<M> {
@@ -117,13 +119,13 @@ impl<M: StateMachine> RemoteClient<M> {
     /// Returns a clone with another deadline. See [`Client::with_deadline`].
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self { client: self.client.with_deadline(deadline), telemetry: self.telemetry.clone() }
+        Self { client: self.client.with_deadline(deadline), ..self.clone() }
     }
 
     /// Returns a clone whose requests belong to the given trace. See [`Client::with_trace`].
     #[must_use]
     pub fn with_trace(&self, trace: TraceContext) -> Self {
-        Self { client: self.client.with_trace(trace), telemetry: self.telemetry.clone() }
+        Self { client: self.client.with_trace(trace), ..self.clone() }
     }
 
     /// Executes an operation on the group and returns its reply. See [`Client::request`].
@@ -198,7 +200,11 @@ fn timed<R>(
 
 impl<M: StateMachine> Clone for RemoteClient<M> {
     fn clone(&self) -> Self {
-        Self { client: self.client.clone(), telemetry: self.telemetry.clone() }
+        Self {
+            client: self.client.clone(),
+            telemetry: self.telemetry.clone(),
+            waits: self.waits.clone(),
+        }
     }
 }
 

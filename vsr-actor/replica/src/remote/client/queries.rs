@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use std::{any::Any, time::Duration};
+use std::{any::Any, sync::Arc, time::Duration};
 use tokio::{runtime::Handle as Runtime, sync::oneshot};
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
@@ -131,7 +131,10 @@ impl<M: StateMachine> ClientInternals<M> for RemoteClient<M> {
         M: Query<Q>,
         Q: Payload + Clone + Sync,
     {
-        self.send_query(None, op, query).await.map(|answer| answer.op)
+        // The wait must not keep itself alive.
+        let patient = Self { waits: Arc::default(), ..self.with_deadline(Duration::MAX) };
+        let wait = async move { Ok(patient.send_query(None, op, query).await?.op) };
+        self.waits.join(op, self.runtime(), wait).await
     }
 }
 

@@ -1,11 +1,9 @@
 //! Callers and replicas are separate tasks, and a caller needs no tokio runtime.
 
-use crate::common::{Ask, Journal, add, cluster, cluster_with, is_pending};
+use crate::common::{Ask, Journal, add, block_on, cluster, cluster_with, is_pending};
 use std::{
     pin::pin,
     sync::{Arc, Mutex, mpsc},
-    task::{Context, Poll, Wake, Waker},
-    thread::{self, Thread},
     time::{Duration, Instant},
 };
 use tokio::{runtime::Runtime, task};
@@ -87,25 +85,6 @@ async fn read_after_at_a_backup_does_not_wait_for_a_heartbeat() {
         let began = tokio::time::Instant::now();
         let seen = reader.read_after(writer.token(), |journal| journal.items().len() as u64).await;
         assert_eq!((seen, began.elapsed()), (Ok(item), Duration::ZERO));
-    }
-}
-
-/// An executor that is not tokio.
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    struct Unpark(Thread);
-
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-
-    let (mut future, waker) = (pin!(future), Waker::from(Arc::new(Unpark(thread::current()))));
-    loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
-        }
     }
 }
 
