@@ -345,6 +345,17 @@ pub enum ChangeError {
         /// The other end.
         to: ReplicaId,
     },
+    /// The list of members would outgrow the messages of a transport with small messages.
+    #[error(
+        "the members with their addresses need a message of {bytes} bytes, but frame_bytes_max is {bytes_max}: use shorter addresses, or larger messages"
+    )]
+    #[non_exhaustive]
+    TooLarge {
+        /// The size of a message with the resulting members.
+        bytes: usize,
+        /// The limit `frame_bytes_max`.
+        bytes_max: usize,
+    },
 }
 
 fn names(replicas: &[ReplicaId]) -> String {

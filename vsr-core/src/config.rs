@@ -147,9 +147,11 @@ impl Config {
 
     pub(crate) fn segment_bytes(&self) -> u64 {
         #[cfg(feature = "inject")]
-        return self.segment_bytes;
+        let usual = self.segment_bytes;
         #[cfg(not(feature = "inject"))]
-        SEGMENT_BYTES
+        let usual = SEGMENT_BYTES;
+
+        usual.min(self.limits.segment_bytes_max() as u64)
     }
 
     /// Returns how many times the heartbeat interval may double in an idle group.
@@ -172,8 +174,8 @@ impl Config {
 pub struct Limits {
     /// The maximum number of uncommitted operations in the log (the pipeline).
     pub pipeline_ops_max: u64,
-    /// The maximum size of the uncommitted operations, in bytes. They must fit in one message, because a view
-    /// change sends them together (rule P3).
+    /// The maximum size of the uncommitted operations, in bytes. A view change sends them together (rule P3), so
+    /// more than 32 MiB needs a higher `frame_bytes_max`.
     pub pipeline_bytes_max: usize,
     /// The maximum number of operations in one log entry.
     pub entry_ops_max: usize,
@@ -182,6 +184,9 @@ pub struct Limits {
     /// The maximum size of one operation, in bytes.
     pub operation_bytes_max: usize,
     /// The maximum size of one encoded message, in bytes.
+    ///
+    /// You may lower it to 1200 for a transport with small messages. The defaults of `entry_bytes_max` and
+    /// `entry_ops_max` then follow, and so does that of `operation_bytes_max`, unless the replica runs actors.
     pub frame_bytes_max: usize,
     /// The maximum number of requests from the primary's local clients that wait for space in the pipeline.
     pub queue_ops_max: usize,
@@ -242,7 +247,7 @@ impl Default for Limits {
             entry_ops_max: 1024,
             entry_bytes_max: 256 << 10,
             operation_bytes_max: 4 << 20,
-            frame_bytes_max: 32 << 20,
+            frame_bytes_max: USUAL_FRAME_BYTES,
 
             queue_ops_max: 16_384,
             queue_bytes_max: 16 << 20,
@@ -339,29 +344,33 @@ impl Limits {
             self.log_bytes_max,
         )?;
 
-        // A `DoViewChange` holds the bytes of the pipeline, and a head for each operation (rule
-        // P3).
+        self.validate_frames()
+    }
+
+    fn validate_frames(&self) -> Result<(), ConfigError> {
         let frame = self.frame_bytes_max as u64;
-        let heads = self.pipeline_ops_max.saturating_mul(HEAD_BYTES);
-        let pipeline = heads.saturating_add(self.pipeline_bytes_max as u64);
+        if self.has_small_frames() {
+            at_most("the smallest frame", FRAME_BYTES_MIN as u64, "frame_bytes_max", frame)?;
+        }
+
+        let whole = self.whole_bytes_max() as u64;
         at_most(
             "pipeline_bytes_max with the heads of pipeline_ops_max",
-            pipeline,
+            self.pipeline_message_bytes(),
             "frame_bytes_max",
-            frame,
+            whole,
         )?;
-
         at_most(
             "transfer_bytes_max",
             self.transfer_bytes_max as u64,
             "half of frame_bytes_max",
-            frame / 2,
+            whole / 2,
         )?;
         at_most(
             "retransmit_bytes_max",
             self.retransmit_bytes_max as u64,
             "half of frame_bytes_max",
-            frame / 2,
+            whole / 2,
         )?;
         at_most("frame_bytes_max", frame, "the largest 32-bit number", u32::MAX.into())
     }
@@ -373,8 +382,14 @@ pub(crate) const PACE_MAX: u8 = 10;
 
 const HEARTBEAT_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
+/// The default of `frame_bytes_max`. A message of this size can always be sent, if need be in segments.
+pub(crate) const USUAL_FRAME_BYTES: usize = 32 << 20;
+
+/// The smallest frame. It is the payload of a datagram that no IPv6 route has to split.
+const FRAME_BYTES_MIN: usize = 1200;
+
 /// An upper bound on the size of an encoded head, including its share of the entry's fields.
-const HEAD_BYTES: u64 = 160;
+pub(crate) const HEAD_BYTES: u64 = 160;
 
 fn at_most(
     small: &'static str,

@@ -156,6 +156,7 @@ mod effect;
 mod entry;
 mod event;
 mod flow;
+mod frames;
 mod framing;
 mod heads;
 mod history;

@@ -16,7 +16,7 @@ const SEGMENT_BYTES: u64 = 64;
 const NOW: Time = Time(1);
 
 fn sender() -> Sender<()> {
-    Sender::new(7, Window::new(SEGMENT_BYTES, Duration::from_millis(500)))
+    Sender::new(7, Window::new(SEGMENT_BYTES, u64::MAX, Duration::from_millis(500)))
 }
 
 fn signed(body: Body) -> Message {

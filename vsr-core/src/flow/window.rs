@@ -26,6 +26,8 @@ pub(super) struct Sample {
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
     segment_bytes: u64,
+    /// The most that one message of the transport holds.
+    segment_bytes_max: u64,
     timeout: Duration,
     bytes: u64,
     /// The smallest size since the window last opened.
@@ -37,9 +39,10 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    pub(crate) fn new(segment_bytes: u64, timeout: Duration) -> Self {
+    pub(crate) fn new(segment_bytes: u64, segment_bytes_max: u64, timeout: Duration) -> Self {
         Self {
             segment_bytes,
+            segment_bytes_max,
             timeout,
             bytes: 0,
             low_bytes: u64::MAX,
@@ -64,7 +67,7 @@ impl Window {
 
     /// A fast link gets larger segments, which cost less.
     pub(super) fn segment_bytes(&self, now: Time) -> u64 {
-        (self.bytes(now) / 32).max(self.segment_bytes)
+        (self.bytes(now) / 32).max(self.segment_bytes).min(self.segment_bytes_max)
     }
 
     /// Returns to the smallest window, because the link may have changed.

@@ -668,7 +668,7 @@ impl Replica {
 
         let peer = self.id_of(to);
         let bytes = suffix.size_hint();
-        let has_room = self.may_repeat(peer, bytes) || !is_repeat && self.reserve(peer, bytes);
+        let has_room = self.may_repeat(peer, bytes) || !is_repeat && self.reserve(peer, &suffix);
         if !has_room {
             // The window has no room for the entries. The hash is enough for a backup that has
             // them, and any other backup fetches them.

@@ -7,7 +7,6 @@
 use super::lane::Sent;
 use crate::{
     flow::{frame::Receipt, sender::Receipted},
-    framing::size_hint,
     heads::Origin,
     id::{ReplicaId, Time, ViewNumber},
     message::Body,
@@ -32,7 +31,7 @@ fn digest(view: ViewNumber, run: &Run) -> u64 {
 impl Replica {
     pub(crate) fn send_requests(&mut self, to: ReplicaId, run: Run) {
         let index = self.lane_to(to);
-        if self.reserve_in(index, size_hint(run.len(), run.body().len()) as u64) {
+        if self.reserve_in(index, run.len(), run.body().len()) {
             let requests = &mut self.lanes[index].requests;
             requests.sent = requests.sent.wrapping_add(digest(self.view, &run));
             requests.sent_at = self.now.monotonic;

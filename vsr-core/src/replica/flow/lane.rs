@@ -183,7 +183,11 @@ impl Replica {
     fn open_lane(&mut self, peer: ReplicaId) -> usize {
         self.lanes.opened += 1;
         let stream = self.durability.boot().wrapping_add(self.lanes.opened);
-        let window = Window::new(self.config.segment_bytes(), self.config.heartbeat_timeout);
+        let window = Window::new(
+            self.config.segment_bytes(),
+            self.config.limits.segment_bytes_max() as u64,
+            self.config.heartbeat_timeout,
+        );
 
         self.lanes.all.push(Lane {
             peer,

@@ -149,7 +149,7 @@ impl Replica {
 
     /// The stream stops at a message for which the storage has no room, which in turn stops the sender.
     fn deliver_from(&mut self, index: usize) {
-        let bytes_max = self.config.limits.frame_bytes_max.saturating_mul(2);
+        let bytes_max = self.config.limits.whole_bytes_max().saturating_mul(2);
         while !matches!(self.mode, Mode::Stopped) {
             let receiver = &mut self.lanes[index].receiver;
             let next = receiver
@@ -250,7 +250,8 @@ impl Replica {
     }
 
     pub(super) fn send_receipt(&mut self, index: usize) {
-        let Some(receipt) = self.lanes[index].receiver.take_receipt() else { return };
+        let Some(mut receipt) = self.lanes[index].receiver.take_receipt() else { return };
+        receipt.arrived.truncate(self.config.limits.receipt_segments_max());
         let lane = &self.lanes[index];
 
         let has_other_source =

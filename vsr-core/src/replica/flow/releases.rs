@@ -40,7 +40,10 @@ impl Replica {
 
     /// The latest declaration counts, because a binary can be rolled back.
     pub(crate) fn note_release(&mut self, peer: ReplicaId, has_windows: bool) {
-        let is_current = has_windows || self.switched_off(RuleSwitch::AssumeWindows);
+        // Whole messages would not fit into small frames, and no earlier release accepts such limits (rule W8).
+        let is_current = has_windows
+            || self.config.limits.has_small_frames()
+            || self.switched_off(RuleSwitch::AssumeWindows);
         let index = self.lane_to(peer);
         if is_current && self.has_windows() {
             self.lanes[index].release = Release::Current;

@@ -10,6 +10,7 @@ use crate::{
     message::{Body, Message, MessageName},
     mutation::RuleSwitch,
     replica::{Mode, Replica},
+    suffix::Suffix,
 };
 
 /// A small message has at most this share of a segment, which is 2 KiB.
@@ -30,21 +31,33 @@ impl Replica {
         self.config.segment_bytes() / SMALL_SHARE
     }
 
-    /// Takes room in a peer's window for a message that the caller sends whole. Returns `false` if there is none.
-    pub(crate) fn reserve(&mut self, to: ReplicaId, bytes: u64) -> bool {
+    /// Takes room in a peer's window for entries that the caller sends whole. Returns `false` if there is none, or if
+    /// they may not fit into one message.
+    pub(crate) fn reserve(&mut self, to: ReplicaId, suffix: &Suffix) -> bool {
         let index = self.lane_to(to);
-        self.reserve_in(index, bytes)
+        let operations = suffix.entries.iter().map(Entry::len).sum();
+        let bytes = suffix.entries.iter().map(Entry::bytes).sum();
+        self.reserve_hinted(index, operations, bytes, suffix.size_hint())
+    }
+
+    /// Like [`reserve`](Self::reserve), for one run of operations with `bytes` in total.
+    #[inline]
+    pub(super) fn reserve_in(&mut self, index: usize, operations: usize, bytes: usize) -> bool {
+        self.reserve_hinted(index, operations, bytes, size_hint(operations, bytes) as u64)
     }
 
     #[inline]
-    pub(super) fn reserve_in(&mut self, index: usize, bytes: u64) -> bool {
+    fn reserve_hinted(&mut self, index: usize, operations: usize, bytes: usize, hint: u64) -> bool {
         let now = self.now.monotonic;
         let lane = &mut self.lanes.all[index];
         if lane.release == Release::Earlier {
             return true;
         }
+        if !self.config.limits.fits_frame(operations, bytes) {
+            return false;
+        }
 
-        let fits = lane.sender.reserve(now, bytes);
+        let fits = lane.sender.reserve(now, hint);
         self.lanes.has_work |= lane.sender.is_mark_due(now);
         fits
     }
@@ -58,8 +71,9 @@ impl Replica {
             return;
         }
 
-        let bytes = size_hint(entry.len(), entry.bytes()) as u64;
-        if self.reserve_in(index, bytes) || self.switched_off(RuleSwitch::SendBeyondWindow) {
+        if self.reserve_in(index, entry.len(), entry.bytes())
+            || self.switched_off(RuleSwitch::SendBeyondWindow)
+        {
             self.lanes[index].log.sent_op = entry.last();
             self.send(to, Body::Prepare { entry: entry.clone(), commit: self.commit, beat });
         } else {

@@ -8,6 +8,7 @@ use crate::{
     codec::encode_value,
     effect::Effect,
     event::Ignored,
+    frames::MESSAGE_BYTES,
     heads::Origin,
     id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId},
     membership::Membership,
@@ -111,6 +112,7 @@ impl Replica {
         next.since_hash = Hash::default();
         let epoch = next.epoch;
         let bytes = encode_value(&next);
+        self.check_size(&now, bytes.len())?;
 
         let Mode::Primary(primary) = &mut self.mode else { return Err(ChangeError::UnderWay) };
         primary.closing = !self.config.mutated(Mutation::ProposeBehindBoundary);
@@ -120,6 +122,18 @@ impl Replica {
         // Only the proposer may lead the first view of the next epoch (rule R17).
         self.gossip.proposed = Some(self.log.end().hash);
         Ok(epoch)
+    }
+
+    /// A membership is never cut into segments, so the members that miss its boundary would stay behind (rule W8). A
+    /// change that does not enlarge it is accepted, so that a group can get back below the limit.
+    fn check_size(&self, now: &Membership, next_bytes: usize) -> Result<(), ChangeError> {
+        let bytes = MESSAGE_BYTES + next_bytes;
+        let bytes_max = self.config.limits.frame_bytes_max;
+        let grows = next_bytes > encode_value(now).len();
+        if self.config.limits.has_small_frames() && bytes > bytes_max && grows {
+            return Err(ChangeError::TooLarge { bytes, bytes_max });
+        }
+        Ok(())
     }
 
     /// Returns how many operations each reachable member lacks. The result is empty unless this replica is
