@@ -156,6 +156,8 @@ pub const RULES: &[Rule] = &[
     rule("W5", "A large log or snapshot is sent part after part without further requests, until the receiver refuses a part."),
     rule("W6", "A message whose segments keep arriving counts as a sign of life, however long it takes."),
     rule("W7", "A peer whose binary has no flow control gets whole messages, which timers repeat. Its latest declaration counts."),
+    rule("W8", "No message with entries, requests or a part of a snapshot exceeds frame_bytes_max. Data that may not fit travels in segments, whatever the peer has declared.")
+        .also(&["vsr-actor/replica/tests/it/transport/small_messages.rs: no_message_is_larger_in_bursts_failovers_transfers_and_joins"]),
     // Decisions of this project.
     rule("P1", "There are two durability modes, DURABLE and VIEW-DURABLE. In both, a view is durable before any message refers to it."),
     rule("P2", "Leaving a view requires a quorum of pre-votes, which change no state, expire, and are cancelled by a heartbeat. A replica left in an older view is notified. A primary may also hand over."),

@@ -251,6 +251,19 @@ impl Config {
         Ok(self.core(only, vec![only], 0).validate()?)
     }
 
+    /// Adopts the largest message of a transport, and lets the other limits follow.
+    pub(crate) fn fit_to(&mut self, frame_bytes_max: Option<usize>, has_actors: bool) {
+        let limits = &mut self.limits;
+        let operation_bytes_max = limits.operation_bytes_max;
+        limits.frame_bytes_max = limits.frame_bytes_max.min(frame_bytes_max.unwrap_or(usize::MAX));
+        limits.follow_frames();
+
+        // Actors have limits of their own, within which the library relies on committing the results of effects and steps.
+        if has_actors {
+            limits.operation_bytes_max = operation_bytes_max;
+        }
+    }
+
     /// Sets `idle_heartbeat_interval` if it is unset, clamped to its valid range.
     pub(crate) fn quiet_by_default(&mut self, interval: Duration) {
         const FACTOR_MAX: u32 = 1024;

@@ -76,6 +76,39 @@ async fn outputs_and_timers_are_limited() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_limit_that_is_raised_to_the_size_in_its_error_is_enough() {
+    let (_cluster, system) = start().await;
+    system.limit(|it| (it.outputs_max, it.message_bytes_max) = (3, 800)).await;
+    let events = vec![Publish(1); 10];
+    let messages = [SendPad(900), TimerPad(1000), SendPad(950)];
+    assert_eq!(system.failure("ada", events.clone()).await, too_large("outputs_max", 10, 3));
+    assert_eq!(
+        system.failure("ada", messages.clone()).await,
+        too_large("message_bytes_max", 1009, 800)
+    );
+
+    system.limit(|it| (it.outputs_max, it.message_bytes_max) = (10, 1009)).await;
+    system.run("ada", events).await;
+    system.run("ada", messages).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_messages_of_the_transport_lower_no_limit_of_actors() {
+    let mut config = config();
+    config.limits.frame_bytes_max = 1200;
+    let cluster = Cluster::builder(3, Machine::default).config(config).start().await.unwrap();
+    let _datagrams = cluster.rule(|_, _, message| {
+        assert!(message.encode().len() <= 1200);
+        vsr_actor::Verdict::Deliver
+    });
+
+    let system = ActorSystem::new(cluster.client());
+    system.run("ada", [Pad("x".repeat(60_000)), Grow(500_000), Note(1)]).await;
+    cluster.crash(cluster.primary().await.unwrap()).await.unwrap();
+    assert_eq!(system.notes("ada").await, [1]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn limits_are_replicated_state_and_must_allow_progress() {
     let (cluster, system) = start().await;
     let mut limits = ActorLimits::default();

@@ -2,18 +2,25 @@
 
 use super::{
     CallError, HandleInfo, Next, ReplyToken, ServerRef, Timer, Turn,
+    role::Owner,
     server_ref::info_turn,
+    spawned::Spawned,
     timers::{Tick, Timers},
 };
 use crate::{
-    AlreadyRunning, LogStorage, ReplyTo, RequestError, StateMachine,
+    AlreadyRunning, Client, LogStorage, ReplyTo, RequestError, StateMachine,
     replica::local_client::LocalClient,
-    state_machine::replies::Waiting,
-    util::{clock::Clock, tasks::Tasks},
+    state_machine::replies::{Callback, Waiting},
+    util::clock::Clock,
 };
-use std::{fmt, future::Future, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    future::Future,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 use tokio::sync::oneshot;
-use vsr_core::{ReplicaId, Status};
+use vsr_core::{ReplicaId, Status, ViewNumber};
 
 /// Lets a callback of a [`VsrServer`](super::VsrServer) submit operations, start timers, spawn work and read
 /// the replica's status.
@@ -43,7 +50,8 @@ use vsr_core::{ReplicaId, Status};
 ///
 /// impl HandleInfo<Tick> for Clock {
 ///     fn handle_info(&mut self, _: Tick, ctx: &mut Context<Self>) -> Next {
-///         if ctx.status().is_primary { ctx.request_detached(()) } else { Next::Wait } // once per group
+///         let Some(primary) = ctx.as_primary() else { return Next::Wait };
+///         primary.request_detached(()) // once per group
 ///     }
 /// }
 ///
@@ -64,12 +72,46 @@ pub struct Context<S: StateMachine> {
     pub(super) infos_due: usize,
     /// False during the last infos of a shutdown.
     pub(super) reports_outcomes: bool,
-    pub(super) timers: Timers<Turn>,
-    /// Spawned work. It is aborted when the server stops, and each result is queued as a callback.
-    pub(super) spawned: Tasks<Option<Turn>>,
-    /// Whether the running callback has called `continue_after`.
+    /// Shared with the context of the role, so that each can cancel the timers of the other.
+    timers: Arc<Mutex<Timers<Turn>>>,
+    pub(super) spawned: Spawned,
+    /// Whether `handle_continue` is due.
     pub(super) go_on: bool,
     joining: Option<Joining>,
+    /// In the server's own context: whether it has the role of the primary.
+    pub(super) has_role: bool,
+    /// In the server's own context: that of its role, once the server has asked for it.
+    pub(super) of_role: Option<Box<Self>>,
+    /// In the context of a role: the role's session.
+    role: Option<RoleSession<S>>,
+}
+
+/// Ends the session of a role when it is dropped, which includes a crash.
+struct RoleSession<S: StateMachine> {
+    view: ViewNumber,
+    local_client: Arc<LocalClient<S>>,
+}
+
+impl<S: StateMachine> Drop for RoleSession<S> {
+    fn drop(&mut self) {
+        self.local_client.end_role();
+    }
+}
+
+/// A call that waits for the reply to its request.
+struct Call<A, F> {
+    from: ReplyToken<A>,
+    map: F,
+}
+
+impl<R, A: Send + 'static, F: FnOnce(R) -> A + Send + 'static> Callback<R> for Call<A, F> {
+    fn is_abandoned(&self) -> bool {
+        self.from.is_abandoned()
+    }
+
+    fn call(self: Box<Self>, reply: Result<R, RequestError>) {
+        self.from.finish(reply.map(self.map).map_err(CallError::Request));
+    }
 }
 
 /// The settings that [`init`](super::VsrServer::init) may override.
@@ -96,10 +138,51 @@ impl<S: StateMachine> Context<S> {
             local_client,
             infos_due: 0,
             reports_outcomes: true,
-            timers: Timers::new(),
-            spawned: Tasks::new(),
+            timers: Arc::new(Mutex::new(Timers::new())),
+            spawned: Spawned::new(),
             go_on: false,
             joining: Some(Joining::default()),
+            has_role: false,
+            of_role: None,
+            role: None,
+        }
+    }
+
+    fn new_of_role(&self) -> Self {
+        let local_client = self.local_client.clone();
+        Self {
+            timers: self.timers.clone(),
+            joining: None,
+            role: Some(RoleSession { view: self.status.view, local_client: local_client.clone() }),
+            ..Self::new(self.status, self.clock, self.server(), local_client)
+        }
+    }
+
+    /// Aborts the work of the role, cancels its timers and fails its requests.
+    pub(super) fn end_role(&mut self) {
+        self.has_role = false;
+        self.of_role = None;
+        self.timers().cancel_those_of_role();
+    }
+
+    /// Returns this context, and that of the role if there is one.
+    pub(super) fn with_role(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.of_role.as_deref())
+    }
+
+    pub(super) fn timers(&self) -> MutexGuard<'_, Timers<Turn>> {
+        // A panic in an info's `clone` or `drop` stops the replica.
+        self.timers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn owner(&self) -> Owner {
+        if self.role.is_some() { Owner::Role } else { Owner::Server }
+    }
+
+    fn client(&self) -> Client<S> {
+        match &self.role {
+            Some(role) => self.local_client.of_role(role.view),
+            None => self.local_client.own().clone(),
         }
     }
 
@@ -110,6 +193,9 @@ impl<S: StateMachine> Context<S> {
 
     pub(crate) fn set_status(&mut self, status: Status) {
         self.status = status;
+        if let Some(of_role) = &mut self.of_role {
+            of_role.status = status;
+        }
     }
 
     /// Returns the id of this replica.
@@ -118,7 +204,8 @@ impl<S: StateMachine> Context<S> {
         self.status.replica
     }
 
-    /// Returns the replica's protocol status, as of the last protocol step before this callback.
+    /// Returns the replica's protocol status, as of the last protocol step before this callback. To act only as the
+    /// primary, use [`as_primary`](Self::as_primary) instead of `is_primary`.
     #[must_use]
     pub fn status(&self) -> Status {
         self.status
@@ -130,23 +217,51 @@ impl<S: StateMachine> Context<S> {
         self.server.clone()
     }
 
+    /// Returns the context of this server's role as the primary, or `None` if it does not have that role.
+    ///
+    /// The role lasts from [`role_changed(true)`](super::VsrServer::role_changed) to `role_changed(false)`.
+    /// Everything that you start through its context ends with it:
+    ///
+    /// - Spawned work is aborted, and timers are cancelled. No info of theirs, or of
+    ///   [`request_info`](Self::request_info), arrives afterwards.
+    /// - A request is never passed on to another primary. It is executed before all requests of later primaries, or
+    ///   not at all. A caller that still waits gets [`RoleEnded`](RequestError::RoleEnded).
+    ///
+    /// Those infos are handled with the role's context, and so are their [continuations](Next::Continue). All other
+    /// callbacks get the server's own context, including `handle_idle`, and must call this method again.
+    ///
+    /// A primary that is cut off learns late that it was replaced. So its work may briefly overlap with that of the next
+    /// primary, although none of it can commit.
+    #[must_use]
+    pub fn as_primary(&mut self) -> Option<&mut Self> {
+        if self.owner() == Owner::Role {
+            return Some(self);
+        }
+
+        if self.has_role && self.of_role.is_none() {
+            self.of_role = Some(Box::new(self.new_of_role()));
+        }
+        self.of_role.as_deref_mut()
+    }
+
     /// Submits an operation to the group, and answers the call `from` with `map(reply)`.
     ///
     /// If the request fails, the caller receives [`CallError::Request`]. `map` runs on the replica's task or
     /// on its client's task, and must not block.
     ///
     /// The requests from one replica's callbacks are executed in the order in which they were submitted. They
-    /// share one session with [`Handle::try_submit_to`](crate::Handle::try_submit_to). If that session's
-    /// window is full, the caller immediately receives [`Overloaded`](RequestError::Overloaded). After
-    /// [`ClientConfig::deadline`](crate::ClientConfig::deadline), [`Handle::resolve`](crate::Handle::resolve) finds
-    /// the outcome.
+    /// share one session with [`Handle::try_submit_to`](crate::Handle::try_submit_to), and those
+    /// [of a role](Self::as_primary) have a session and an order of their own. If the session's window is full, the
+    /// request waits for a place until [`ClientConfig::deadline`](crate::ClientConfig::deadline), like that of a
+    /// [`Client`], and is dropped if its caller has left by then. After a [`Deadline`](RequestError::Deadline) error,
+    /// [`Handle::resolve`](crate::Handle::resolve) finds the outcome.
     pub fn request<A: Send + 'static>(
         &mut self,
         operation: S::Operation,
         from: ReplyToken<A>,
         map: impl FnOnce(S::Reply) -> A + Send + 'static,
     ) -> Next {
-        self.submit(operation, move |reply| from.finish(reply.map(map).map_err(CallError::Request)))
+        self.submit(operation, Call { from, map })
     }
 
     /// Submits an operation to the group, and discards its reply.
@@ -155,7 +270,7 @@ impl<S: StateMachine> Context<S> {
     /// meanwhile handles no call, cast or info, which slows their senders down. Any other error, such as a stop of the
     /// replica, is logged.
     pub fn request_detached(&mut self, operation: S::Operation) -> Next {
-        self.local_client.own().submit_detached(operation);
+        self.client().with_deadline(Duration::MAX).request_to(operation, ReplyTo::Nobody);
         Next::Wait
     }
 
@@ -179,24 +294,17 @@ impl<S: StateMachine> Context<S> {
         // spawned work, because a panic in the session would also affect its other callers.
         self.spawned.spawn(async move {
             let info = outcome.await.ok().map(map);
-            Some(Turn::new::<I, S, Self>("handle_info", move |server, ctx| {
+            Turn::new::<I, S, Self>("handle_info", move |server, ctx| {
                 ctx.infos_due -= 1;
                 info.map_or(Next::Wait, |info| server.handle_info(info, ctx))
-            }))
+            })
         });
         self.infos_due += 1;
         next
     }
 
-    fn submit(
-        &mut self,
-        operation: S::Operation,
-        told: impl FnOnce(Result<S::Reply, RequestError>) + Send + 'static,
-    ) -> Next {
-        let to = ReplyTo::Waiter(Waiting::callback(told));
-        if let Err((to, error)) = self.local_client.own().try_submit_to(operation, to) {
-            to.send(Err(error));
-        }
+    fn submit(&mut self, operation: S::Operation, to: impl Callback<S::Reply> + 'static) -> Next {
+        self.client().request_to(operation, ReplyTo::Waiter(Waiting::callback(to)));
         Next::Wait
     }
 
@@ -208,7 +316,7 @@ impl<S: StateMachine> Context<S> {
     where
         S: HandleInfo<I>,
     {
-        self.spawned.spawn(async move { Some(info_turn::<_, S>(work.await)) });
+        self.spawned.spawn(async move { info_turn::<_, S>(work.await) });
     }
 
     /// Sends `info` to this server after `delay`.
@@ -221,7 +329,7 @@ impl<S: StateMachine> Context<S> {
         S: HandleInfo<I>,
     {
         let at = self.clock.monotonic().after(delay);
-        self.timers.start(at, Tick::Once(info_turn::<_, S>(info)))
+        self.timers().start(at, self.owner(), Tick::Once(info_turn::<_, S>(info)))
     }
 
     /// Sends a clone of `info` to this server every `period`, starting one period from now.
@@ -234,13 +342,13 @@ impl<S: StateMachine> Context<S> {
     {
         let period = period.max(PERIOD_MIN);
         let at = self.clock.monotonic().after(period);
-        self.timers
-            .start(at, Tick::Every(period, Box::new(move || info_turn::<_, S>(info.clone()))))
+        let tick = Tick::Every(period, Box::new(move || info_turn::<_, S>(info.clone())));
+        self.timers().start(at, self.owner(), tick)
     }
 
     /// Cancels a timer. Returns `true` if the timer was still pending.
     pub fn cancel(&mut self, timer: Timer) -> bool {
-        self.timers.cancel(timer)
+        self.timers().cancel(timer)
     }
 
     /// Schedules [`handle_continue`](super::VsrServer::handle_continue) to run after this callback. Use it in
@@ -284,7 +392,7 @@ impl<S: StateMachine> fmt::Debug for Context<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Context")
             .field("status", &self.status)
-            .field("timers", &self.timers.len())
+            .field("timers", &self.timers().len())
             .field("spawned", &self.spawned.len())
             .finish_non_exhaustive()
     }

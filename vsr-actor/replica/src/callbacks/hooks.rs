@@ -25,8 +25,9 @@ type Init<M> = fn(
     Arc<LocalClient<M>>,
 ) -> Boxed<'static, Result<Started<M>, ReplicaError>>;
 
+/// Calls the server's `send_reply`, and returns whether it overrides the default.
 pub(crate) type SendReply<R> =
-    fn(&mut dyn Any, ReplyTo<R>, Result<R, RequestError>, &mut dyn Replies<R>);
+    fn(&mut dyn Any, ReplyTo<R>, Result<R, RequestError>, &mut dyn Replies<R>) -> bool;
 
 /// A server whose `init` has succeeded.
 pub(crate) struct Started<M: StateMachine> {

@@ -1,8 +1,10 @@
 //! Runs a server's callbacks for the messages from its mailbox, its timers and its spawned work.
 
 use super::{
-    Context, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started, Stop, Turn,
-    VsrServer,
+    Context, DEFAULT_REPLIER, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started,
+    Stop, Turn, VsrServer,
+    role::{Owner, Role},
+    spawned::ended_badly,
 };
 use crate::{
     Callbacks, ReplicaError, Transport,
@@ -17,27 +19,31 @@ use crate::{
 };
 use std::{
     any::{Any, TypeId, type_name},
-    pin::pin,
     sync::Arc,
     task::{self, Poll},
     time::{Duration, Instant},
 };
-use tokio::{sync::mpsc, task::JoinError, time::timeout};
-use vsr_core::{Message, ReplicaId, Status, StatusName, Time};
+use tokio::{sync::mpsc, time::timeout};
+use vsr_core::{Message, ReplicaId, Status, Time};
 
 /// The sources of messages.
 #[derive(Clone, Copy)]
 enum Source {
     Peers,
-    Spawned,
+    Spawned(Owner),
     Timers,
     Mailbox,
 }
 
 /// The order of the sources, and the most messages that each may deliver in one iteration of the replica's
 /// loop. The limits keep a source from starving the others or the protocol.
-const SOURCES: [(Source, usize); 4] =
-    [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
+const SOURCES: [(Source, usize); 5] = [
+    (Source::Peers, 64),
+    (Source::Spawned(Owner::Server), 64),
+    (Source::Spawned(Owner::Role), 64),
+    (Source::Timers, 64),
+    (Source::Mailbox, 128),
+];
 
 /// How often held messages are checked. A reply wakes the replica, but a request that expires does
 /// not.
@@ -48,28 +54,21 @@ struct ServerHost<M: VsrServer> {
     /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
     /// capacity also bounds a busy server.
     received: Option<Turn>,
-    /// Set while messages are held back because a detached request waits for the window: when to
-    /// check again. Holding the messages bounds the number of such requests.
+    /// Set while messages are held back because requests wait for the window: when to check again. Holding the
+    /// messages bounds the number of such requests.
     held_until: Option<Time>,
-    /// The role that was last reported to `role_changed`.
-    is_primary: bool,
+    role: Role,
     is_stopping: bool,
-    /// The result of spawned work that woke the task.
-    done: Option<Turn>,
     /// Unreported changes of the peers' states. Two opposite changes cancel out.
     peers: Vec<(ReplicaId, PeerState)>,
     /// The index in [`SOURCES`] where the next run starts. After a `Continue` or a hold it is the source that follows
     /// the interrupted one.
     source: usize,
     context: Context<M>,
-    /// A callback asked for `handle_continue`.
-    continuing: bool,
-    /// When `handle_idle` is due, if the last callback returned [`Next::Idle`].
+    /// When `handle_idle` is due, if a callback has returned [`Next::Idle`] since the last message.
     idle_at: Option<Time>,
     /// A callback asked to stop.
     stop: Option<Stop>,
-    /// A failure of spawned work, which the next `run` returns.
-    failed: Option<ReplicaError>,
     /// A callback that takes longer is reported as slow.
     slow_callback: Duration,
     terminate_timeout: Duration,
@@ -80,7 +79,8 @@ pub(crate) fn hooks_of<S: VsrServer>() -> &'static Hooks<S> {
         &Hooks {
             init: |server, id, clock, client| Box::pin(init(server, id, clock, client)),
             send_reply: |server, to, reply, default| {
-                downcast::<S>(server).send_reply(to, reply, default)
+                downcast::<S>(server).send_reply(to, reply, default);
+                DEFAULT_REPLIER.take() != Some(TypeId::of::<S>())
             },
         }
     }
@@ -124,32 +124,17 @@ async fn init<M: VsrServer>(
         mailbox,
         received: None,
         held_until: None,
-        is_primary: false,
+        role: Role::None,
         is_stopping: false,
-        done: None,
         peers: Vec::new(),
         source: 0,
-        continuing: std::mem::take(&mut context.go_on),
         context,
         idle_at: None,
         stop: None,
-        failed: None,
         slow_callback,
         terminate_timeout,
     };
     Ok(Started { server, host: Box::new(host), server_ref, joining })
-}
-
-/// Returns the result of spawned work, or an error if it panicked.
-fn result_of(done: Result<Option<Turn>, JoinError>) -> Result<Option<Turn>, ReplicaError> {
-    done.map_err(|error| ended_badly("spawn", error))
-}
-
-fn ended_badly(callback: &'static str, error: JoinError) -> ReplicaError {
-    match error.try_into_panic() {
-        Ok(panic) => ReplicaError::Callback { callback, reason: panics::message(panic) },
-        Err(_cancelled) => ReplicaError::Aborted,
-    }
 }
 
 impl<M: VsrServer> Host for ServerHost<M> {
@@ -174,7 +159,8 @@ impl<M: VsrServer> Host for ServerHost<M> {
         // Unlike the length, the capacity also counts a sender that has reserved a place and not
         // used it yet.
         let is_empty = |mailbox: &mpsc::Receiver<_>| mailbox.capacity() == mailbox.max_capacity();
-        let is_idle = !self.has_work() && self.received.is_none() && self.context.infos_due == 0;
+        let awaits_outcome = self.context.with_role().any(|context| context.infos_due > 0);
+        let is_idle = !self.has_work() && self.received.is_none() && !awaits_outcome;
         if is_idle && is_empty(&self.mailbox) {
             self.mailbox.close();
         }
@@ -185,7 +171,8 @@ impl<M: VsrServer> Host for ServerHost<M> {
     }
 
     fn dump(&self) -> Callbacks {
-        Callbacks { timers: self.context.timers.len(), spawned: self.context.spawned.len() }
+        let spawned = self.context.with_role().map(|context| context.spawned.len()).sum();
+        Callbacks { timers: self.context.timers().len(), spawned }
     }
 
     fn poll_next(&mut self, context: &mut task::Context<'_>) -> Poll<()> {
@@ -194,15 +181,10 @@ impl<M: VsrServer> Host for ServerHost<M> {
             return Poll::Pending;
         }
 
-        let spawned = &mut self.context.spawned;
-        if spawned.len() > 0
-            && let Poll::Ready(Some(done)) = pin!(spawned.join_next()).poll(context)
-        {
-            match result_of(done) {
-                Ok(turn) => self.done = turn,
-                Err(error) => self.failed = Some(error),
+        for owner in Owner::BOTH {
+            if self.context_of(owner).is_some_and(|owner| owner.spawned.poll(context).is_ready()) {
+                return Poll::Ready(());
             }
-            return Poll::Ready(());
         }
 
         if let Poll::Ready(Some(message)) = self.mailbox.poll_recv(context) {
@@ -220,7 +202,7 @@ impl<M: VsrServer> Host for ServerHost<M> {
         if self.has_work() {
             return Some(Time(0));
         }
-        let timer = self.context.timers.next().filter(|_| !self.is_stopping);
+        let timer = self.context.timers().next().filter(|_| !self.is_stopping);
         self.held_until.or([timer, self.idle_at].into_iter().flatten().min())
     }
 
@@ -231,37 +213,22 @@ impl<M: VsrServer> Host for ServerHost<M> {
         status: Status,
         telemetry: &mut Telemetry,
     ) -> Result<bool, ReplicaError> {
+        let server = downcast::<M>(server);
+        self.context.set_status(status);
+
+        // The role may be lost already. But no request of it is accepted any more, and its work is aborted next.
+        self.run_continuations(server, now, telemetry)?;
+        self.update_role(server, &status, now, telemetry)?;
         if self.stop.is_some() {
             return Ok(true);
         }
-        if let Some(error) = self.failed.take() {
-            return Err(error);
-        }
-
-        let server = downcast::<M>(server);
-        self.context.set_status(status);
-        if std::mem::take(&mut self.continuing) {
-            self.call(
-                Turn::new::<(), M, _>("handle_continue", M::handle_continue),
-                server,
-                now,
-                telemetry,
-            )?;
-        }
-        self.report_role(server, &status, now, telemetry)?;
         self.run_sources(server, now, telemetry)?;
 
         self.held_until = self.is_held().then(|| now.after(HELD_CHECK));
-        if self.stop.is_none()
-            && self.held_until.is_none()
-            && self.idle_at.take_if(|at| *at <= now).is_some()
-        {
-            self.call(
-                Turn::new::<(), M, _>("handle_idle", M::handle_idle),
-                server,
-                now,
-                telemetry,
-            )?;
+        let is_free = self.stop.is_none() && self.held_until.is_none() && !self.is_continuing();
+        if is_free && self.idle_at.take_if(|at| *at <= now).is_some() {
+            let turn = Turn::new::<(), M, _>("handle_idle", M::handle_idle);
+            self.call(Owner::Server, turn, server, now, telemetry)?;
         }
         Ok(self.stop.is_some())
     }
@@ -290,36 +257,77 @@ impl<M: VsrServer> Host for ServerHost<M> {
 }
 
 impl<M: VsrServer> ServerHost<M> {
-    /// Returns whether a callback or an error is already pending.
+    /// Returns whether a callback is already pending.
     fn has_work(&self) -> bool {
-        let Self { continuing, received, done, peers, failed, .. } = self;
-        let has_message = (received.is_some() || done.is_some()) && self.held_until.is_none();
-        *continuing || has_message || !peers.is_empty() || failed.is_some()
+        let has_result = self.context.with_role().any(|context| context.spawned.has_result());
+        let has_message = (self.received.is_some() || has_result) && self.held_until.is_none();
+        self.is_continuing() || has_message || !self.peers.is_empty()
     }
 
-    /// Returns whether a detached request waits for the window, so that messages must be held back.
+    fn is_continuing(&self) -> bool {
+        self.context.with_role().any(|context| context.go_on)
+    }
+
+    /// Returns whether requests wait for the window, so that messages must be held back.
     fn is_held(&self) -> bool {
-        self.context.local_client.has_backlog()
+        self.context.local_client.needs_backpressure()
     }
 
-    fn report_role(
+    fn context_of(&mut self, owner: Owner) -> Option<&mut Context<M>> {
+        match owner {
+            Owner::Server => Some(&mut self.context),
+            Owner::Role => self.context.of_role.as_deref_mut(),
+        }
+    }
+
+    fn run_continuations(
+        &mut self,
+        server: &mut M,
+        now: Time,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
+        for owner in Owner::BOTH {
+            let take_due = |context: &mut Context<M>| std::mem::take(&mut context.go_on);
+            if self.stop.is_none() && self.context_of(owner).is_some_and(take_due) {
+                let turn = Turn::new::<(), M, _>("handle_continue", M::handle_continue);
+                self.call(owner, turn, server, now, telemetry)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the role if the replica has lost it, and reports the changes.
+    fn update_role(
         &mut self,
         server: &mut M,
         status: &Status,
         now: Time,
         telemetry: &mut Telemetry,
     ) -> Result<(), ReplicaError> {
-        let is_primary = status.is_primary && status.status == StatusName::Normal;
-        if is_primary == self.is_primary || self.stop.is_some() {
-            return Ok(());
-        }
-        self.is_primary = is_primary;
+        let report = |is_primary| {
+            let report = move |server: &mut M, ctx: &mut _| server.role_changed(is_primary, ctx);
+            Turn::new::<bool, M, _>("role_changed", report)
+        };
 
-        // A change of role is not a message, so it must not cancel the timer of `Next::Idle`.
-        let idle_at = self.idle_at;
-        let report = move |server: &mut M, ctx: &mut _| server.role_changed(is_primary, ctx);
-        self.call(Turn::new::<bool, M, _>("role_changed", report), server, now, telemetry)?;
-        self.idle_at = self.idle_at.or(idle_at);
+        // A role that has started nothing has nothing that must end with its view.
+        if self.context.of_role.is_none() {
+            self.role.follow_into_epoch(status);
+        }
+        if self.role.end_if_lost(status) {
+            called("drop", || self.context.end_role())?;
+            if self.stop.is_some() {
+                return Ok(());
+            }
+
+            self.call(Owner::Server, report(false), server, now, telemetry)?;
+            // Its continuation comes before the next role, which may begin at once.
+            self.run_continuations(server, now, telemetry)?;
+        }
+
+        if self.stop.is_none() && self.role.begin_if_ready(status) {
+            self.context.has_role = true;
+            self.call(Owner::Server, report(true), server, now, telemetry)?;
+        }
         Ok(())
     }
 
@@ -335,12 +343,17 @@ impl<M: VsrServer> ServerHost<M> {
         for _ in SOURCES {
             let (source, share) = SOURCES[self.source];
             for _ in 0..share {
-                if self.stop.is_some() || self.continuing {
+                if self.stop.is_some() || self.is_continuing() {
                     return Ok(());
                 }
-                let Some(turn) = self.take(source, now)? else { break };
-                self.call(turn, server, now, telemetry)?;
-                if self.continuing || (!was_held && self.is_held()) {
+                let Some((owner, turn)) = self.take(source, now)? else { break };
+
+                // Only a call, a cast or an info cancels the idle timer.
+                if !matches!(source, Source::Peers) {
+                    self.idle_at = None;
+                }
+                self.call(owner, turn, server, now, telemetry)?;
+                if self.is_continuing() || (!was_held && self.is_held()) {
                     self.source = (self.source + 1) % SOURCES.len();
                     return Ok(());
                 }
@@ -356,58 +369,58 @@ impl<M: VsrServer> ServerHost<M> {
     }
 
     /// Takes the next message from a source.
-    fn take(&mut self, source: Source, now: Time) -> Result<Option<Turn>, ReplicaError> {
+    fn take(&mut self, source: Source, now: Time) -> Result<Option<(Owner, Turn)>, ReplicaError> {
         Ok(match source {
             Source::Peers if self.peers.is_empty() => None,
             Source::Peers => {
                 let (peer, state) = self.peers.remove(0);
-                Some(Turn::new::<PeerState, M, _>("monitor_node", move |server, ctx| {
-                    server.monitor_node(peer, state, ctx)
-                }))
+                let report =
+                    move |server: &mut M, ctx: &mut _| server.monitor_node(peer, state, ctx);
+                Some((Owner::Server, Turn::new::<PeerState, M, _>("monitor_node", report)))
             }
 
             // Changes of the peers are still reported during a hold, but the other sources wait.
             _ if self.is_held() => None,
-            Source::Spawned => match self.done.take() {
-                Some(done) => Some(done),
-                None => match self.context.spawned.try_join_next() {
-                    Some(done) => result_of(done)?,
-                    None => None,
-                },
+            Source::Spawned(owner) => match self.context_of(owner) {
+                Some(context) => context.spawned.take()?.map(|turn| (owner, turn)),
+                None => None,
             },
             Source::Timers if self.is_stopping => None,
             // An interval clones its info, which runs user code.
-            Source::Timers => called("send_interval", || self.context.timers.take_due(now))?,
-            Source::Mailbox => self.received.take().or_else(|| self.mailbox.try_recv().ok()),
+            Source::Timers => called("send_interval", || self.context.timers().take_due(now))?,
+            Source::Mailbox => {
+                let message = self.received.take().or_else(|| self.mailbox.try_recv().ok());
+                message.map(|turn| (Owner::Server, turn))
+            }
         })
     }
 
     /// Runs one callback, and records what it asks for next.
     fn call(
         &mut self,
+        owner: Owner,
         turn: Turn,
         server: &mut M,
         now: Time,
         telemetry: &mut Telemetry,
     ) -> Result<(), ReplicaError> {
         let Turn { callback, message, run } = turn;
+        let context = self.context_of(owner).expect("the callbacks of a role end with it");
         let began = Instant::now();
-        let next = called(callback, || run(server, &mut self.context))?;
+        let next = called(callback, || run(server, context))?;
         let took = began.elapsed();
-        if took > self.slow_callback {
-            telemetry.callback_slow(callback, message, took);
-        }
 
-        // Each callback cancels the idle timer, and may set a new one.
-        self.idle_at = None;
         match next {
             Next::Wait => {}
-            Next::Continue => self.continuing = true,
+            Next::Continue => context.go_on = true,
             Next::Idle(time) => self.idle_at = Some(now.after(time)),
             Next::Stop(Stop::Failed(reason)) => return Err(ReplicaError::Stopped { reason }),
             Next::Stop(stop) => self.stop = Some(stop),
         }
-        self.continuing |= std::mem::take(&mut self.context.go_on);
+
+        if took > self.slow_callback {
+            telemetry.callback_slow(callback, message, took);
+        }
         Ok(())
     }
 
@@ -417,11 +430,7 @@ impl<M: VsrServer> ServerHost<M> {
         self.context.reports_outcomes = false;
 
         while self.context.infos_due > 0 {
-            let turn = match self.done.take() {
-                Some(turn) => Some(turn),
-                None => self.context.spawned.join_next().await.and_then(Result::ok).flatten(),
-            };
-            let Some(Turn { run, .. }) = turn else { return };
+            let Some(Turn { run, .. }) = self.context.spawned.next().await else { return };
             _ = run(server, &mut self.context);
         }
     }
@@ -456,10 +465,14 @@ impl<M: VsrServer> ServerHost<M> {
 
         let terminate_timeout = self.terminate_timeout;
         let last_callbacks = async {
+            if let Some(of_role) = &mut self.context.of_role {
+                of_role.spawned.shutdown().await;
+            }
+            drop(panics::caught(|| self.context.end_role()));
+
             if takes_infos {
                 drop(panics::caught_future(self.report_last_outcomes(server)).await);
             }
-            drop(panics::caught(|| self.done = None));
             self.context.spawned.shutdown().await;
             // A panic in `terminate` must not hide why the replica stops.
             drop(panics::caught_future(async { server.terminate(&reason).await }).await);

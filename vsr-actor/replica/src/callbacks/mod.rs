@@ -8,7 +8,9 @@ mod context;
 mod error;
 mod hooks;
 mod host;
+mod role;
 mod server_ref;
+mod spawned;
 mod timers;
 mod token;
 mod turn;
@@ -32,6 +34,8 @@ thread_local! {
     /// The type whose default `send_vsr` has just run. An override cannot call the default of its own type. A
     /// constant would be plainer, but released programs that override the method do not set one.
     static DEFAULT_SENDER: Cell<Option<TypeId>> = const { Cell::new(None) };
+    /// The same for `send_reply`.
+    static DEFAULT_REPLIER: Cell<Option<TypeId>> = const { Cell::new(None) };
 }
 
 /// A server around a replicated state, modelled on Erlang's `gen_server`.
@@ -41,7 +45,8 @@ thread_local! {
 /// background work ([`HandleInfo`]).
 ///
 /// Start a server with [`ReplicaBuilder::server`](crate::ReplicaBuilder::server) or
-/// [`Cluster::servers`](crate::Cluster::servers), and send it messages through a [`ServerRef`].
+/// [`Cluster::servers`](crate::Cluster::servers), and send it messages through a [`ServerRef`]. `ReplicaBuilder::new`
+/// and `Cluster::in_process` start only its state machine, and call no method of this trait.
 ///
 /// Callbacks run on the replica's task, so they **must not block**: while one runs, the replica sends no
 /// heartbeats and commits nothing. A callback that takes longer than
@@ -155,9 +160,13 @@ pub trait VsrServer: StateMachine {
         Next::Wait
     }
 
-    /// Called with `true` when this replica becomes the primary, and with `false` when it no longer is. The calls
-    /// alternate, and also come between two [continuations](Next::Continue).
-    /// If the replica stops as the primary, [`terminate`](Self::terminate) follows instead.
+    /// Called with `true` when this replica has become the primary, and with `false` when it no longer is. At `true`,
+    /// the state has every operation that an earlier primary has acknowledged. Start the primary's work through
+    /// [`Context::as_primary`], so that it ends with the role.
+    ///
+    /// The calls alternate, and also come between two [continuations](Next::Continue). A change of the members or of the
+    /// version may end the role too, even if this replica then begins the next one. If the replica stops as the
+    /// primary, [`terminate`](Self::terminate) follows instead.
     ///
     /// A primary that is cut off learns late that it was replaced, so two replicas can briefly both have got `true`. Use
     /// this to start and stop work, not as a lock.
@@ -181,7 +190,7 @@ pub trait VsrServer: StateMachine {
     ///
     /// Override this to use a custom transport, and pass incoming messages to
     /// [`Handle::deliver`](crate::Handle::deliver). `default` is the transport that the replica was started
-    /// with. The requirements of [`Transport::send_vsr`] apply. A server that overrides this method sends
+    /// with, if any. The requirements of [`Transport::send_vsr`] apply. A server that overrides this method sends
     /// no heartbeats while its state is encoded for a [`Snapshot`](crate::Snapshot).
     fn send_vsr(&mut self, to: ReplicaId, message: Message, default: &mut dyn Transport) {
         default.send_vsr(to, message);
@@ -224,6 +233,7 @@ pub trait VsrServer: StateMachine {
         default: &mut dyn Replies<Self::Reply>,
     ) {
         default.send_reply(to, reply);
+        DEFAULT_REPLIER.set(Some(TypeId::of::<Self>()));
     }
 }
 

@@ -1,5 +1,6 @@
-//! The timers of a server. The server's context owns them, so they are cancelled when it stops.
+//! The timers of a server. The server's contexts own them, so they are cancelled when it stops.
 
+use super::role::Owner;
 use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
@@ -19,7 +20,7 @@ pub(super) enum Tick<T> {
 
 /// Pending timers. Each yields a `T` when it is due.
 pub(super) struct Timers<T> {
-    due: BTreeMap<(Time, u64), Tick<T>>,
+    due: BTreeMap<(Time, u64), (Owner, Tick<T>)>,
     at: HashMap<u64, Time>,
     last: u64,
 }
@@ -29,14 +30,14 @@ impl<T> Timers<T> {
         Self { due: BTreeMap::new(), at: HashMap::new(), last: 0 }
     }
 
-    pub(super) fn start(&mut self, at: Time, tick: Tick<T>) -> Timer {
+    pub(super) fn start(&mut self, at: Time, owner: Owner, tick: Tick<T>) -> Timer {
         self.last += 1;
-        self.arm(self.last, at, tick);
+        self.arm(self.last, at, owner, tick);
         Timer(self.last)
     }
 
-    fn arm(&mut self, id: u64, at: Time, tick: Tick<T>) {
-        self.due.insert((at, id), tick);
+    fn arm(&mut self, id: u64, at: Time, owner: Owner, tick: Tick<T>) {
+        self.due.insert((at, id), (owner, tick));
         self.at.insert(id, at);
     }
 
@@ -44,6 +45,15 @@ impl<T> Timers<T> {
     pub(super) fn cancel(&mut self, Timer(id): Timer) -> bool {
         let at = self.at.remove(&id);
         at.is_some_and(|at| self.due.remove(&(at, id)).is_some())
+    }
+
+    pub(super) fn cancel_those_of_role(&mut self) {
+        self.due.retain(|(_, id), (owner, _)| {
+            if *owner == Owner::Role {
+                self.at.remove(id);
+            }
+            *owner == Owner::Server
+        });
     }
 
     pub(super) fn next(&self) -> Option<Time> {
@@ -56,18 +66,18 @@ impl<T> Timers<T> {
 
     /// Takes the next timer that is due. An interval is rearmed from its due time, or from now if a whole
     /// period was missed, so that a late server gets no burst of infos.
-    pub(super) fn take_due(&mut self, now: Time) -> Option<T> {
+    pub(super) fn take_due(&mut self, now: Time) -> Option<(Owner, T)> {
         let entry = self.due.first_entry().filter(|entry| entry.key().0 <= now)?;
-        let ((at, id), tick) = entry.remove_entry();
+        let ((at, id), (owner, tick)) = entry.remove_entry();
         self.at.remove(&id);
         match tick {
-            Tick::Once(turn) => Some(turn),
+            Tick::Once(turn) => Some((owner, turn)),
             Tick::Every(period, mut make) => {
                 let turn = make();
                 let next = at.after(period);
                 let next = if next > now { next } else { now.after(period) };
-                self.arm(id, next, Tick::Every(period, make));
-                Some(turn)
+                self.arm(id, next, owner, Tick::Every(period, make));
+                Some((owner, turn))
             }
         }
     }

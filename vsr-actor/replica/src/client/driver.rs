@@ -8,13 +8,13 @@
 
 use super::{
     choice::{Choice, Chosen, Preference},
-    endpoints::EndpointsView,
+    endpoints::{EndpointsView, explain, is_unconnected},
     queue::{Released, earlier},
     session::{Notifications, Notified, Session},
     source::{FailedRequests, SessionReady},
 };
 use crate::{
-    ClientConfig, ReplyTo,
+    ClientConfig, ReplyTo, RequestError,
     util::{backoff::Backoff, tasks::Work, timers::after},
 };
 use std::{future::pending, sync::Arc, time::Duration};
@@ -51,7 +51,10 @@ const ATTEMPTS_PER_REPLICA: u32 = 2;
 impl<R> Drop for Driver<R> {
     fn drop(&mut self) {
         for (to, error) in self.session.close().errors {
-            to.send(Err(error));
+            // A replica that has crashed cannot answer its custom clients.
+            if let ReplyTo::Waiter(caller) = to {
+                caller.send(Err(error));
+            }
         }
     }
 }
@@ -172,6 +175,10 @@ impl<R: Send + 'static> Driver<R> {
 
     /// Resends requests if that can help. The oldest of them was made at `oldest`.
     fn retry(&mut self, now: Instant, oldest: Instant) -> Released<R> {
+        if is_unconnected(&self.choice.endpoints.borrow()) {
+            return self.give_up(now);
+        }
+
         let (mut is_returned, mut is_moving) = (false, false);
         if let Some(patience) = self.patience {
             let waits_since = self.last_sign.max(oldest);
@@ -214,6 +221,15 @@ impl<R: Send + 'static> Driver<R> {
         state.leave_blocked_session()
     }
 
+    /// Fails the requests to a replica without a transport now, because their callers' own timeouts would hide the cause.
+    fn give_up(&mut self, now: Instant) -> Released<R> {
+        let mut released = self.session.state().expire(after(now, Duration::MAX), None, None, true);
+        for (_, error) in released.errors.iter_mut().filter(|(_, error)| error.is_retryable()) {
+            *error = RequestError::NO_SEND_VSR;
+        }
+        released
+    }
+
     fn read_endpoints(&mut self) {
         let group_changes = self.session.state().group_changes;
         let chosen = self.choice.after_change(group_changes);
@@ -254,6 +270,7 @@ impl<R: Send + 'static> Driver<R> {
     async fn deliver_errors(&self, released: Released<R>) {
         released.warn_of_detached();
         for (to, error) in released.errors {
+            let error = explain(error, &self.choice.endpoints);
             match (to, &self.custom) {
                 (to @ ReplyTo::Custom(_), Some(deliver)) => {
                     if let Some(failed) = FailedRequests::new(vec![(to, error)]) {

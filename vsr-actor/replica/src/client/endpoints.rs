@@ -2,8 +2,9 @@
 
 use crate::guard::Guard;
 use crate::{
-    PrimaryHint, ReplicaError,
+    PrimaryHint, ReplicaError, RequestError,
     client::{SessionReady, activity::Activity, read_job::ReadJob},
+    transport::missing::Sends,
     util::ordered_watch,
 };
 use std::{
@@ -41,6 +42,8 @@ pub(crate) struct Endpoint {
     pub(crate) stops: u64,
     /// Whether a task has ever begun to run the effects of a local replica.
     pub(crate) has_runner: Arc<AtomicBool>,
+    /// Shows whether a local replica lacks a transport.
+    pub(crate) sends: Arc<Sends>,
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
@@ -61,6 +64,7 @@ pub(crate) fn closed(id: ReplicaId) -> Endpoint {
         is_behind: Arc::default(),
         stops: 0,
         has_runner: Arc::default(),
+        sends: Arc::default(),
     }
 }
 
@@ -105,6 +109,22 @@ pub(super) fn quiet_since(endpoint: &Endpoint, since: Instant) -> Instant {
 /// Returns a replica that has failed, and the reason.
 pub(crate) fn failure(endpoints: &[Endpoint]) -> Option<(ReplicaId, Arc<str>)> {
     endpoints.iter().find_map(|endpoint| Some((endpoint.id, endpoint.failed.clone()?)))
+}
+
+/// Returns whether a replica has no primary, and can never get one, because it has no transport.
+pub(super) fn is_unconnected(endpoints: &[Endpoint]) -> bool {
+    endpoints.iter().any(|endpoint| endpoint.started.is_none() && endpoint.sends.are_impossible())
+}
+
+/// Replaces a missing primary by its cause, if that is a missing transport.
+pub(super) fn explain(error: RequestError, endpoints: &EndpointsView) -> RequestError {
+    let lacks_transport = |endpoint: &Endpoint| endpoint.sends.are_all_dropped();
+    match error {
+        RequestError::NoPrimary { .. } if endpoints.borrow().iter().any(lacks_transport) => {
+            RequestError::NO_SEND_VSR
+        }
+        other => other,
+    }
 }
 
 /// Keeps a replica's endpoint open, and closes it when the replica's task exits for any reason.

@@ -254,12 +254,12 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
-    /// Queues a request that has no caller and no deadline.
-    pub(crate) fn submit_detached(&self, operation: M::Operation) {
-        let patient = self.with_deadline(Duration::MAX);
-        match patient.enqueue(operation, ReplyTo::Nobody, None, Instant::now(), None) {
+    /// Like [`request`](Self::request), but the reply or the error goes to `to`. The request cannot be cancelled.
+    pub(crate) fn request_to(&self, operation: M::Operation, to: ReplyTo<M::Reply>) {
+        match self.enqueue(operation, to, None, Instant::now(), None) {
             Ok((_, cancels_on_drop)) => std::mem::forget(cancels_on_drop),
-            Err((_, error)) => queue::warn_of_detached(1, &error),
+            Err((ReplyTo::Nobody, error)) => queue::warn_of_detached(1, &error),
+            Err((to, error)) => to.send(Err(error)),
         }
     }
 

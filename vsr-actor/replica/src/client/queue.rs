@@ -64,6 +64,8 @@ pub(crate) struct Released<R> {
     woken: Vec<oneshot::Sender<()>>,
     /// Replies that are no longer kept.
     outdated: Vec<ReplyReceiver<R>>,
+    /// Requests whose callers have left while they waited for the window.
+    abandoned: Vec<QueuedRequest<R>>,
 }
 
 /// What the error of an expired request reports, besides the time waited.
@@ -107,7 +109,7 @@ impl TimeoutContext {
 
 impl<R> Default for Released<R> {
     fn default() -> Self {
-        Self { errors: Vec::new(), woken: Vec::new(), outdated: Vec::new() }
+        Self { errors: Vec::new(), woken: Vec::new(), outdated: Vec::new(), abandoned: Vec::new() }
     }
 }
 
@@ -134,6 +136,7 @@ impl<R> Released<R> {
         self.errors.extend(more.errors);
         self.woken.extend(more.woken);
         self.outdated.extend(more.outdated);
+        self.abandoned.extend(more.abandoned);
         self
     }
 }
@@ -181,8 +184,8 @@ impl<R> RequestQueue<R> {
         self.window.is_empty()
     }
 
-    pub(super) fn has_backlog(&self) -> bool {
-        self.backlog.earliest_deadline().is_some()
+    pub(super) fn needs_backpressure(&self) -> bool {
+        self.backlog.needs_backpressure()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -300,6 +303,9 @@ impl<R> RequestQueue<R> {
             && let Some((serial, waiter)) = self.backlog.pop_first()
         {
             match waiter {
+                Waiter::Request(request) if request.is_abandoned() => {
+                    released.abandoned.push(request)
+                }
                 Waiter::Request(request) => self.enter_window(request),
                 Waiter::Submit(wake) => {
                     self.reserved.extend(reserves.then_some(serial));

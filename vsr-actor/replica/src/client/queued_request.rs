@@ -102,6 +102,11 @@ impl<R> QueuedRequest<R> {
         self.is_contested && (self.maybe_proposed || self.given_to == GivenTo::Several)
     }
 
+    /// Returns whether it had a caller that no longer waits.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.to.as_ref().is_some_and(|to| matches!(to, ReplyTo::Waiter(_)) && !to.is_awaited())
+    }
+
     pub(super) fn may_be_proposed(&self) -> bool {
         self.answered || self.copies > 0 || self.maybe_proposed
     }

@@ -1,7 +1,7 @@
 //! Runs one read. It changes nothing, so the client tries one replica after the other until one serves it.
 
 use super::{
-    endpoints::{Endpoint, primary_hint, quiet_since},
+    endpoints::{Endpoint, explain, primary_hint, quiet_since},
     read_job::{Attempt, ReadJob},
     read_route::{Asked, ReadRoute},
     session::Session,
@@ -156,7 +156,7 @@ impl Reader<'_> {
                     None if last.is_some_and(is_moving) => RequestError::Overloaded { waited },
                     Some(Refusal::Overloaded) => RequestError::Overloaded { waited },
                     Some(Refusal::Behind) => RequestError::Behind { waited, hint },
-                    _ => RequestError::NoPrimary { waited, hint },
+                    _ => explain(RequestError::NoPrimary { waited, hint }, &endpoints),
                 });
             }
         }

@@ -19,7 +19,7 @@ use std::{
     any::Any,
     ops::Range,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
@@ -27,7 +27,9 @@ use tokio::{
     sync::{Notify, mpsc, oneshot},
     time::Instant,
 };
-use vsr_core::{ClientId, OpNumber, Origin, Refusal, ReplicaId, Request, RequestNumber, SessionId};
+use vsr_core::{
+    ClientId, OpNumber, Origin, Refusal, ReplicaId, Request, RequestNumber, SessionId, ViewNumber,
+};
 
 pub(crate) type Notifications = mpsc::Sender<SessionReady>;
 
@@ -47,6 +49,8 @@ pub(crate) struct Session<R> {
     operation_bytes_max: AtomicUsize,
     /// The index of the replica that reads try first.
     replica: AtomicUsize,
+    /// The only view in which the requests may be proposed, if the session belongs to a primary's role.
+    view: OnceLock<ViewNumber>,
 }
 
 /// What is still to be sent follows from `id`, `registering` and `sent`:
@@ -161,6 +165,7 @@ impl<R> Session<R> {
             operation_bytes_max: AtomicUsize::new(operation_bytes_max),
             replica: AtomicUsize::new(0),
             seen: AtomicU64::new(0),
+            view: OnceLock::new(),
         })
     }
 
@@ -305,12 +310,25 @@ impl<R> Session<R> {
         released
     }
 
+    pub(crate) fn has_ended(&self) -> bool {
+        self.state().closed
+    }
+
     pub(crate) fn is_idle(&self) -> bool {
         self.state().queue.is_empty()
     }
 
-    pub(crate) fn has_backlog(&self) -> bool {
-        self.state().queue.has_backlog()
+    pub(crate) fn needs_backpressure(&self) -> bool {
+        self.state().queue.needs_backpressure()
+    }
+
+    /// Lets only the primary of `view` accept the requests. Call it before the first one.
+    pub(crate) fn keep_in_view(&self, view: ViewNumber) {
+        self.view.get_or_init(|| view);
+    }
+
+    pub(crate) fn is_sender_of(&self, request: RequestId) -> bool {
+        request.serial_at(self.state().queue.client()).is_some()
     }
 
     /// Ends the session and its driver permanently.
@@ -515,6 +533,10 @@ impl<R: Send + 'static> Source for Session<R> {
 
     fn is_open(&self) -> bool {
         !self.state().closed
+    }
+
+    fn only_view(&self) -> Option<ViewNumber> {
+        self.view.get().copied()
     }
 
     fn complete(&self, stamp: Stamp, numbers: Range<u64>, op: OpNumber, callers: &mut dyn Any) {

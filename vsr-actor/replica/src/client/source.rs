@@ -4,7 +4,7 @@
 use crate::{ReplyTo, RequestError};
 use serde::{Deserialize, Serialize};
 use std::{any::Any, ops::Range, sync::Arc};
-use vsr_core::{OpNumber, Refusal, Request, SessionId};
+use vsr_core::{OpNumber, Refusal, Request, SessionId, ViewNumber};
 
 /// Where each reply of type `R` goes. `None` if its caller has stopped waiting.
 pub(crate) type Callers<R> = Vec<Option<ReplyTo<R>>>;
@@ -49,6 +49,11 @@ pub(crate) trait Source: Send + Sync {
 
     /// Returns whether the client may still want answers.
     fn is_open(&self) -> bool;
+
+    /// Returns a view if only its primary may accept the requests.
+    fn only_view(&self) -> Option<ViewNumber> {
+        None
+    }
 
     /// Reports that requests were executed, at `op` or earlier. For each one, appends to the [`Callers`] where
     /// its reply goes: `None` if another copy has brought the reply, or the caller has received an error.
@@ -194,6 +199,11 @@ pub(crate) struct SessionRef {
 impl SessionRef {
     pub(crate) fn is_open(&self) -> bool {
         self.source.is_open()
+    }
+
+    /// See [`Source::only_view`].
+    pub(crate) fn only_view(&self) -> Option<ViewNumber> {
+        self.source.only_view()
     }
 
     pub(crate) fn has_same_source(&self, other: &Self) -> bool {

@@ -132,9 +132,8 @@ pub enum RequestError {
     Deadline {
         /// How long the request waited.
         waited: Duration,
-        /// The id to pass to `resolve` on the client that sent the request. Requests from
-        /// [`Handle::try_submit_to`](crate::Handle::try_submit_to) and
-        /// [`Context::request`](crate::Context::request) cannot be resolved.
+        /// The id to pass to `resolve` on the client that sent the request. For a request of a callback or
+        /// of `try_submit_to`, pass it to [`Handle::resolve`](crate::Handle::resolve).
         request: RequestId,
     },
     /// No reply arrived before the deadline, and a replica that may have received the request has failed. The
@@ -217,6 +216,30 @@ pub enum RequestError {
         "the workflow has queued the update, but its reply has not come in time: repeat it only with the same idempotency key"
     )]
     UpdateUnanswered,
+    /// The replica has no code that takes its messages to other replicas, or a reply to a
+    /// [`Custom`](crate::ReplyTo::Custom) request. The request was not executed.
+    #[error("the replica has no `{hook}`: {}", how_to_connect(hook))]
+    #[non_exhaustive]
+    MissingHook {
+        /// The name of the missing method: `send_vsr` or `send_reply`.
+        hook: &'static str,
+    },
+    /// A request that was submitted [as the primary](crate::Context::as_primary) had no reply when the role ended. If
+    /// it is executed, then before all requests of later primaries.
+    #[error("the replica has ceased to be the primary before the request was answered")]
+    #[non_exhaustive]
+    RoleEnded {
+        /// Whether the request may have been executed.
+        outcome: Outcome,
+    },
+}
+
+fn how_to_connect(hook: &str) -> &'static str {
+    if hook == "send_vsr" {
+        "its messages to other replicas are dropped. Give it a transport with `ReplicaBuilder::transport`, or override `VsrServer::send_vsr` and start it with `ReplicaBuilder::server`"
+    } else {
+        "the reply to a `ReplyTo::Custom` would be dropped. Override `VsrServer::send_reply` and start it with `ReplicaBuilder::server` or `Cluster::servers`, or call `ReplicaBuilder::replies`"
+    }
 }
 
 impl From<crate::PayloadError> for RequestError {
@@ -226,6 +249,9 @@ impl From<crate::PayloadError> for RequestError {
 }
 
 impl RequestError {
+    pub(crate) const NO_SEND_VSR: Self = Self::MissingHook { hook: "send_vsr" };
+    pub(crate) const NO_SEND_REPLY: Self = Self::MissingHook { hook: "send_reply" };
+
     /// Returns whether the request may have been executed.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
@@ -238,6 +264,7 @@ impl RequestError {
             | Self::Refused { .. }
             | Self::NotInForce { .. }
             | Self::Behind { .. }
+            | Self::MissingHook { .. }
             | Self::ReadPanicked { .. } => Outcome::NotExecuted,
             Self::Deadline { .. }
             | Self::ReplicaFailed { .. }
@@ -249,7 +276,7 @@ impl RequestError {
             | Self::Awaited { .. }
             | Self::UpdateUnanswered
             | Self::Forgotten { .. } => Outcome::Unknown,
-            Self::Stopped { outcome } => *outcome,
+            Self::Stopped { outcome } | Self::RoleEnded { outcome } => *outcome,
         }
     }
 
@@ -290,7 +317,13 @@ impl RequestError {
     /// Returns `true` if submitting the operation again may succeed and cannot execute it twice.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::NoPrimary { .. } | Self::Overloaded { .. } | Self::Behind { .. })
+        matches!(
+            self,
+            Self::NoPrimary { .. }
+                | Self::Overloaded { .. }
+                | Self::Behind { .. }
+                | Self::RoleEnded { outcome: Outcome::NotExecuted }
+        )
     }
 }
 

@@ -8,16 +8,18 @@ use super::{
     local_client::LocalClient,
     machine::Machine,
     outbox::Outbox,
+    small_frames::SmallFrames,
     task::Mailbox,
     user_code::UserCode,
 };
 use crate::{
-    Config, FileLog, Handle, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
-    ServerRef, StateMachine, Transport, VsrServer,
+    Config, FileLog, Handle, LogStorage, MemoryStorage, ReplicaError, Replies, ServerRef,
+    StateMachine, Transport, VsrServer,
     callbacks::{Hooks, Joining, Started, hooks_of},
     client::endpoints::{Endpoints, endpoints},
     config::MAILBOX_MAX,
     observe::{Listeners, Observer},
+    transport::missing::NoTransport,
     util::clock::Clock,
 };
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
@@ -81,6 +83,8 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     /// Creates a builder for the replica `id` in a group of `members`. All replicas must list the members in
     /// the same order, because member `v mod N` is the primary of view `v`. `machine` is the state before the
     /// first operation; stored data replaces it.
+    ///
+    /// It runs no method of a [`VsrServer`], such as `send_vsr` or `send_reply`. For those, use [`server`](Self::server).
     ///
     /// If `members` is empty, `id` is provisional, and the started replica waits for [`Handle::set_cluster`].
     pub fn new(id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>, machine: M) -> Self {
@@ -165,7 +169,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self
     }
 
-    /// Sets the transport to the other replicas. Default: none, which is enough for a group of one.
+    /// Sets the transport to the other replicas. Default: none, which is enough for a group of one, and
+    /// for a server that overrides [`send_vsr`](VsrServer::send_vsr). In any other group, requests then fail with
+    /// [`MissingHook`](crate::RequestError::MissingHook).
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Box::new(transport));
         self
@@ -240,8 +246,11 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     /// results than in the replica's earlier run. If that replay takes more than a second, the replica is
     /// returned, and stops with that error.
     pub async fn start(self) -> Result<Handle<M>, ReplicaError> {
-        let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
+        let Self { mut id, mut members, machine, mut config, transport, replies, storage, .. } =
+            self;
         let Self { hooks, companion, listeners, place, joins, .. } = self;
+        let frame_bytes_max = transport.as_ref().and_then(Transport::frame_bytes_max);
+        config.fit_to(frame_bytes_max, M::RESULT_HOOKS.is_some());
         config.validate()?;
 
         let holds_deliveries = config.hold_deliveries;
@@ -253,6 +262,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             peers: mpsc::channel(config.mailboxes.peers),
             start: 0,
         });
+
+        let sends = place.endpoints.borrow()[place.index].sends.clone();
+        let transport = transport.unwrap_or_else(|| Box::new(NoTransport(sends.clone())));
 
         // The task gets the receivers. The channel for peers comes with the place, because a
         // cluster or a node routes messages to it.
@@ -285,6 +297,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
 
         let group = config.group;
         let pause = Arc::new(Pause::default());
+        let small_frames = SmallFrames::of(&config.limits);
         let joining = JoiningReplica {
             config,
             formed_with: local_client.formed_with.clone(),
@@ -293,11 +306,14 @@ impl<M: StateMachine> ReplicaBuilder<M> {
                 sends_without_machine: host.is_none(),
                 host,
                 own_session: local_client.clone(),
-                transport: transport.unwrap_or_else(|| Box::new(NoTransport)),
+                transport,
+                sends,
+                small_frames,
             },
             outbox: Outbox::new::<M>(
-                replies.unwrap_or_else(|| Box::new(InProcessReplies)),
+                replies,
                 hooks.map(|hooks| hooks.send_reply),
+                local_client.lacks_send_reply.clone(),
             ),
             storage,
             mailbox: Mailbox {
@@ -362,13 +378,6 @@ impl<M: HasEffects> ReplicaBuilder<M> {
             Some(Box::new(move |replica, stop| Box::pin(M::run_effects(effects, replica, stop))));
         self
     }
-}
-
-/// The transport of a replica that was given none.
-struct NoTransport;
-
-impl Transport for NoTransport {
-    fn send_vsr(&mut self, _to: ReplicaId, _message: Message) {}
 }
 
 impl<M: StateMachine> fmt::Debug for ReplicaBuilder<M> {

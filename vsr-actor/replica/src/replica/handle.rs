@@ -286,6 +286,10 @@ impl<M: StateMachine> Handle<M> {
     /// [`TooLarge`](RequestError::TooLarge), or [`Stopped`](RequestError::Stopped). The operation was then
     /// not executed, and `to` was dropped without an answer.
     ///
+    /// The same holds for [`MissingHook`](RequestError::MissingHook): `to` is [`Custom`](ReplyTo::Custom), and no
+    /// `send_reply` would take the reply. Whether a [`VsrServer`](crate::VsrServer) overrides that method is known only
+    /// after its first reply. Until then, the operation is accepted, and the loss of its reply is logged as an error.
+    ///
     /// Later errors go to [`Replies`](crate::Replies) like replies. Only a crash or a panic of the replica
     /// leaves an operation without either.
     pub fn try_submit_to(
@@ -302,7 +306,7 @@ impl<M: StateMachine> Handle<M> {
     /// # Errors
     /// Those of [`Client::resolve`].
     pub async fn resolve(&self, request: RequestId) -> Result<M::Reply, RequestError> {
-        self.inner.local_client.own().resolve(request).await
+        self.inner.local_client.sender_of(request).resolve(request).await
     }
 
     /// The former name of [`try_submit_to`](Self::try_submit_to).

@@ -197,6 +197,9 @@ impl JoiningReplica {
         let mut effects = Vec::new();
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
+        if let Some(small_frames) = &self.user.small_frames {
+            small_frames.check_description(&self.user.machine.types().description(), &core)?;
+        }
 
         if machine_type.can_log_results && core.status().op > OpNumber(0) && !core.logs_results() {
             let next = core.status().version.saturating_add(1);

@@ -56,6 +56,7 @@ mod reads;
 pub(crate) mod replay;
 mod requests;
 mod shutdown;
+mod small_frames;
 mod snapshots;
 pub(crate) mod status;
 mod survey;

@@ -3,7 +3,7 @@
 //! A reply is added in two steps: it is pushed, and [`Outbox::address`] then looks up its caller.
 
 use crate::{
-    ReplicaError, Replies, RequestError, StateMachine,
+    InProcessReplies, ReplicaError, Replies, RequestError, StateMachine,
     callbacks::SendReply,
     client::{
         SessionRef,
@@ -13,7 +13,14 @@ use crate::{
     error::called,
 };
 use bytes::Bytes;
-use std::{any::Any, ops::Range};
+use std::{
+    any::Any,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 use vsr_core::OpNumber;
 
 pub(crate) struct Outbox {
@@ -34,14 +41,22 @@ pub(super) enum Fate {
 }
 
 impl Outbox {
-    /// With `through_server`, a [`VsrServer`](crate::VsrServer) sees each reply before `default` does.
+    /// With `through_server`, a [`VsrServer`](crate::VsrServer) sees each reply before `replies` does. `lacks_hook` is
+    /// set once it is known that neither has a `send_reply` of the user's.
     pub(super) fn new<M: StateMachine>(
-        default: Box<dyn Replies<M::Reply>>,
+        replies: Option<Box<dyn Replies<M::Reply>>>,
         through_server: Option<SendReply<M::Reply>>,
+        lacks_hook: Arc<AtomicBool>,
     ) -> Self {
-        let decode = encoding::read_reply::<M>;
-        let lists =
-            Typed { callers: Vec::new(), replies: Vec::new(), decode, default, through_server };
+        lacks_hook.store(replies.is_none() && through_server.is_none(), Ordering::Relaxed);
+        let lists = Typed {
+            callers: Vec::new(),
+            replies: Vec::new(),
+            decode: encoding::read_reply::<M>,
+            lacks_hook: replies.is_none().then_some(lacks_hook),
+            default: replies.unwrap_or_else(|| Box::new(InProcessReplies)),
+            through_server,
+        };
         Self { lists: Box::new(lists), len: 0, sent_count: 0 }
     }
 
@@ -118,6 +133,8 @@ struct Typed<R> {
     decode: fn(Bytes) -> Result<R, crate::PayloadError>,
     default: Box<dyn Replies<R>>,
     through_server: Option<SendReply<R>>,
+    /// `None` if `default` is the user's.
+    lacks_hook: Option<Arc<AtomicBool>>,
 }
 
 impl<R: Send + 'static> Lists for Typed<R> {
@@ -163,7 +180,7 @@ impl<R: Send + 'static> Lists for Typed<R> {
     }
 
     fn send(&mut self, mut server: Option<&mut dyn Any>) -> Result<(), ReplicaError> {
-        let Self { callers, replies, default, through_server, .. } = self;
+        let Self { callers, replies, default, through_server, lacks_hook, .. } = self;
         assert_eq!(callers.len(), replies.len(), "each reply has its own caller");
 
         let mut outgoing = callers.drain(..).zip(replies.drain(..));
@@ -175,7 +192,10 @@ impl<R: Send + 'static> Lists for Typed<R> {
                     (None, ..) => {}
                     (Some(to), ..) if to.is_kept() => to.send(reply),
                     (Some(to), Some(send), Some(server)) => {
-                        send(*server, to, reply, &mut **default)
+                        let is_overridden = send(*server, to, reply, &mut **default);
+                        if let Some(lacks_hook) = lacks_hook.take_if(|_| !is_overridden) {
+                            lacks_hook.store(true, Ordering::Relaxed);
+                        }
                     }
                     (Some(to), ..) => default.send_reply(to, reply),
                 }

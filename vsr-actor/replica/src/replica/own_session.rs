@@ -1,4 +1,5 @@
-//! The session of a replica's callbacks and of `try_submit_to`, as the replica's task sees it.
+//! The session of a replica's callbacks and of `try_submit_to`, as the replica's task sees it. A server's role as the
+//! primary has a second one, which counts as a part of it until the role ends.
 
 use super::control::Control;
 use crate::client::{SessionRef, source::FailedRequests};

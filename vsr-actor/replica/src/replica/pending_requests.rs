@@ -296,7 +296,7 @@ impl PendingRequests {
 mod tests {
     use super::*;
     use crate::{
-        Commit, InProcessReplies, StateMachine,
+        Commit, StateMachine,
         client::tests::Fixture,
         replica::outbox::{Fate, Outbox},
     };
@@ -420,7 +420,7 @@ mod tests {
         insert(&mut table, &mut second, session(1, 2), &[1]);
 
         let due = [(session(0, 1), 1), (session(0, 1), 2), (session(1, 2), 1), (session(1, 3), 1)];
-        let mut outbox = Outbox::new::<Echo>(Box::new(InProcessReplies), None);
+        let mut outbox = Outbox::new::<Echo>(None, None, std::sync::Arc::default());
         for (number, (session, request)) in (10_u64..).zip(due) {
             table.take(session, RequestNumber(request));
             outbox.push_executed(&mut vec![Some(number)], &mut |_| Fate::Deliver);

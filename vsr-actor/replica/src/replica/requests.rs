@@ -133,7 +133,7 @@ impl Requests {
         requests: &[Request],
         since: Time,
         saw_all: bool,
-        core: &Replica,
+        core: &mut Replica,
         telemetry: &mut Telemetry,
     ) -> bool {
         let session = match requests.first().map(|request| request.origin) {
@@ -155,8 +155,9 @@ impl Requests {
         let is_too_late = self.only_new_of.as_ref().is_some_and(|own| {
             !own.is(&session_ref) && numbers.clone().next() > self.pending.last_of(session)
         });
+        let has_no_primary = is_too_late || !keep_in_view(&session_ref, session, core);
         if let Some(refusal) =
-            self.refusal(session, core).or(is_too_late.then_some(Refusal::NoPrimary))
+            self.refusal(session, core).or(has_no_primary.then_some(Refusal::NoPrimary))
         {
             numbers.for_each(|number| session_ref.notify(Report::Refused(number, refusal)));
             return false;
@@ -417,6 +418,13 @@ impl Requests {
         }
         Ok(())
     }
+}
+
+/// Makes sure that the requests of a primary's role are proposed only in its view. Returns false if it is too late.
+fn keep_in_view(session_ref: &SessionRef, session: SessionId, core: &mut Replica) -> bool {
+    let Some(view) = session_ref.only_view() else { return true };
+    core.keep_in_view(session);
+    core.is_primary() && core.view() == view
 }
 
 /// Reports to the telemetry that an eviction has ended these requests.

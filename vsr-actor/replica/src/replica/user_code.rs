@@ -5,8 +5,12 @@ use super::{
     machine::Machine,
     outbox::Outbox,
     own_session::{self, OwnSession},
+    small_frames::SmallFrames,
 };
-use crate::{ReplicaError, Transport, callbacks::Host, error::called, observe::Telemetry};
+use crate::{
+    ReplicaError, Transport, callbacks::Host, error::called, observe::Telemetry,
+    transport::missing::Sends,
+};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use vsr_core::{Message, ReplicaId, Status, Time};
@@ -17,17 +21,26 @@ pub(crate) struct UserCode {
     pub(crate) host: Option<Box<dyn Host>>,
     pub(crate) own_session: Arc<dyn OwnSession>,
     pub(crate) transport: Box<dyn Transport>,
+    pub(super) sends: Arc<Sends>,
+    pub(super) small_frames: Option<SmallFrames>,
     /// Whether messages go straight to the transport. For a server, that is known after its first message.
     pub(crate) sends_without_machine: bool,
 }
 
 impl UserCode {
     pub(super) fn send_vsr(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
-        let Self { machine, host, transport, sends_without_machine, .. } = self;
+        if let Some(small_frames) = &mut self.small_frames {
+            small_frames.check(&message);
+        }
+
+        let Self { machine, host, transport, sends, sends_without_machine, .. } = self;
         called("send_vsr", || match host {
             Some(host) if !*sends_without_machine => {
                 *sends_without_machine =
                     host.send_vsr(machine.get_mut().state_mut(), to, message, &mut **transport);
+                if !*sends_without_machine {
+                    sends.count_overridden();
+                }
             }
             _ => transport.send_vsr(to, message),
         })

@@ -28,7 +28,8 @@ impl<R> ReplyTo<R> {
             Self::Waiter(Waiting(Recipient::Caller(caller) | Recipient::Kept(caller))) => {
                 !caller.is_closed()
             }
-            Self::Waiter(Waiting(Recipient::Callback(_))) | Self::Custom(_) => true,
+            Self::Waiter(Waiting(Recipient::Callback(told))) => !told.is_abandoned(),
+            Self::Custom(_) => true,
             Self::Nobody => false,
         }
     }
@@ -49,11 +50,16 @@ impl<R> ReplyTo<R> {
         matches!(self, Self::Waiter(Waiting(Recipient::Kept(_))))
     }
 
-    /// Sends the reply to a [`Waiter`](Self::Waiter). Does nothing for the other variants, or if the caller
-    /// is no longer waiting.
+    /// Sends the reply to a [`Waiter`](Self::Waiter), unless it is no longer waiting. Only your own code can reach a
+    /// [`Custom`](Self::Custom) recipient, so this method logs an error for one.
     pub fn send(self, reply: Result<R, RequestError>) {
-        if let Self::Waiter(waiting) = self {
-            waiting.send(reply);
+        match self {
+            Self::Waiter(waiting) => waiting.send(reply),
+            Self::Custom(_) => {
+                let error = RequestError::NO_SEND_REPLY;
+                tracing::error!(target: "vsr::callback", %error, "a reply is dropped");
+            }
+            Self::Nobody => {}
         }
     }
 }
@@ -64,7 +70,25 @@ pub struct Waiting<R>(Recipient<R>);
 enum Recipient<R> {
     Caller(oneshot::Sender<Compact<R>>),
     Kept(oneshot::Sender<Compact<R>>),
-    Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
+    Callback(Box<dyn Callback<R>>),
+}
+
+/// Takes a reply on the task that has it.
+pub(crate) trait Callback<R>: Send {
+    /// This must not run the user's code, because the session is locked.
+    fn is_abandoned(&self) -> bool;
+
+    fn call(self: Box<Self>, reply: Result<R, RequestError>);
+}
+
+impl<R, F: FnOnce(Result<R, RequestError>) + Send> Callback<R> for F {
+    fn is_abandoned(&self) -> bool {
+        false
+    }
+
+    fn call(self: Box<Self>, reply: Result<R, RequestError>) {
+        self(reply);
+    }
 }
 
 impl<R> Waiting<R> {
@@ -75,7 +99,7 @@ impl<R> Waiting<R> {
     }
 
     /// Creates a waiter that passes its reply to a callback.
-    pub(crate) fn callback(told: impl FnOnce(Result<R, RequestError>) + Send + 'static) -> Self {
+    pub(crate) fn callback(told: impl Callback<R> + 'static) -> Self {
         Self(Recipient::Callback(Box::new(told)))
     }
 
@@ -85,7 +109,7 @@ impl<R> Waiting<R> {
             Recipient::Caller(caller) | Recipient::Kept(caller) => {
                 drop(caller.send(reply.map_err(Box::new)))
             }
-            Recipient::Callback(told) => told(reply),
+            Recipient::Callback(told) => told.call(reply),
         }
     }
 }

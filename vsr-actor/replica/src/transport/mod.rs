@@ -2,6 +2,7 @@
 
 pub(crate) mod in_process;
 pub(crate) mod link;
+pub(crate) mod missing;
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub mod pki;
@@ -29,7 +30,11 @@ use vsr_core::{Membership, Message, ReplicaId};
 ///         self.inner.send_vsr(to, message);
 ///     }
 ///
-///     // A wrapper forwards these three methods, which the inner transport needs to find new members.
+///     // A wrapper forwards all other methods.
+///     fn frame_bytes_max(&self) -> Option<usize> {
+///         self.inner.frame_bytes_max()
+///     }
+///
 ///     fn members(&mut self, members: &Membership) {
 ///         self.inner.members(members);
 ///     }
@@ -49,6 +54,15 @@ pub trait Transport: Send + 'static {
     /// This is called on the replica's task, and must not block: drop a message that cannot be queued
     /// immediately. A panic stops the replica.
     fn send_vsr(&mut self, to: ReplicaId, message: Message);
+
+    /// Returns the size of the largest [encoded](Message::encode) message that this transport carries, if that is less
+    /// than [`Limits::frame_bytes_max`](crate::Limits::frame_bytes_max). It is asked once, when the replica starts.
+    ///
+    /// The replica then sends logs and snapshots in parts of this size. Unless it runs actors, it refuses an operation that
+    /// does not fit into one message. The size must be at least 1200 bytes.
+    fn frame_bytes_max(&self) -> Option<usize> {
+        None
+    }
 
     /// Receives the newest membership that the replica knows of, with the [addresses](Membership::places) of
     /// the members. A transport that finds every replica by its id can ignore it. Must not block.
@@ -78,6 +92,10 @@ pub trait Transport: Send + 'static {
 impl<T: Transport + ?Sized> Transport for Box<T> {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         (**self).send_vsr(to, message);
+    }
+
+    fn frame_bytes_max(&self) -> Option<usize> {
+        (**self).frame_bytes_max()
     }
 
     fn members(&mut self, members: &Membership) {

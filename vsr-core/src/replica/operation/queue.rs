@@ -39,6 +39,8 @@ pub(crate) struct RequestQueue {
     opening: BTreeMap<SessionId, RequestNumber>,
     /// Clients whose registration is not committed yet.
     pub(crate) registering: BTreeSet<ClientId>,
+    /// Sessions whose requests may be proposed only in this view.
+    pub(crate) staying: BTreeSet<SessionId>,
 }
 
 /// A request that was admitted.
@@ -108,6 +110,7 @@ impl RequestQueue {
             admitted: Vec::new(),
             opening: BTreeMap::new(),
             registering: BTreeSet::new(),
+            staying: BTreeSet::new(),
         }
     }
 

@@ -516,7 +516,27 @@ impl Replica {
         if primary.abdicated || self.config.mutated(Mutation::RefuseWaiting) {
             return Vec::new();
         }
-        core::mem::replace(&mut primary.queue, RequestQueue::new(places)).requests_of(self.roles.me)
+
+        let mut queue = core::mem::replace(&mut primary.queue, RequestQueue::new(places));
+        let staying = core::mem::take(&mut queue.staying);
+        let mut waiting = queue.requests_of(self.roles.me);
+        waiting.retain(|request| match asked(request.origin) {
+            Some(of @ Asked::Request(session, _)) if staying.contains(&session) => {
+                self.refuse(of, Refusal::NoPrimary);
+                false
+            }
+            _ => true,
+        });
+        waiting
+    }
+
+    /// Makes a primary refuse the queued requests of a local session when its view ends, instead of carrying them
+    /// into the next epoch.
+    #[doc(hidden)]
+    pub fn keep_in_view(&mut self, session: SessionId) {
+        if let Mode::Primary(primary) = &mut self.mode {
+            primary.queue.staying.insert(session);
+        }
     }
 
     /// Drops requests whose predecessors did not arrive within a timeout. The client resends all of them in

@@ -72,6 +72,7 @@ pub(super) trait AnyHandle: Any + Send + Sync {
     fn watch_status(&self) -> WatchStatus;
     fn members(&self) -> Members;
     fn limits(&self) -> ReplicatedLimits;
+    fn operation_bytes_max(&self) -> usize;
     fn pause(&self) -> &Pause;
     fn crash(&self) -> Boxed<'_, ()>;
     /// Shuts the replica down without a handover.
@@ -93,6 +94,10 @@ impl<M: StateMachine> AnyHandle for Handle<M> {
 
     fn limits(&self) -> ReplicatedLimits {
         Self::limits(self)
+    }
+
+    fn operation_bytes_max(&self) -> usize {
+        self.local_client().config.limits.operation_bytes_max
     }
 
     fn pause(&self) -> &Pause {

@@ -103,6 +103,7 @@ impl AnyCluster {
         }
         if let Ok(handle) = cluster.handle(cluster.founders[0]) {
             cluster.config.replicated = handle.limits();
+            cluster.config.limits.operation_bytes_max = handle.operation_bytes_max();
         }
 
         // Forming usually takes microseconds, and spares the first request a wait. A timeout is not an error:

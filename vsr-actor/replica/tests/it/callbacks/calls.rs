@@ -5,9 +5,12 @@ use super::desk::{
     primary,
 };
 use crate::common::cluster;
+use futures_util::future::join_all;
 use std::{collections::HashSet, time::Duration};
 use tokio::task::JoinSet;
-use vsr_replica::{CallError, Cluster, Config, Outcome, ReplicaError, ReplicaId, RequestError};
+use vsr_replica::{
+    CallError, Cluster, Config, Outcome, ReplicaError, ReplicaId, RequestError, Verdict,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_call_is_answered_at_once_or_when_its_request_is_committed() {
@@ -111,9 +114,27 @@ async fn a_request_that_fails_is_the_callers_error_with_its_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_on_a_full_window_fails_immediately_as_not_executed() {
+async fn a_burst_of_calls_waits_for_the_window() {
+    let (cluster, diary) = desks(3).await;
+    let _latency = cluster.rule(|_, _, _| Verdict::Delay(Duration::from_millis(1)));
+    let desk = primary(&cluster).await.server();
+
+    let totals = join_all((0..3000).map(|_| desk.call(Add(1, 0)))).await;
+    let mut totals: Vec<u64> = totals.into_iter().map(|answer| answer.unwrap().0).collect();
+    totals.sort_unstable();
+    assert_eq!(totals, Vec::from_iter(1..=3000));
+
+    for _ in 0..3000 {
+        desk.cast(AddAndTell(1)).await.unwrap();
+    }
+    diary.until("told 6000", 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_finds_no_room_holds_up_no_other_and_is_not_executed() {
     let mut config = Config::default();
     config.replicated.window = 2;
+    let deadline = config.client.deadline;
     let (cluster, _) = desks_with(3, config).await;
     let primary = primary(&cluster).await;
     cluster.isolate(primary.id()).expect("it exists");
@@ -121,9 +142,41 @@ async fn a_call_on_a_full_window_fails_immediately_as_not_executed() {
     for _ in 0..2 {
         desk.cast(Add(1, 0)).await.expect("it runs");
     }
-    let error = desk.call(Add(1, 0)).await.expect_err("there is no room");
-    assert_eq!(error, CallError::Request(RequestError::Overloaded { waited: Duration::ZERO }));
+
+    let (added, peeked) = tokio::join!(
+        desk.call_timeout(Add(1, 0), 2 * deadline),
+        desk.call_timeout(Peek, Duration::from_millis(1))
+    );
+    assert_eq!(peeked, Ok(0));
+
+    let error = added.expect_err("there is no room");
+    assert_eq!(error, CallError::Request(RequestError::Overloaded { waited: deadline }));
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotExecuted, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_whose_caller_has_left_before_it_found_room_is_not_executed() {
+    let (cluster, _) = desks(3).await;
+    let desk = primary(&cluster).await.server();
+    let cut = cluster.rule(|_, _, _| Verdict::Drop);
+    join_all((0..2000).map(|_| desk.call_timeout(Add(1, 0), Duration::from_millis(100)))).await;
+
+    drop(cut);
+    assert_eq!(desk.call(Add(0, 0)).await, Ok((1024, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_requests_that_wait_for_the_window_are_bounded() {
+    let (cluster, _) = desks(3).await;
+    let primary = primary(&cluster).await;
+    cluster.isolate(primary.id()).expect("it exists");
+
+    let mut accepted = 0;
+    while primary.server().cast_timeout(AddAndTell(1), Duration::from_secs(1)).await.is_ok() {
+        accepted += 1;
+        assert!(accepted < 70_000, "the mailbox never fills");
+    }
+    assert!(accepted > 65_536, "{accepted}");
 }
 
 #[tokio::test(start_paused = true)]

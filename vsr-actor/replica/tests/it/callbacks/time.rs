@@ -1,8 +1,10 @@
 //! Timers and spawned work.
 
-use super::desk::{Add, Alarm, BadWork, Metronome, Peek, Restless, Silence, Work, desks, primary};
+use super::desk::{
+    Add, Alarm, BadWork, Metronome, Peek, Rest, Restless, Silence, Work, desks, primary,
+};
 use std::time::Duration;
-use tokio::time::{Instant, advance};
+use tokio::time::{Instant, advance, sleep};
 use vsr_replica::ReplicaError;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -86,4 +88,19 @@ async fn spawned_work_that_panics_ends_the_replica() {
     };
     assert_eq!(callback, "spawn");
     assert!(reason.contains("the work was asked to"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_timer_survives_the_stop_of_another_replica() {
+    let (cluster, diary) = desks(3).await;
+    let primary = primary(&cluster).await;
+    sleep(SECOND).await;
+
+    primary.server().cast(Rest(5 * SECOND)).await.expect("it runs");
+    sleep(SECOND).await;
+    cluster.crash(cluster.ids()[2]).await.expect("it runs");
+
+    sleep(60 * SECOND).await;
+    assert_eq!(diary.count("R0 sees R2 Down"), 1);
+    assert_eq!(diary.count("idle"), 1);
 }
