@@ -1,4 +1,4 @@
-//! Runs the conformance suites on the transport of `custom_transport.rs` and the storage of `log_on_disk.rs`.
+//! Runs the conformance suites on the transports and the storage of the examples.
 
 #[path = "custom_transport.rs"]
 #[expect(dead_code, reason = "only its transport is used here")]
@@ -6,6 +6,9 @@ mod custom_transport;
 #[path = "log_on_disk.rs"]
 #[expect(dead_code, reason = "only its storage is used here")]
 mod log_on_disk;
+#[path = "udp_transport.rs"]
+#[expect(dead_code, reason = "only its transport is used here")]
+mod udp_transport;
 
 use bytes::Bytes;
 use custom_transport::Wires;
@@ -59,6 +62,53 @@ impl Network for Channels {
 }
 
 vsr_test::transport_conformance!(Channels::new, start_paused = true);
+
+/// Tests the transport of `udp_transport.rs` on loopback.
+mod udp {
+    use super::udp_transport::{Udp, bind, receive};
+    use std::{collections::BTreeMap, net::UdpSocket};
+    use tokio::task::JoinHandle;
+    use vsr_actor::ReplicaId;
+    use vsr_test::transport_conformance::{Inbox, Network};
+
+    /// The sockets stay bound while their replicas are down, so that no other test can take a port.
+    struct Sockets {
+        sockets: Vec<UdpSocket>,
+        readers: BTreeMap<ReplicaId, JoinHandle<()>>,
+    }
+
+    impl Sockets {
+        fn new(ids: &[ReplicaId]) -> Self {
+            Self {
+                sockets: ids.iter().map(|_| bind().unwrap()).collect(),
+                readers: BTreeMap::new(),
+            }
+        }
+    }
+
+    impl Network for Sockets {
+        type Transport = Udp;
+
+        async fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> Udp {
+            let socket = self.sockets[id.0 as usize].try_clone().unwrap();
+            let incoming = tokio::net::UdpSocket::from_std(socket.try_clone().unwrap()).unwrap();
+            let reader = tokio::spawn(receive(incoming, move |message| inbox.deliver(message)));
+            self.readers.insert(id, reader);
+
+            let peers = self.sockets.iter().map(|peer| peer.local_addr().unwrap()).collect();
+            Udp { socket, peers }
+        }
+
+        async fn disconnect(&mut self, id: ReplicaId) {
+            if let Some(reader) = self.readers.remove(&id) {
+                reader.abort();
+                let _ = reader.await;
+            }
+        }
+    }
+
+    vsr_test::transport_conformance!(Sockets::new);
+}
 
 /// Tests the storage of `log_on_disk.rs`.
 mod storage {

@@ -18,21 +18,34 @@ use std::{
     time::Duration,
 };
 use vsr_actor::{
-    Client, Commit, Config, Handle, MemoryStorage, Message, Outcome, ReplicaBuilder, ReplicaId,
-    RequestError, StateMachine, StatusName, Transport, observe::Record,
+    Client, Commit, Config, Handle, Limits, Membership, MemoryStorage, Message, Outcome,
+    ReplicaBuilder, ReplicaId, RequestError, StateMachine, StatusName, Transport, observe::Record,
 };
 
 /// A register in which each operation stores a number and returns the previous one. The replies therefore
 /// reveal lost, repeated and reordered operations.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Register(u64);
+pub(super) struct Register {
+    number: u64,
+    ballast: Vec<u64>,
+}
+
+/// This number also gives the register a ballast of several hundred kilobytes.
+const HEAVY: u64 = u64::MAX;
+
+fn ballast() -> Vec<u64> {
+    (0..40_000).map(|index| u64::MAX - index).collect()
+}
 
 impl StateMachine for Register {
     type Operation = u64;
     type Reply = u64;
 
     fn handle_commit(&mut self, _commit: &Commit, number: u64) -> u64 {
-        std::mem::replace(&mut self.0, number)
+        if number == HEAVY {
+            self.ballast = ballast();
+        }
+        std::mem::replace(&mut self.number, number)
     }
 }
 
@@ -58,10 +71,47 @@ struct Group<'a> {
     members: Vec<Member>,
     /// If set, the transports are wrapped in [`Lossy`] with seeds derived from this one.
     seed: Option<u64>,
+    limits: Limits,
+    /// Whether the messages to [`ABSENT`] are withheld.
+    is_absent: Arc<AtomicBool>,
     lives: u64,
     /// Set if a replica detected a rollback. No storage loses data here, so the transport must have forged an
     /// acknowledgement.
     made_up: Arc<AtomicBool>,
+    has_installed_snapshot: Arc<AtomicBool>,
+}
+
+/// The replica that has to catch up by snapshot.
+const ABSENT: ReplicaId = ReplicaId(2);
+
+/// Keeps messages from the transport, which might otherwise store them until their receiver is back.
+struct Withholding {
+    transport: Box<dyn Transport>,
+    is_absent: Arc<AtomicBool>,
+}
+
+impl Transport for Withholding {
+    fn send_vsr(&mut self, to: ReplicaId, message: Message) {
+        if to != ABSENT || !self.is_absent.load(Ordering::Relaxed) {
+            self.transport.send_vsr(to, message);
+        }
+    }
+
+    fn frame_bytes_max(&self) -> Option<usize> {
+        self.transport.frame_bytes_max()
+    }
+
+    fn members(&mut self, members: &Membership) {
+        self.transport.members(members);
+    }
+
+    fn address_of(&self, id: ReplicaId) -> Option<String> {
+        self.transport.address_of(id)
+    }
+
+    fn local_port(&self) -> Option<u16> {
+        self.transport.local_port()
+    }
 }
 
 /// The parts of a replica that survive a crash.
@@ -88,6 +138,10 @@ impl Member {
 
 impl<'a> Group<'a> {
     async fn new(make: Make<'a>, seed: Option<u64>) -> Result<Self, Wrong> {
+        Self::with_limits(make, seed, Limits::default()).await
+    }
+
+    async fn with_limits(make: Make<'a>, seed: Option<u64>, limits: Limits) -> Result<Self, Wrong> {
         let ids = ids(3);
         let member =
             |_: &ReplicaId| Member { storage: MemoryStorage::default(), replica: Arc::default() };
@@ -95,8 +149,11 @@ impl<'a> Group<'a> {
             network: make(&ids),
             members: ids.iter().map(member).collect(),
             seed,
+            limits,
+            is_absent: Arc::default(),
             lives: 0,
             made_up: Arc::default(),
+            has_installed_snapshot: Arc::default(),
         };
         for id in ids {
             group.start(id).await?;
@@ -117,6 +174,7 @@ impl<'a> Group<'a> {
             }
         });
         let transport = self.network.connect(id, inbox).await;
+        let transport = Box::new(Withholding { transport, is_absent: self.is_absent.clone() });
         self.lives += 1;
         let transport: Box<dyn Transport> = match self.seed {
             None => transport,
@@ -127,11 +185,14 @@ impl<'a> Group<'a> {
         config.heartbeat_interval = Duration::from_millis(50);
         config.heartbeat_timeout = Duration::from_millis(250);
         config.client.deadline = DEADLINE;
+        config.limits = self.limits.clone();
         let storage = self.member(id).storage.clone();
         let made_up = self.made_up.clone();
+        let has_installed = self.has_installed_snapshot.clone();
         let builder = ReplicaBuilder::new(id, ids(3), Register::default())
             .observer(move |record: &Record<'_>| {
                 made_up.fetch_or(record.name() == "vsr.recovery.rolled_back", Ordering::Relaxed);
+                has_installed.fetch_or(record.name() == SNAPSHOT_INSTALLED, Ordering::Relaxed);
             })
             .config(config)
             .transport(transport)
@@ -157,6 +218,13 @@ impl<'a> Group<'a> {
             .replica()
             .map(|replica| replica.client())
             .ok_or_else(|| format!("{id} is not running"))
+    }
+
+    /// Returns whether no running replica has the first operations in its log.
+    fn has_trimmed_logs(&self) -> bool {
+        let mut statuses =
+            self.members.iter().filter_map(|member| Some(member.replica()?.status().protocol));
+        statuses.all(|status| status.log_ops < status.op.0 / 2)
     }
 
     /// Returns the primary of the latest view that any replica has started.
@@ -217,6 +285,43 @@ pub(super) async fn a_group_fails_over(make: Make<'_>) -> Result<(), Wrong> {
         ask(survivor, group.client(survivor)?, "after the crash of a replica").await?;
         group.start(victim).await?;
         ask(victim, group.client(victim)?, "which was restarted").await?;
+    }
+    Ok(())
+}
+
+const SNAPSHOT_INSTALLED: &str = "vsr.state_transfer.snapshot_installed";
+
+pub(super) async fn a_replica_catches_up_by_snapshot(make: Make<'_>) -> Result<(), Wrong> {
+    let mut limits = Limits::default();
+    limits.snapshot_interval_ops = 20;
+    limits.log_keep_ops = 5;
+    let mut group = Group::with_limits(make, None, limits).await?;
+
+    let client = group.client(ReplicaId(0))?;
+    client.request(1).await.map_err(failed("the first request"))?;
+    group.is_absent.store(true, Ordering::Relaxed);
+    group.crash(ABSENT).await;
+
+    // Snapshots are written in the background, so the requests continue until the log is trimmed.
+    let mut last = HEAVY;
+    client.request(last).await.map_err(failed("a request during the absence"))?;
+    for number in 2..10_000 {
+        if number > 100 && group.has_trimmed_logs() {
+            break;
+        }
+        client.request(number).await.map_err(failed("a request during the absence"))?;
+        last = number;
+    }
+
+    group.is_absent.store(false, Ordering::Relaxed);
+    group.start(ABSENT).await?;
+    let read = |register: &Register| (register.number, register.ballast == ballast());
+    let seen = group.client(ABSENT)?.read_linearizable(read).await;
+    if seen.map_err(failed("a read at the replica that was absent"))? != (last, true) {
+        return Err(format!("{ABSENT} has caught up with another state than the group's"));
+    }
+    if !group.has_installed_snapshot.load(Ordering::Relaxed) {
+        return Err(format!("{ABSENT} has caught up without a snapshot"));
     }
     Ok(())
 }

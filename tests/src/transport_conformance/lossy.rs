@@ -99,6 +99,10 @@ impl<T: Transport> Lossy<T> {
 }
 
 impl<T: Transport> Transport for Lossy<T> {
+    fn frame_bytes_max(&self) -> Option<usize> {
+        self.inner.frame_bytes_max()
+    }
+
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         let Odds { lost, doubled, held, .. } = self.odds;
         let luck = self.prng.below(1000);

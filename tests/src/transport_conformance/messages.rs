@@ -108,6 +108,24 @@ pub fn largest() -> Message {
     Message { body: Body::DoViewChange(Box::new(log)), ..numbered(0) }
 }
 
+/// Returns the [`largest`] message, or one of exactly `bytes_max` bytes if that is less.
+pub(super) fn largest_within(bytes_max: usize) -> Message {
+    let usual = largest();
+    if usual.encode().len() <= bytes_max {
+        return usual;
+    }
+
+    // Unlike an operation, a description may have any size.
+    let carrying = |bytes: usize| {
+        let only = ReplicaId(0);
+        let config = Config::new(only, vec![only]);
+        let replica = Replica::start(Now::default(), config, Restored::default(), &mut Vec::new());
+        let replica = replica.expect("the default configuration is valid");
+        Message { body: replica.description_message(vec![7; bytes].into()).body, ..numbered(0) }
+    };
+    carrying(bytes_max.saturating_sub(carrying(0).encode().len()))
+}
+
 /// Returns a message that carries an operation of `bytes` bytes.
 pub(super) fn sized(bytes: usize) -> Message {
     let entry = entries(std::iter::once(vec![bytes])).remove(0);

@@ -141,7 +141,7 @@ macro_rules! __each_transport_check {
             EveryKindArrivesIntact every_kind_arrives_intact
             "Every kind of message must arrive unchanged. Use `Message::encode` and `decode`, or serde.",
             TheLargestArrives the_largest_arrives
-            "The transport must carry messages of up to `Limits::frame_bytes_max` bytes (32 MiB by default) as written by `Message::encode`. Other encodings may be larger. A message that never arrives blocks a view change or state transfer permanently, so raise the size limits of every layer in between.",
+            "The transport must carry messages of up to 32 MiB as written by `Message::encode`, or state a smaller size in `Transport::frame_bytes_max`. Other encodings may be larger. A message that never arrives blocks a view change or state transfer permanently, so check the size limits of every layer in between.",
             OnlyTheAddresseeGetsIt only_the_addressee_gets_it
             "A message must be delivered only to the replica that it is addressed to.",
             SendingNeverWaits sending_never_waits
@@ -162,6 +162,8 @@ macro_rules! __each_transport_check {
             "A group must keep serving after its primary crashes, and that replica must be able to rejoin after a restart.",
             ABadNetworkLosesNothing a_bad_network_loses_nothing
             "The clients' history must stay linearizable when messages are lost, duplicated, delayed or reordered, and when replicas restart. A transport that alters or misroutes messages can violate this.",
+            AReplicaCatchesUpBySnapshot a_replica_catches_up_by_snapshot
+            "A replica that has missed more than the log keeps must receive a snapshot, which is larger than a small message. State the size of the largest message in `Transport::frame_bytes_max`.",
         }
     };
 }
@@ -277,6 +279,7 @@ async fn every_network(check: Check, make: any::Make<'_>) -> Result<(), Failure>
         Check::AGroupServes => group::a_group_serves(make).await,
         Check::AGroupFailsOver => group::a_group_fails_over(make).await,
         Check::ABadNetworkLosesNothing => group::a_bad_network_loses_nothing(make).await,
+        Check::AReplicaCatchesUpBySnapshot => group::a_replica_catches_up_by_snapshot(make).await,
     };
     result.map_err(|what| Failure { check: check.name(), what, duty: check.duty() })
 }

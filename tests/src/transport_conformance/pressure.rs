@@ -2,7 +2,7 @@
 
 use super::{
     any::Make,
-    messages::{largest, noise, numbered, sized},
+    messages::{largest_within, noise, numbered, sized},
     stage::{PATIENCE, Stage, Wrong},
     wire::signed,
 };
@@ -20,8 +20,10 @@ const OTHER: ReplicaId = ReplicaId(2);
 pub(super) async fn sending_never_waits(make: Make<'_>) -> Result<(), Wrong> {
     let mut stage = Stage::new(2, make).await;
     let mut load = noise(PEER, 5000);
-    load.extend((0..16).map(|_| (PEER, sized(1 << 20))));
-    load.push((PEER, largest()));
+    let largest = largest_within(stage.frame_bytes_max());
+    let large = if stage.frame_bytes_max() >= 2 << 20 { sized(1 << 20) } else { largest.clone() };
+    load.extend((0..16).map(|_| (PEER, large.clone())));
+    load.push((PEER, largest));
     let told = |state: &'static str| move |wrong| format!("a peer that {state}: {wrong}");
     stage.send(SENDER, &load).map_err(told("does not read"))?;
     stage.network.stall(PEER);

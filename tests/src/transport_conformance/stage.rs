@@ -75,6 +75,12 @@ impl<'a> Stage<'a> {
         End { id, transport: Some(transport), arrived }
     }
 
+    /// Returns the size of the largest message, as the transport of a connected endpoint states it.
+    pub(super) fn frame_bytes_max(&self) -> usize {
+        let mut transports = self.ends.iter().filter_map(|end| end.transport.as_ref());
+        transports.next().and_then(Transport::frame_bytes_max).unwrap_or(usize::MAX)
+    }
+
     /// Stops an endpoint. Returns its old inbox, which should receive no more messages.
     pub(super) async fn disconnect(&mut self, id: ReplicaId) -> mpsc::UnboundedReceiver<Message> {
         let (_, closed) = mpsc::unbounded_channel();

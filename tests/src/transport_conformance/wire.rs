@@ -2,7 +2,7 @@
 
 use super::{
     any::Make,
-    messages::{every_kind, largest, numbered},
+    messages::{every_kind, largest_within, numbered},
     stage::{Letter, Stage, Wrong},
 };
 use vsr_actor::{Message, ReplicaId};
@@ -13,8 +13,10 @@ const BATCH: usize = 8;
 pub(super) async fn every_kind_arrives_intact(make: Make<'_>) -> Result<(), Wrong> {
     let mut stage = Stage::new(2, make).await;
     let (from, to) = (ReplicaId(0), ReplicaId(1));
-    let letters: Vec<_> =
-        every_kind().into_iter().map(|message| signed(from, to, message)).collect();
+    let mut messages = every_kind();
+    messages.retain(|message| message.encode().len() <= stage.frame_bytes_max());
+
+    let letters: Vec<_> = messages.into_iter().map(|message| signed(from, to, message)).collect();
     for batch in letters.chunks(BATCH) {
         stage.exchange(batch.to_vec()).await?;
     }
@@ -23,7 +25,8 @@ pub(super) async fn every_kind_arrives_intact(make: Make<'_>) -> Result<(), Wron
 
 pub(super) async fn the_largest_arrives(make: Make<'_>) -> Result<(), Wrong> {
     let mut stage = Stage::new(2, make).await;
-    stage.exchange(vec![signed(ReplicaId(0), ReplicaId(1), largest())]).await
+    let largest = largest_within(stage.frame_bytes_max());
+    stage.exchange(vec![signed(ReplicaId(0), ReplicaId(1), largest)]).await
 }
 
 pub(super) async fn only_the_addressee_gets_it(make: Make<'_>) -> Result<(), Wrong> {
