@@ -158,11 +158,14 @@ impl<S: StateMachine> Context<S> {
         }
     }
 
-    /// Aborts the work of the role, cancels its timers and fails its requests.
-    pub(super) fn end_role(&mut self) {
+    /// Cancels the timers of the role, and fails its requests. Returns its work, which is aborted.
+    pub(super) fn end_role(&mut self) -> Option<Spawned> {
         self.has_role = false;
-        self.of_role = None;
         self.timers().cancel_those_of_role();
+
+        let mut spawned = self.of_role.take()?.spawned;
+        spawned.abort();
+        Some(spawned)
     }
 
     /// Returns this context, and that of the role if there is one.
@@ -223,7 +226,8 @@ impl<S: StateMachine> Context<S> {
     /// Everything that you start through its context ends with it:
     ///
     /// - Spawned work is aborted, and timers are cancelled. No info of theirs, or of
-    ///   [`request_info`](Self::request_info), arrives afterwards.
+    ///   [`request_info`](Self::request_info), arrives afterwards. The work has exited before this replica's next
+    ///   role begins.
     /// - A request is never passed on to another primary. It is executed before all requests of later primaries, or
     ///   not at all. A caller that still waits gets [`RoleEnded`](RequestError::RoleEnded).
     ///

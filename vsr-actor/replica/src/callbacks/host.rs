@@ -4,7 +4,7 @@ use super::{
     Context, DEFAULT_REPLIER, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started,
     Stop, Turn, VsrServer,
     role::{Owner, Role},
-    spawned::ended_badly,
+    spawned::{Spawned, ended_badly},
 };
 use crate::{
     Callbacks, ReplicaError, Transport,
@@ -58,6 +58,8 @@ struct ServerHost<M: VsrServer> {
     /// messages bounds the number of such requests.
     held_until: Option<Time>,
     role: Role,
+    /// The work of the last role, until it has exited. It may hold what the next role needs, such as a lock.
+    aborted: Option<Spawned>,
     is_stopping: bool,
     /// Unreported changes of the peers' states. Two opposite changes cancel out.
     peers: Vec<(ReplicaId, PeerState)>,
@@ -125,6 +127,7 @@ async fn init<M: VsrServer>(
         received: None,
         held_until: None,
         role: Role::None,
+        aborted: None,
         is_stopping: false,
         peers: Vec::new(),
         source: 0,
@@ -181,6 +184,9 @@ impl<M: VsrServer> Host for ServerHost<M> {
             return Poll::Pending;
         }
 
+        if self.aborted.as_mut().is_some_and(|work| work.poll(context).is_ready()) {
+            return Poll::Ready(());
+        }
         for owner in Owner::BOTH {
             if self.context_of(owner).is_some_and(|owner| owner.spawned.poll(context).is_ready()) {
                 return Poll::Ready(());
@@ -314,7 +320,7 @@ impl<M: VsrServer> ServerHost<M> {
             self.role.follow_into_epoch(status);
         }
         if self.role.end_if_lost(status) {
-            called("drop", || self.context.end_role())?;
+            called("drop", || self.end_role())?;
             if self.stop.is_some() {
                 return Ok(());
             }
@@ -324,11 +330,20 @@ impl<M: VsrServer> ServerHost<M> {
             self.run_continuations(server, now, telemetry)?;
         }
 
-        if self.stop.is_none() && self.role.begin_if_ready(status) {
+        if self.aborted.is_some() {
+            called("drop", || _ = self.aborted.take_if(Spawned::discard_results))?;
+        }
+        if self.stop.is_none() && self.aborted.is_none() && self.role.begin_if_ready(status) {
             self.context.has_role = true;
             self.call(Owner::Server, report(true), server, now, telemetry)?;
         }
         Ok(())
+    }
+
+    fn end_role(&mut self) {
+        if let Some(work) = self.context.end_role() {
+            self.aborted = Some(work);
+        }
     }
 
     /// Handles pending messages until a callback returns `Continue`, which takes priority over them.
@@ -465,10 +480,10 @@ impl<M: VsrServer> ServerHost<M> {
 
         let terminate_timeout = self.terminate_timeout;
         let last_callbacks = async {
-            if let Some(of_role) = &mut self.context.of_role {
-                of_role.spawned.shutdown().await;
+            drop(panics::caught(|| self.end_role()));
+            if let Some(work) = &mut self.aborted {
+                work.shutdown().await;
             }
-            drop(panics::caught(|| self.context.end_role()));
 
             if takes_infos {
                 drop(panics::caught_future(self.report_last_outcomes(server)).await);

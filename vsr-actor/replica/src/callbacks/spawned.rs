@@ -58,6 +58,18 @@ impl Spawned {
         }
     }
 
+    /// Aborts the work, which exits at its next await.
+    pub(super) fn abort(&mut self) {
+        self.tasks.abort_all();
+    }
+
+    /// Drops the results that have arrived, and returns whether all work has exited.
+    pub(super) fn discard_results(&mut self) -> bool {
+        self.done = None;
+        while self.tasks.try_join_next().is_some() {}
+        self.tasks.len() == 0
+    }
+
     /// Aborts the work, and waits until it has exited.
     pub(super) async fn shutdown(&mut self) {
         // A result holds user values, whose `Drop` may panic.

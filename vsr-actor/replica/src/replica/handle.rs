@@ -301,7 +301,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Waits for the outcome of a request of [`try_submit_to`](Self::try_submit_to) or of a
-    /// [callback](crate::Context::request) that has failed with [`Deadline`](RequestError::Deadline).
+    /// [callback](crate::Context::request) that has failed with [`Deadline`](RequestError::Deadline). The requests of a
+    /// [role](crate::Context::as_primary) are forgotten once a later role submits one.
     ///
     /// # Errors
     /// Those of [`Client::resolve`].

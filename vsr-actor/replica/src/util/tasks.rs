@@ -37,6 +37,10 @@ impl<T: Send + 'static> Tasks<T> {
         self.set.try_join_next().map(typed)
     }
 
+    pub(crate) fn abort_all(&mut self) {
+        self.set.abort_all();
+    }
+
     /// Aborts all tasks, and waits until they have exited.
     pub(crate) async fn shutdown(&mut self) {
         self.set.shutdown().await;

@@ -413,3 +413,51 @@ async fn a_continuation_has_the_role_until_its_end_is_reported() {
     let former = cluster.handle(PRIMARY).unwrap().client().read_stale(|busy| busy.has_role).await;
     assert!(!former.unwrap().value);
 }
+
+/// Each role's work holds a lock.
+#[derive(Default, Serialize, Deserialize)]
+struct Exclusive {
+    #[serde(skip)]
+    lock: Arc<tokio::sync::Mutex<()>>,
+    #[serde(skip)]
+    found_it_free: Vec<bool>,
+}
+
+impl StateMachine for Exclusive {
+    type Operation = ();
+    type Reply = ();
+
+    fn handle_commit(&mut self, _: &Commit, (): ()) {}
+}
+
+impl VsrServer for Exclusive {
+    fn role_changed(&mut self, _: bool, ctx: &mut Context<Self>) -> Next {
+        let Some(primary) = ctx.as_primary() else { return Next::Wait };
+        let guard = self.lock.clone().try_lock_owned();
+        self.found_it_free.push(guard.is_ok());
+
+        primary.spawn(async move {
+            let _guard = guard;
+            std::future::pending::<()>().await
+        });
+        Next::Wait
+    }
+}
+
+impl HandleInfo<()> for Exclusive {
+    fn handle_info(&mut self, (): (), _: &mut Context<Self>) -> Next {
+        Next::Wait
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_work_of_a_role_has_exited_when_the_next_role_begins() {
+    let cluster = Cluster::servers(3, Exclusive::default).await.unwrap();
+    let primary = cluster.handle(PRIMARY).unwrap();
+    sleep(SECOND).await;
+    primary.change(primary.members().now.change().at(BACKUP, "elsewhere:1")).await.unwrap();
+
+    sleep(MILLISECOND).await;
+    let found = primary.client().read_stale(|server| server.found_it_free.clone()).await;
+    assert_eq!(found.unwrap().value, [true, true]);
+}
