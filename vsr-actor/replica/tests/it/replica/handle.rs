@@ -185,7 +185,7 @@ async fn a_custom_reply_transport_receives_the_replies_addressed_to_it() {
 async fn a_custom_reply_transport_also_receives_errors() {
     let (mail, mut inbox) = mpsc::unbounded_channel();
     let ids = [ReplicaId(0), ReplicaId(1)];
-    // Its peer does not exist: there is no group.
+    // It has no transport to its peer, so there is no group.
     let replica = ReplicaBuilder::new(ids[0], ids, Journal::default())
         .replies(Mail(mail))
         .start()
@@ -194,7 +194,7 @@ async fn a_custom_reply_transport_also_receives_errors() {
     replica.try_submit_to(Ask::Add(1), ReplyTo::Custom("alone".into())).expect("there is room");
     let (name, reply) = inbox.recv().await.expect("the replica runs");
     assert_eq!(name, "alone");
-    assert!(matches!(reply, Err(RequestError::NoPrimary { .. })), "{reply:?}");
+    assert!(matches!(reply, Err(RequestError::MissingHook { .. })), "{reply:?}");
 }
 
 #[tokio::test(start_paused = true)]
