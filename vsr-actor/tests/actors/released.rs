@@ -269,6 +269,12 @@ async fn the_next_version_switches_to_format_2_and_keeps_everything() {
     let (replica, system) = switch(&copy.0, cluster).await;
     assert_whole(&system).await;
     finish_the_work(&replica, &system).await;
+
+    // The fixture's events age with the wall clock, and a checkpoint drops those that are a week old.
+    let mut limits = vsr_actor::actors::DiskLimits::default();
+    limits.event_retention = Duration::MAX;
+    system.set_disk_limits(limits).await.unwrap();
+
     super::disk::pass_checkpoints(&system).await;
     let stats = system.stats().await.unwrap();
     assert!(stats.is_on_disk && stats.stored_bytes > 2 * TEXT_BYTES as u64, "{stats:?}");
