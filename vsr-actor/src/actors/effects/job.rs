@@ -22,12 +22,8 @@ use crate::{
     util::Boxed,
 };
 use bytes::Bytes;
-use std::{
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
-    runtime::Handle,
     select,
     sync::{oneshot, watch},
     time::{sleep, timeout},
@@ -55,8 +51,6 @@ pub(super) struct Worker {
     pub(super) active_version: Option<u32>,
     pub(super) shared: Arc<Shared>,
     pub(super) guard: Arc<Guard>,
-    /// The runtime of its kind, once it is needed. Finding it reads the clock, and takes a lock that all jobs share.
-    pub(super) runtime: OnceLock<Handle>,
     /// Identifies the runner in its term. It is 0 before format 7.
     pub(super) claim: u64,
     /// Earlier crashes cause no pause.
@@ -421,21 +415,14 @@ impl Worker {
         limit: Duration,
         code: Boxed<'static, T>,
     ) -> Result<T, Stopped> {
+        let runtime = runtime_for(self.job.effect.kind());
+        let runtime = runtime
+            .map_err(|error| Stopped::NoThread(format!("cannot start its threads: {error}")))?;
         let running = {
-            let _context = self.runtime()?.enter();
+            let _context = runtime.enter();
             self.guard.spawn_at(site, limit, code)
         };
         running.await
-    }
-
-    fn runtime(&self) -> Result<&Handle, Stopped> {
-        if let Some(runtime) = self.runtime.get() {
-            return Ok(runtime);
-        }
-
-        let runtime = runtime_for(self.job.effect.kind())
-            .map_err(|error| Stopped::NoThread(format!("cannot start its threads: {error}")))?;
-        Ok(self.runtime.get_or_init(|| runtime))
     }
 
     /// Format 1 does not say who wrote an effect, so all count as older than this binary.

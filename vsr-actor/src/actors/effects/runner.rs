@@ -24,7 +24,7 @@ use crate::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
-    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 use tokio::{
@@ -241,7 +241,6 @@ impl Jobs {
                 active_version: pending.batch_version,
                 shared: self.shared.clone(),
                 guard: guard.clone(),
-                runtime: OnceLock::new(),
                 claim: self.claim,
                 pauses_cleared_at: pending.pauses.cleared_at,
                 has_place: true,
