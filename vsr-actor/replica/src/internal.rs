@@ -1,13 +1,14 @@
 //! What `vsr-actor` needs to build actors on a replica. **This is not a public API**: it may change in any release,
 //! which is why `vsr-actor` requires exactly this crate's version.
 //!
-//! Actors are one [`StateMachine`](crate::StateMachine), which sets four hidden items of that trait:
+//! Actors are one [`StateMachine`](crate::StateMachine), which sets five hidden items of that trait:
 //!
 //! | Item | Effect |
 //! |---|---|
 //! | `RESULT_HOOKS` | Only the primary executes a request, and the log carries its [result](crate::encoding::results). |
 //! | `ON_DISK` | The state lives [on disk](crate::encoding::on_disk), and checkpoints replace snapshots. |
 //! | `PORT_NAME` | Replaces the type's name at a client port, so that it does not depend on the list of actors. |
+//! | `EVENT_NAME` | Replaces the names of types in events, because an application knows only its actors. |
 //! | `port_queries` | The queries that every client port answers, without being registered. |
 //!
 //! The private methods of public types are in traits here, so that they cannot hide a method of an application's own

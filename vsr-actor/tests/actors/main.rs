@@ -40,6 +40,7 @@ mod renames;
 mod restores;
 #[cfg(feature = "tls")]
 mod settings;
+mod slow_callbacks;
 mod test_actor;
 mod timers;
 mod unheard_refusals;

@@ -184,7 +184,8 @@ impl ReplicaTask {
             self.was_held(took);
         }
         if took > self.config.slow_callback {
-            self.telemetry.callback_slow(callback, type_name, took);
+            let name = self.user.machine.of_type.event_name.map_or(type_name, |name| name());
+            self.telemetry.callback_slow(callback, name, took);
         }
     }
 

@@ -167,6 +167,10 @@ pub trait StateMachine: Snapshot + Sized {
     #[doc(hidden)]
     const PORT_NAME: Option<&'static str> = None;
 
+    /// Returns what events call the state machine and its messages, in place of the names of their types.
+    #[doc(hidden)]
+    const EVENT_NAME: Option<fn() -> &'static str> = None;
+
     /// Lets the group log results instead of requests.
     #[doc(hidden)]
     const RESULT_HOOKS: Option<ResultHooks<Self>> = None;

@@ -1,6 +1,7 @@
 //! The state machine that hosts the actors.
 
 mod backups;
+mod event_name;
 pub(super) mod guarded;
 pub(super) mod listeners;
 mod on_disk;
@@ -225,6 +226,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const PREFETCH: usize = 16;
     // The type's name changes with every added actor type, which must not lock out clients.
     const PORT_NAME: Option<&'static str> = Some("Actors");
+    const EVENT_NAME: Option<fn() -> &'static str> = Some(event_name::of::<T>);
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
         fork: |actors| {

@@ -26,6 +26,7 @@ const REPLY_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct MachineType {
     pub(crate) name: &'static str,
     pub(crate) operation_name: &'static str,
+    pub(crate) event_name: Option<fn() -> &'static str>,
     pub(crate) version: u32,
     pub(crate) named_since: Option<u32>,
     pub(crate) can_log_results: bool,
@@ -42,6 +43,7 @@ impl MachineType {
         Self {
             name: type_name::<M>(),
             operation_name: type_name::<M::Operation>(),
+            event_name: M::EVENT_NAME,
             version: M::VERSION,
             named_since: M::NAMED_SINCE,
             can_log_results: M::RESULT_HOOKS.is_some(),
