@@ -55,11 +55,11 @@ pub(super) fn given_up(
 
     let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
     let step: Step = effect.effect.decode()?;
-    let is_stopped = effect.status == EffectStatus::Discarded && effect.progress.is_cancelled;
-    let reason = if is_stopped && step.expiry.is_some() {
-        with_last_error(NOT_IN_TIME, effect)
-    } else {
-        reason
+    let is_stopped_by_saga = effect.progress.is_cancelled && step.expiry.is_some();
+    let reason = match effect.status {
+        EffectStatus::Discarded if is_stopped_by_saga => with_last_error(NOT_IN_TIME, effect),
+        EffectStatus::Discarded => with_last_error(&reason, effect),
+        _ => reason,
     };
 
     let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
