@@ -16,3 +16,4 @@ mod restores;
 mod rules;
 mod stored;
 mod test_kit;
+mod timeline;

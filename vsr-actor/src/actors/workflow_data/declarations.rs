@@ -99,4 +99,10 @@ impl InFlight {
     pub(in crate::actors) fn deadline(&self) -> Option<u64> {
         Some(self.requested_at.saturating_add(self.terms.deadline?))
     }
+
+    /// Returns when the retries of a step end.
+    pub(in crate::actors) fn retry_until(&self) -> u64 {
+        let key_expiry = self.terms.key_expiry(self.requested_at);
+        self.deadline().map_or(key_expiry, |deadline| deadline.min(key_expiry))
+    }
 }

@@ -5,6 +5,9 @@ use crate::actors::model::{Encoded, Failure, value::encode};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// Separates the note of an answer from its author. They share one stored text, so that release 0.1.5 can read the journal.
+const AUTHOR_MARK: char = '\u{1f}';
+
 /// The question for which a saga waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -82,7 +85,8 @@ pub struct OperatorAnswer {
     pub(in crate::actors) question: u64,
     pub(in crate::actors) choice: Choice,
     pub(in crate::actors) value: Option<Encoded>,
-    pub(in crate::actors) note: String,
+    /// The note, and any author behind [`AUTHOR_MARK`].
+    note: String,
 }
 
 impl OperatorAnswer {
@@ -106,7 +110,31 @@ impl OperatorAnswer {
     /// Adds a note of up to 4 KiB for the timeline.
     #[must_use]
     pub fn with_note(self, note: impl Into<String>) -> Self {
-        Self { note: note.into(), ..self }
+        let (_, author) = self.note_and_author();
+        Self { note: stored_note(&note.into(), author), ..self }
+    }
+
+    /// Says who gives the answer, in up to 512 bytes. The timeline shows this text, and the group does not verify it.
+    #[must_use]
+    pub fn with_author(self, author: impl Into<String>) -> Self {
+        let (note, _) = self.note_and_author();
+        Self { note: stored_note(note, Some(&author.into())), ..self }
+    }
+
+    pub(in crate::actors) fn note_and_author(&self) -> (&str, Option<&str>) {
+        match self.note.split_once(AUTHOR_MARK) {
+            Some((note, author)) => (note, Some(author)),
+            None => (&self.note, None),
+        }
+    }
+}
+
+fn stored_note(note: &str, author: Option<&str>) -> String {
+    // No part of a note may pass for an author.
+    let note = note.replace(AUTHOR_MARK, " ");
+    match author {
+        Some(author) => format!("{note}{AUTHOR_MARK}{author}"),
+        None => note,
     }
 }
 

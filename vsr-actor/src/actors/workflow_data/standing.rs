@@ -85,6 +85,11 @@ impl Standing {
         }
     }
 
+    /// Whether an operation of a saga may or may not have been done.
+    pub(in crate::actors) fn is_unknown(&self, id: u32) -> bool {
+        self.operations.contains_key(&id) && self.unknown.contains(&id)
+    }
+
     /// Returns the number and the role of each operation, and whether it stands.
     pub(in crate::actors) fn operations(&self) -> impl Iterator<Item = (u32, Role, bool)> {
         let undone: BTreeSet<_> =

@@ -5,18 +5,18 @@ use super::{
     declarations::{OpenQuestion, PlannedOperation},
     error::WorkflowError,
     journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, entries, step_key},
-    question::{Choice, OperatorAnswer, Question},
+    question::{Choice, Doubt, OperatorAnswer, Question, QuestionKind},
     standing::Standing,
     status::WorkflowInfo,
     stored::{PendingOperation, Stored},
     terms::Role,
-    timeline_entry::TimelineEntry,
+    timeline_entry::{TimelineEntry, TimelineStatus},
 };
 use crate::actors::{
     model::{ActorId, Encoded, Position},
     state::effects::{EffectStatus, PendingEffect},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeBounds};
 
 /// Updates show the states that they have left, until those add up to this size.
 const STATE_BYTES_MAX: usize = 1 << 20;
@@ -70,7 +70,7 @@ impl Timeline {
         let pending = self
             .entries
             .iter()
-            .filter(|line| line.ended_at.is_none() && self.info.ended_at.is_none());
+            .filter(|line| line.status == TimelineStatus::Pending && self.info.ended_at.is_none());
         let first = pending.min_by_key(|line| (line.error.is_none(), !line.has_effect));
         self.info.waits_for =
             first.map(|line| Box::new(TimelineEntry { input: None, ..line.clone() }));
@@ -110,12 +110,26 @@ struct Reader {
     seed: Option<u64>,
     /// The line of each operation.
     places: BTreeMap<u32, usize>,
+    /// The subject and the line of each question without an answer.
+    open_questions: Vec<(Option<u32>, usize)>,
     standing: Standing,
 }
 
 /// Returns `None` for an entry that has no value, or whose value was not kept.
 fn shown(value: Encoded) -> Option<Encoded> {
     (!value.is_empty()).then_some(value)
+}
+
+/// Returns the line for something that takes no time.
+fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
+    TimelineEntry {
+        text: text.into(),
+        status: TimelineStatus::Done,
+        started_at: time,
+        ended_at: Some(time),
+        value,
+        ..Default::default()
+    }
 }
 
 impl Reader {
@@ -131,12 +145,13 @@ impl Reader {
             | Entry::Withdrawn => {}
             Entry::Refusal(id, reason) => {
                 if let Some(&index) = self.places.get(&id) {
+                    self.lines[index].status = TimelineStatus::Failed;
                     self.lines[index].has_failed = true;
                     self.lines[index].error = Some(reason);
                 }
             }
-            Entry::Asked(doubt) => self.add("question", time, Some(encoded(&doubt.text))),
-            Entry::Answered(subject, answer) => self.answer(time, subject, *answer),
+            Entry::Asked(doubt) => self.ask(time, &doubt),
+            Entry::Answered(subject, answer) => self.answer(time, subject, &answer),
             Entry::Start { input, .. } => self.input = shown(input),
             Entry::Details(details) => self.details = details,
             Entry::Update(name, change) => {
@@ -158,15 +173,22 @@ impl Reader {
             Entry::Cancel => self.add("cancellation", time, None),
             Entry::Full => self.add("the journal is full", time, None),
             Entry::Issued(label) => self.issue(time, &label),
-            Entry::Stopped(id) => {
-                if let Some(line) = self.line_of(id) {
-                    line.ended_at = Some(time);
-                    // A wait is also stopped when it gets what it has waited for.
-                    line.is_dropped = !line.has_effect && line.text.ends_with(Kind::Sleep.name());
-                }
-            }
+            Entry::Stopped(id) => self.stop(time, id),
             Entry::Done(id, outcome, attempts) => self.finish(time, id, outcome, attempts),
         }
+    }
+
+    fn stop(&mut self, time: u64, id: u32) {
+        let Some(&(kind, index)) = self.unfinished.get(&id) else { return };
+        let line = &mut self.lines[index];
+        line.ended_at = Some(time);
+        line.is_dropped = kind == Kind::Sleep;
+        line.status = match kind {
+            Kind::Sleep => TimelineStatus::Dropped,
+            // A wait is also stopped when it gets what it has waited for.
+            Kind::Signal => TimelineStatus::Done,
+            _ => TimelineStatus::Unknown,
+        };
     }
 
     fn finish(&mut self, time: u64, id: u32, outcome: Outcome, attempts: Attempts) {
@@ -175,6 +197,14 @@ impl Reader {
         line.ended_at = Some(time);
         line.attempts = attempts.count;
         line.has_failed = outcome.is_err();
+
+        line.status = match &outcome {
+            _ if line.is_dropped => TimelineStatus::Dropped,
+            Ok(_) => TimelineStatus::Done,
+            Err(WorkflowError::GaveUp { .. }) if kind == Kind::Step => TimelineStatus::Unknown,
+            Err(_) if self.standing.is_unknown(id) => TimelineStatus::Unknown,
+            Err(_) => TimelineStatus::Failed,
+        };
 
         line.error = match &outcome {
             Err(WorkflowError::Cancelled) if kind == Kind::Step => {
@@ -186,15 +216,58 @@ impl Reader {
         line.value = outcome.ok().and_then(shown);
     }
 
-    fn answer(&mut self, time: u64, subject: Option<u32>, answer: OperatorAnswer) {
-        let OperatorAnswer { choice, value, note, .. } = answer;
-        if choice == Choice::Done
-            && let Some(&index) = subject.and_then(|id| self.places.get(&id))
+    fn ask(&mut self, time: u64, doubt: &Doubt) {
+        if doubt.kind == QuestionKind::Unknown
+            && let Some(line) = self.line_in_question(doubt.subject)
         {
-            self.lines[index].has_failed = false;
-            self.lines[index].value = value;
+            line.status = TimelineStatus::Unknown;
         }
-        self.add(&format!("answer {choice}"), time, (!note.is_empty()).then(|| encoded(&note)));
+
+        let line = instant("question", time, Some(encoded(&doubt.text)));
+        self.open_questions.push((doubt.subject, self.lines.len()));
+        self.lines.push(TimelineEntry { status: TimelineStatus::Open, ended_at: None, ..line });
+    }
+
+    fn answer(&mut self, time: u64, subject: Option<u32>, answer: &OperatorAnswer) {
+        let choice = answer.choice;
+        match (choice, self.line_in_question(subject)) {
+            (Choice::Done, Some(line)) => {
+                line.status = TimelineStatus::Done;
+                line.has_failed = false;
+                line.value = answer.value.clone();
+            }
+            (Choice::NotDone, Some(line)) => line.status = TimelineStatus::Failed,
+            _ => {}
+        }
+
+        if matches!(choice, Choice::Completed | Choice::Failed) {
+            self.close_questions(.., time, TimelineStatus::Answered);
+        } else if let Some(place) =
+            self.open_questions.iter().rposition(|(about, _)| *about == subject)
+        {
+            self.close_questions(place..=place, time, TimelineStatus::Answered);
+        }
+
+        let (note, author) = answer.note_and_author();
+        let line =
+            instant(&format!("answer {choice}"), time, (!note.is_empty()).then(|| encoded(&note)));
+        self.lines.push(TimelineEntry { author: author.map(Into::into), ..line });
+    }
+
+    fn line_in_question(&mut self, subject: Option<u32>) -> Option<&mut TimelineEntry> {
+        self.places.get(&subject?).map(|index| &mut self.lines[*index])
+    }
+
+    fn close_questions(
+        &mut self,
+        places: impl RangeBounds<usize>,
+        time: u64,
+        status: TimelineStatus,
+    ) {
+        for (_, index) in self.open_questions.drain(places) {
+            self.lines[index].status = status;
+            self.lines[index].ended_at = Some(time);
+        }
     }
 
     fn add_roles(&mut self) {
@@ -253,12 +326,17 @@ impl Reader {
         let seed = stored.safeguards.seed.unwrap_or(stored.progress.run);
         for (id, open) in &stored.progress.open {
             let Some(line) = self.line_of(*id) else { continue };
+            line.status = TimelineStatus::Pending;
             line.ended_at = None;
             match open {
                 PendingOperation::Timer(due) => line.due = due.checked_mul(MILLISECOND),
-                PendingOperation::Step { effect, name, number, .. } => {
+                PendingOperation::Step { effect, name, number, is_stopped } => {
                     line.effect = *effect;
                     line.key = Some(step_key(seed, name, *number));
+
+                    let retried = stored.safeguards.declared.in_flight(*id).filter(|_| !is_stopped);
+                    line.retry_until =
+                        retried.and_then(|step| step.retry_until().checked_mul(MILLISECOND));
                 }
                 PendingOperation::Child(child) => line.child = Some(child.clone()),
                 _ => {}
@@ -297,15 +375,8 @@ impl Reader {
         }
     }
 
-    /// Adds a line for something that takes no time.
     fn add(&mut self, text: &str, time: u64, value: Option<Encoded>) {
-        self.lines.push(TimelineEntry {
-            text: text.into(),
-            started_at: time,
-            ended_at: Some(time),
-            value,
-            ..Default::default()
-        });
+        self.lines.push(instant(text, time, value));
     }
 
     fn line_of(&mut self, id: u32) -> Option<&mut TimelineEntry> {
@@ -313,9 +384,15 @@ impl Reader {
     }
 
     fn end(&mut self, time: u64) {
+        self.close_questions(.., time, TimelineStatus::Dropped);
+
         for (kind, index) in self.unfinished.values() {
             let line = &mut self.lines[*index];
             line.ended_at.get_or_insert(time);
+            if line.status == TimelineStatus::Pending {
+                line.status =
+                    if line.has_effect { TimelineStatus::Unknown } else { TimelineStatus::Dropped };
+            }
             if *kind == Kind::Step {
                 line.is_dropped = true;
                 line.error = Some("the workflow has dropped it, so its outcome is unknown".into());

@@ -11,11 +11,13 @@ use std::fmt;
 #[non_exhaustive]
 pub struct TimelineEntry {
     pub(in crate::actors) text: String,
+    /// What is known about its outcome.
+    pub status: TimelineStatus,
     /// When it began.
     pub started_at: u64,
-    /// When it ended, or `None` while it is in flight.
+    /// When it ended, or `None` while it is in flight or an open question.
     pub ended_at: Option<u64>,
-    /// Whether it has ended with an error.
+    /// Whether it has ended with an error. It may still have been done: see [`status`](Self::status).
     pub has_failed: bool,
     /// That error, or else the error of the last attempt that has failed.
     pub error: Option<String>,
@@ -25,6 +27,10 @@ pub struct TimelineEntry {
     pub value: Option<Encoded>,
     /// When a sleep or a wait ends, or when the next attempt at a step is due.
     pub due: Option<u64>,
+    /// When a saga stops retrying a step in flight at the latest: at its deadline, or at the end of its key's lifetime.
+    pub retry_until: Option<u64>,
+    /// The [author](crate::actors::workflows::saga::OperatorAnswer::with_author) of an answer.
+    pub author: Option<String>,
     /// The effect of a step in flight.
     pub effect: Option<Position>,
     /// The input of a [step that has one](crate::actors::workflows::WorkflowContext::step_with), or the message of a
@@ -43,13 +49,47 @@ pub struct TimelineEntry {
     pub is_undo: bool,
     /// Its role in a saga.
     pub role: Option<Role>,
-    /// Whether it is an undoable or irreversible operation that was or may have been done, and is not undone. Its outcome is
-    /// unknown if it also [has failed](Self::has_failed).
+    /// Whether it is an undoable or irreversible operation that was or may have been done, and is not undone.
     pub stands: bool,
 }
 
 impl fmt::Display for TimelineEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
+    }
+}
+
+/// What is known about a [`TimelineEntry`]. It displays as the word that `workflows show` prints.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TimelineStatus {
+    /// The operation is in flight.
+    #[default]
+    Pending,
+    /// The operation was done, according to its receiver or to an operator.
+    Done,
+    /// The operation was refused or has failed, or an operator has answered that it was not done.
+    Failed,
+    /// The operation has ended without an answer, and may or may not have been done.
+    Unknown,
+    /// The workflow has stopped waiting for a timer or an answer.
+    Dropped,
+    /// The question waits for an operator.
+    Open,
+    /// An operator has answered the question.
+    Answered,
+}
+
+impl fmt::Display for TimelineStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Pending => "pending",
+            Self::Done => "done",
+            Self::Failed => "failed",
+            Self::Unknown => "unknown",
+            Self::Dropped => "dropped",
+            Self::Open => "open",
+            Self::Answered => "answered",
+        })
     }
 }

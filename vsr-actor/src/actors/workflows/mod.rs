@@ -92,8 +92,11 @@ mod updating;
 pub use super::effects::Retry;
 pub use super::model::workflow::{WorkflowCounts, WorkflowStatus};
 pub use super::workflow_data::{
-    error::WorkflowError, reason::FailureReason, status::WorkflowInfo, timeline::Timeline,
-    timeline_entry::TimelineEntry,
+    error::WorkflowError,
+    reason::FailureReason,
+    status::WorkflowInfo,
+    timeline::Timeline,
+    timeline_entry::{TimelineEntry, TimelineStatus},
 };
 pub use attention::WorkflowStepInfo;
 pub use check::WorkflowCheck;

@@ -12,6 +12,8 @@ use crate::actors::{
     },
 };
 
+const AUTHOR_BYTES_MAX: u64 = 512;
+
 impl JournalWriter<'_, '_> {
     pub(super) fn ask(&mut self, id: Option<u32>, doubt: Doubt) {
         self.append(&Entry::Asked(Box::new(doubt.clone())));
@@ -87,8 +89,10 @@ impl JournalWriter<'_, '_> {
     }
 
     fn check_answer(&self, answer: &OperatorAnswer) -> Result<Doubt, Failure> {
-        let OperatorAnswer { question: number, choice, value, note } = answer;
+        let OperatorAnswer { question: number, choice, value, .. } = answer;
+        let (note, author) = answer.note_and_author();
         at_most("the size of a note", note.len() as u64, NOTE_BYTES_MAX)?;
+        at_most("the size of an author", author.map_or(0, str::len) as u64, AUTHOR_BYTES_MAX)?;
 
         let open = self.safeguards.declared.question().filter(|open| open.number == *number);
         let Some(OpenQuestion { doubt, .. }) = open else {
