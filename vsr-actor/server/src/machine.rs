@@ -3,6 +3,7 @@
 use crate::{
     Program, ServeError,
     actors::effects::EffectsTask,
+    auth::Operator,
     demo::Demo,
     live::journal::Journal,
     progress,
@@ -22,7 +23,9 @@ use vsr_actor::{
 
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
 pub(crate) type Route = Arc<
-    dyn Fn(&App, &AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync,
+    dyn Fn(&App, &AnyReplica, Operator, String) -> BoxFuture<'static, Result<String, String>>
+        + Send
+        + Sync,
 >;
 
 /// A [`Server`](crate::Server) without the type of its state machine.

@@ -1,7 +1,10 @@
-//! Shows on a terminal that a command is still working.
+//! Shows that a command is still working.
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use std::time::Duration;
+use std::{
+    io::{self, Write},
+    time::Duration,
+};
 
 /// Shows a spinner with the elapsed time until it is dropped, for work whose size is not known in advance.
 pub(crate) fn spinner(activity: &'static str) -> ProgressBar {
@@ -24,5 +27,19 @@ pub(crate) fn reporter() -> impl FnMut(u64, u64) {
     move |done, total| {
         bar.set_length(total);
         bar.set_position(done);
+    }
+}
+
+/// Returns a function that takes the number of further items that are done. Without a terminal it prints lines, so that
+/// the log of an interrupted script says how far it has got.
+pub(crate) fn items(total: usize) -> impl Fn(usize) {
+    let style = ProgressStyle::with_template("{wide_bar} {pos} of {len}").expect("a template");
+    let bar =
+        ProgressBar::new(total as u64).with_style(style).with_finish(ProgressFinish::AndClear);
+    move |count| {
+        bar.inc(count as u64);
+        if bar.is_hidden() {
+            _ = writeln!(io::stderr(), "{} of {total}", bar.position());
+        }
     }
 }

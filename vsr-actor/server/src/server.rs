@@ -195,7 +195,7 @@ impl<M: StateMachine> Server<M> {
         );
         self.routes.push((
             path,
-            Arc::new(move |_, replica, body| Box::pin(answer(handle(replica).clone(), body))),
+            Arc::new(move |_, replica, _, body| Box::pin(answer(handle(replica).clone(), body))),
         ));
         self
     }

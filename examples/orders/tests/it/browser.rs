@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{
+    carrier::{CARRIER_ERROR, CarrierOutage, order_pens},
     outage::{ERROR, Outage, STUCK},
     shop::{CURRENT, NEXT, Shop},
 };
@@ -33,7 +34,7 @@ fn a_stuck_workflow_is_listed_and_its_timeline_has_attempts_and_errors() {
     ));
     page.click(link);
     page.until("!!document.querySelector('[data-list=Timeline]')");
-    let cells = "[...document.querySelectorAll('[data-list=Timeline] tr')].slice(1).map(row => [0, 1, 4, 7].map(index => row.cells[index].textContent))";
+    let cells = "[...document.querySelectorAll('[data-list=Timeline] tr')].slice(1).map(row => [row.cells[0], row.cells[1], row.cells[4], row.querySelector('[data-fact$=error]')].map(cell => cell?.textContent ?? '–'))";
     let expected = json!([
         ["call product desk", "done", "–", "–"],
         ["step charge", "done", "2", "the provider answered 500 Internal Server Error"],
@@ -233,15 +234,7 @@ fn an_open_page_follows_its_order_and_sends_a_repeated_signal_once() {
     page.set_viewport(1280, 800, false);
     await_on_screen(&mut page, "[data-list=Timeline] td", "wait for a signal");
 
-    page.value(
-        "const deliver = fetch;
-         window.fetch = async (url, options) => {
-             const answer = await deliver(url, options);
-             if (!options.body.includes('idempotency_key')) return answer;
-             window.fetch = deliver;
-             throw 'the answer is lost';
-         }; 0",
-    );
+    lose_next_answer(&mut page, "idempotency_key");
     submit(&mut page, "#signal", "true");
     await_on_screen(&mut page, "#said", "does not respond");
     page.key("Enter");
@@ -251,4 +244,165 @@ fn an_open_page_follows_its_order_and_sends_a_repeated_signal_once() {
     shop.runtime.block_on(system.resume_effects()).unwrap();
     await_on_screen(&mut page, "#actor .word", "completed");
     assert_eq!(shop.runtime.block_on(order.status()).unwrap().unwrap().unread_signals, 0);
+}
+
+/// A second load would draw the workflow again, and clear what the operator has typed since the first.
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn a_slow_first_load_is_not_started_again() {
+    let (shop, _server) = Shop::small();
+    let mut browser = Browser::start();
+    let mut page = browser.open(&format!("http://127.0.0.1:{}/", shop.ports(0)[2]));
+    page.until("document.querySelector('#find')?.hidden === false");
+
+    let loads = page.value(
+        "let loads = 0;
+         window.refresh = async () => { if (++loads === 1) await new Promise(() => {}); };
+         listedHeadline = null;
+         load();
+         followHeadline().then(() => loads)",
+    );
+    assert_eq!(loads, 1);
+}
+
+/// Its picture is the one in the README.
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn the_first_order_of_the_demo_shows_the_error_that_a_retry_has_resolved() {
+    let shop = Shop::new(1);
+    let [_, _, admin, http] = shop.ports(0);
+    let _demo =
+        shop.spawn(CURRENT, &format!("dev --admin-port {admin} --http-listen 127.0.0.1:{http}"));
+    shop.await_output("workflows show order 1", "status completed");
+
+    let mut browser = Browser::start();
+    let mut page = browser.open(&format!("http://127.0.0.1:{admin}/#workflows/order/1"));
+    page.set_viewport(1160, 850, false);
+    await_on_screen(&mut page, "[data-list=Timeline] dd", "the provider answered 500");
+    page.value("document.documentElement.style.scrollbarWidth = 'none'");
+    page.picture("order.png", "$('tolerance').className === 'good'");
+}
+
+/// Checks that the page fits a phone and a desktop, and takes a picture of each.
+fn check_both_widths(page: &mut Page, name: &str) {
+    for (width, height) in [(390, 2700), (1280, 1250)] {
+        page.set_viewport(width, height, false);
+        page.value("scrollTo(0, 0), 0");
+        page.picture(&format!("{name}-{width}.png"), "true");
+
+        let overflows = "[document.documentElement, ...document.querySelectorAll('.rows')].some(box => box.scrollWidth > box.clientWidth)";
+        assert_eq!(page.value(overflows), false, "{name} at {width}");
+    }
+}
+
+fn await_text(page: &mut Page, selector: &str, text: &str) {
+    page.until(&format!(
+        "document.querySelector({})?.textContent.includes({})",
+        json!(selector),
+        json!(text)
+    ));
+}
+
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn an_operator_retries_500_asking_orders_in_one_action_and_the_books_agree() {
+    let outage = CarrierOutage::start();
+    order_pens(&outage.shop, 1..500);
+    order_pens(&outage.shop, [KEY]);
+    outage.give_up(500);
+
+    let mut browser = Browser::start();
+    let mut page = browser.open(&format!("http://127.0.0.1:{}/", outage.shop.ports(0)[2]));
+    page.click("#counts a[href$='type=order&status=stuck']");
+    await_text(&mut page, "#recent h3", "Newest: 50 of 500");
+    await_text(&mut page, "#recent .link", KEY);
+    check_both_widths(&mut page, "list");
+
+    page.click("#recent .link");
+    await_text(&mut page, "[data-list=Timeline]", CARRIER_ERROR);
+    await_text(&mut page, "#question dd", "Possible until");
+    let statuses = "[...document.querySelectorAll('[data-list=Timeline] tr:has(time) [data-heading=status] span')].map(label => [label.textContent, label.classList[1]])";
+    assert_eq!(
+        page.value(statuses),
+        json!([["done", "good"], ["done", "good"], ["unknown", "warn"], ["open", "warn"]])
+    );
+    check_both_widths(&mut page, "question");
+    let order_url = page.value("location.hash");
+
+    outage.end();
+    page.value("history.back(), window.confirm = () => false, 0");
+    page.until("!$('listing').hidden && !!document.querySelector('#recent h3')");
+    page.click("#bulk-operator");
+    page.text("ada");
+    submit(&mut page, "#retry-all", ERROR);
+    await_text(&mut page, "#said", "Nothing was changed.");
+
+    page.value("window.confirm = text => { window.warning = text; return true; }, 0");
+    page.click("#retry-all button");
+    page.until("window.warning?.startsWith('Answer retry for 500 workflows of the type order?')");
+    outage.assert_books_agree(500);
+    await_text(&mut page, "#said", "Answered retry for 500 of 500 workflows.");
+    await_text(&mut page, "#recent h3", "Newest: none");
+
+    page.value(&format!("location.hash = {order_url}"));
+    await_text(&mut page, "[data-fact=by]", "ada (name not verified) from 127.0.0.1 with no token");
+    await_text(&mut page, "[data-list=Timeline]", ERROR);
+    page.picture("retried.png", "true");
+    assert_eq!(page.value("!!(window.hacked || document.querySelector('main img'))"), false);
+    assert_eq!(page.errors(), Vec::<Value>::new());
+}
+
+#[test]
+#[ignore = "needs Chromium: see .ci/browser"]
+fn the_page_repeats_an_interrupted_signal_safely_and_cancels_only_what_it_lists() {
+    let outage = CarrierOutage::start();
+    let shop = &outage.shop;
+    order_pens(shop, ["failing"]);
+    outage.await_failing(1);
+    shop.runtime.block_on(shop.connect().hold_effects(Some("charge"))).unwrap();
+    order_pens(shop, ["waiting"]);
+
+    let mut browser = Browser::start();
+    let mut page = browser.open(&format!(
+        "http://127.0.0.1:{}/#workflows?type=order&status=running",
+        shop.ports(0)[2]
+    ));
+    await_text(&mut page, "#recent h3", "Newest: 2");
+    page.value("window.confirm = () => true, 0");
+
+    lose_next_answer(&mut page, "change-batch");
+    page.click("#bulk-key");
+    page.text("ticket-7");
+    submit(&mut page, "#signal-all", "true");
+    await_text(&mut page, "#said.bad", "More may have been changed");
+    page.click("#signal-all button");
+    await_text(&mut page, "#said", "The signal has reached 2 of 2");
+
+    page.click("#only-failing");
+    await_text(&mut page, "#recent h3", "Newest: 1");
+    page.click("#cancel-all button");
+    await_text(&mut page, "#said", "Requested the cancellation of 1 of 1");
+
+    for (key, cancellations) in [("failing", 1), ("waiting", 0)] {
+        let timeline = shop.ok(&format!("workflows show order {key}"));
+        let counts = [" signal ", " cancellation "].map(|row| timeline.matches(row).count());
+        assert_eq!(counts, [1, cancellations], "{timeline}");
+    }
+
+    page.click("#recent .link");
+    await_text(&mut page, "[data-list=Timeline] [data-fact=retried]", "at the latest");
+    assert_eq!(page.errors(), Vec::<Value>::new());
+}
+
+/// Lets the next request with this text reach the server, and drops its answer.
+fn lose_next_answer(page: &mut Page, text: &str) {
+    page.value(&format!(
+        "const deliver = fetch;
+         window.fetch = async (url, options) => {{
+             const answer = await deliver(url, options);
+             if (!options.body.includes('{text}')) return answer;
+             window.fetch = deliver;
+             throw 'the answer is lost';
+         }}; 0"
+    ));
 }

@@ -3,6 +3,10 @@
 #[cfg(unix)]
 mod browser;
 #[cfg(unix)]
+mod bulk;
+#[cfg(unix)]
+mod carrier;
+#[cfg(unix)]
 mod chaos;
 #[cfg(unix)]
 mod commands;
@@ -33,6 +37,8 @@ mod released;
 mod samples;
 #[cfg(unix)]
 mod shop;
+#[cfg(unix)]
+mod timeline;
 #[cfg(unix)]
 mod tracking;
 mod unit;

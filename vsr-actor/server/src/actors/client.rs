@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     AdminClient, Program,
+    auth::Operator,
     process::{self, Level},
 };
 use clap::Args;
@@ -25,15 +26,15 @@ pub(super) struct Format {
 
 /// Prints an error if a key is not the JSON string that it should be.
 pub(super) fn unquoted(key: String, is_quoted: bool) -> Option<String> {
-    if !is_quoted {
-        return Some(key);
-    }
+    parse_key(&key, is_quoted).inspect_err(|error| eprintln!("error: {error}")).ok()
+}
 
-    let parsed = serde_json::from_str(&key).ok();
-    if parsed.is_none() {
-        eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted");
+pub(super) fn parse_key(key: &str, is_quoted: bool) -> Result<String, &'static str> {
+    if !is_quoted {
+        return Ok(key.into());
     }
-    parsed
+    serde_json::from_str(key)
+        .map_err(|_| "the key is not a JSON string: keep its double quotes, or omit --quoted")
 }
 
 /// Sends the requests in order, and prints all pages of their answers.
@@ -70,7 +71,8 @@ pub(super) async fn ask(
     client: &AdminClient,
     request: &Request,
 ) -> Result<Answer, Box<dyn Error>> {
-    let text = client.call(program, PATH, serde_json::to_string(request)?).await?;
+    let path = format!("{PATH}?{}", Operator::own_query());
+    let text = client.call(program, &path, serde_json::to_string(request)?).await?;
     serde_json::from_str(&text).map_err(|error| {
         format!("the answer is invalid ({error}): use the binary that the replica runs").into()
     })

@@ -57,16 +57,16 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
 
         server.routes.push((
             protocol::PATH,
-            Arc::new(|app, replica, body| {
+            Arc::new(|app, replica, operator, body| {
                 let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
                 let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
                 let group = route::Group { system, names, types: send::Types::of::<T>() };
-                Box::pin(route::answer(app.program.clone(), group, body))
+                Box::pin(route::answer(app.program.clone(), group, operator, body))
             }),
         ));
         server.routes.push((
             erase::PATH,
-            Arc::new(|app, replica, body| {
+            Arc::new(|app, replica, _, body| {
                 let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
                 Box::pin(erase::answer(app.program.clone(), replica.clone(), system, body))
             }),

@@ -4,7 +4,9 @@ use crate::replica::BoxFuture;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use vsr_actor::{
     ErrorChain, Outcome,
-    actors::{Actor, ActorRef, ActorSystem, ActorTypes, Encoded, VisitActor, VisitReply, json},
+    actors::{
+        Actor, ActorError, ActorRef, ActorSystem, ActorTypes, Encoded, VisitActor, VisitReply, json,
+    },
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -16,8 +18,19 @@ pub(super) struct Call {
     pub(super) idempotency_key: Option<String>,
 }
 
-/// Returns the reply as JSON.
-pub(super) type Sending = BoxFuture<'static, Result<String, String>>;
+/// Sends a message once it is polled, and returns the reply as JSON.
+pub(super) type Sending = BoxFuture<'static, Result<String, SendError>>;
+
+/// `None` if there is no such type, and an error if the message is invalid.
+type ParsedCall = Option<Result<Sending, String>>;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SendError {
+    #[error("{}", failed(.0, .0.outcome()))]
+    Call(ActorError),
+    #[error("the message was handled, but its reply is no JSON: {0}")]
+    Reply(serde_json::Error),
+}
 
 /// `None` if there is no such type or update.
 type ParsedUpdate = Option<Result<Encoded, String>>;
@@ -25,7 +38,7 @@ type ParsedUpdate = Option<Result<Encoded, String>>;
 /// The functions that need the actor types of this binary.
 #[derive(Clone, Copy)]
 pub(super) struct Types {
-    pub(super) send: fn(&ActorSystem, &Call) -> Option<Sending>,
+    pub(super) send: fn(&ActorSystem, &Call) -> ParsedCall,
     pub(super) parse_update: fn(type_name: &str, update: &str, text: &str) -> ParsedUpdate,
 }
 
@@ -56,8 +69,7 @@ impl VisitActor for UpdateParser<'_> {
     }
 }
 
-/// Returns `None` if `T` has no type of that name.
-fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
+fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> ParsedCall {
     let mut sender = Sender { system, call, sending: None };
     T::visit(&mut sender);
     sender.sending
@@ -66,7 +78,7 @@ fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
 struct Sender<'a> {
     system: &'a ActorSystem,
     call: &'a Call,
-    sending: Option<Sending>,
+    sending: ParsedCall,
 }
 
 impl VisitActor for Sender<'_> {
@@ -82,11 +94,10 @@ impl VisitActor for Sender<'_> {
         }
 
         let message = json::value::<A::Message>(message).map_err(invalid);
-        self.sending = Some(Box::pin(async move {
-            let message = message?;
+        self.sending = Some(message.map(|message| {
             let mut typed = Request::<A>(request::<A, A::Reply>);
             A::visit_reply_type(&message, &mut typed);
-            typed.0(actor, message).await
+            typed.0(actor, message)
         }));
     }
 }
@@ -105,10 +116,8 @@ fn request<A: Actor, R: Serialize + DeserializeOwned>(
     message: A::Message,
 ) -> Sending {
     Box::pin(async move {
-        let reply = actor.request_as::<R>(message).await;
-        let reply = reply.map_err(|error| failed(&error, error.outcome()))?;
-        serde_json::to_string(&reply)
-            .map_err(|error| format!("the message was handled, but its reply is no JSON: {error}"))
+        let reply = actor.request_as::<R>(message).await.map_err(SendError::Call)?;
+        serde_json::to_string(&reply).map_err(SendError::Reply)
     })
 }
 

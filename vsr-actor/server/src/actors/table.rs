@@ -1,9 +1,10 @@
 //! Formats the rows of the actor commands, as a table or as JSON lines.
 
 use super::json;
+use serde::{Deserialize, de::IgnoredAny};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use vsr_actor::actors::{
-    ActorId, ActorOverview, DeadLetter, EffectStatus, Excerpt, PendingEffect, Stats,
+    ActorId, ActorOverview, DeadLetter, EffectStatus, Encoded, Excerpt, PendingEffect, Stats,
 };
 
 /// A cell of a table is cut off after this many characters, unless it identifies something.
@@ -67,7 +68,9 @@ pub(super) const DEAD_LETTER_HEADER: &[&str] =
 
 pub(super) fn dead_letter(
     DeadLetter { id, to, from, message, reason, timestamp, .. }: &DeadLetter,
+    stats: &Stats,
 ) -> Row {
+    let summary = internal_summary(to, message, stats);
     let failed_at = time(*timestamp);
     let message = json::value(message);
     let reason = json::string(reason);
@@ -79,7 +82,7 @@ pub(super) fn dead_letter(
             failed_at.clone(),
             name(to),
             sender,
-            short(&message),
+            short(summary.unwrap_or(&message)),
             short(&reason),
         ],
         json: json::object(&[
@@ -89,8 +92,21 @@ pub(super) fn dead_letter(
             ("from", from.as_ref().map_or("null".into(), id_object)),
             ("message", message),
             ("reason", reason),
+            ("summary", or_null(summary.map(json::string))),
         ]),
     }
+}
+
+/// Describes a message of the library to a workflow, whose value is a private type.
+fn internal_summary(to: &ActorId, message: &Encoded, stats: &Stats) -> Option<&'static str> {
+    /// This variant of `WorkflowMessage`.
+    #[derive(Deserialize)]
+    enum Only {
+        Internal(IgnoredAny),
+    }
+
+    let is_workflow = stats.workflows.contains_key(to.type_name());
+    (is_workflow && message.decode::<Only>().is_ok()).then_some("a report for the workflow")
 }
 
 pub(super) const EFFECT_HEADER: &[&str] =
@@ -101,6 +117,7 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
     let id = effect.id.to_string();
     let status = effect_status(effect, stats);
     let value = json::value(&effect.effect);
+    let summary = workflow_summary(effect, stats);
     let age = progress.requested_at.map(seconds_since);
     let reason = match &effect.status {
         EffectStatus::Failed(reason) => Some(json::string(reason)),
@@ -116,7 +133,7 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
             age.map_or("-".into(), rounded),
             progress.attempts.to_string(),
             progress.retry_at.filter(|_| status == "active").map_or("-".into(), retry_in),
-            short(&value),
+            short(summary.as_ref().unwrap_or(&value)),
             reason.as_deref().map_or("-".into(), short),
         ],
         json: json::object(&[
@@ -130,8 +147,18 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
             ("attempts", progress.attempts.to_string()),
             ("retry_at", or_null(progress.retry_at.map(|at| json::string(&time(at))))),
             ("trace", or_null(progress.trace.map(|trace| json::string(&trace.to_string())))),
+            ("summary", or_null(summary.as_deref().map(json::string))),
         ]),
     }
+}
+
+/// Describes the effect of a workflow, whose value is a private type of the library.
+fn workflow_summary(effect: &PendingEffect, stats: &Stats) -> Option<String> {
+    stats.workflows.contains_key(effect.actor.type_name()).then(|| match effect.workflow_step() {
+        Some(step) if step.is_undo => format!("undo step with the key {}", step.key),
+        Some(step) => format!("step with the key {}", step.key),
+        None => "runs the workflow's code".into(),
+    })
 }
 
 fn effect_status(effect: &PendingEffect, stats: &Stats) -> &'static str {
@@ -193,7 +220,7 @@ pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats:
         ("timers", json::array(timers)),
         ("waits_for", or_null(waits_for.as_deref().map(json::string))),
         ("messages", messages),
-        ("dead_letters", excerpt(dead_letters, |letter| dead_letter(letter).json)),
+        ("dead_letters", excerpt(dead_letters, |letter| dead_letter(letter, stats).json)),
         ("effects", excerpt(effects, |pending| effect(pending, stats).json)),
         ("events", json::array(events)),
     ])

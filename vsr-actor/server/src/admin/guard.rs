@@ -57,6 +57,12 @@ impl Guard {
         self.key.as_ref().filter(|key| key.is_token).map(|key| key.secret.clone())
     }
 
+    /// Describes the secret that each admitted request has presented.
+    pub(super) fn credential(&self) -> Option<&'static str> {
+        let key = self.key.as_ref()?;
+        Some(if key.is_token { "the admin token" } else { "the client password" })
+    }
+
     /// Returns the status and the text of the refusal, if the request is not allowed.
     pub(super) async fn check<B>(
         &self,

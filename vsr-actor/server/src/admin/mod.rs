@@ -11,6 +11,7 @@ pub(crate) use state::{Phase, ProcessState, refusals};
 
 use crate::{
     Options,
+    auth::Operator,
     group::Group,
     http::{
         self, BACKUP_STORED, CONFIRMED_BACKUP, Caller, FINAL, IdleTimer, PROMETHEUS, ResponseBody,
@@ -225,8 +226,10 @@ impl Admin {
                 "the body is longer than 64 KiB, or not UTF-8".into(),
             ));
         };
+
+        let operator = Operator::new(head.uri().query(), caller.address, self.guard.credential());
         tokio::select! {
-            answer = self.act(head.uri().path(), text) => answer,
+            answer = self.act(head.uri().path(), operator, text) => answer,
             () = keep_open(&caller.timer) => {
                 let reason = format!("no result after {WORK_SECONDS_MAX} seconds, so the outcome is unknown");
                 Err((StatusCode::GATEWAY_TIMEOUT, reason))
@@ -234,12 +237,17 @@ impl Admin {
         }
     }
 
-    async fn act(&self, path: &str, text: String) -> Result<Response<ResponseBody>, Refusal> {
+    async fn act(
+        &self,
+        path: &str,
+        operator: Operator,
+        text: String,
+    ) -> Result<Response<ResponseBody>, Refusal> {
         if let ("/do", Some(Group::Dev(cluster))) = (path, self.live.group()) {
             return Ok(outcome(faults::inject(&cluster, text.trim()).await));
         }
         if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
-            return Ok(outcome(route(&self.app, &self.roster()?.replica, text).await));
+            return Ok(outcome(route(&self.app, &self.roster()?.replica, operator, text).await));
         }
         if let (BACKUP_STORED, Some(state)) = (path, &self.state) {
             backup_body::note_backup(state.id);

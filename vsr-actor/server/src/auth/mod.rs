@@ -1,7 +1,9 @@
-//! Passwords and tokens, and a limit on how fast they can be guessed.
+//! Passwords and tokens, a limit on how fast they can be guessed, and what they prove about an operator.
 
+mod operator;
 mod password;
 mod throttle;
 
+pub(crate) use operator::Operator;
 pub use password::Password;
 pub use throttle::{AuthThrottle, Crowded};

@@ -43,6 +43,8 @@ const PAGE: &str = concat!(
     include_str!("actors.html"),
     include_str!("indexes.html"),
     include_str!("attention.html"),
+    include_str!("listing.html"),
+    include_str!("bulk.html"),
     include_str!("workflows.html")
 );
 const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");

@@ -1,5 +1,7 @@
 //! The requests and answers of the admin route `/actors`.
 
+pub(super) mod bulk;
+pub(super) mod filter;
 mod find;
 pub(super) mod workflows;
 

@@ -1,12 +1,12 @@
 //! The requests about workflows. Newer fields are sent only if they are set, because a replica of an earlier
 //! release refuses unknown fields.
 
+use super::{
+    bulk::{BulkAction, BulkChange, Target},
+    filter::Filter,
+};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 use vsr_actor::actors::workflows::saga::Choice;
-
-pub(crate) const STATUSES: [&str; 6] =
-    ["running", "stuck", "undo-failed", "completed", "failed", "cancelled"];
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -50,6 +50,30 @@ pub(crate) enum Request {
         update: String,
         message: Message,
     },
+    /// Returns the newest matches among the next pages, and the number of all matches there.
+    Recent {
+        name: String,
+        filter: Filter,
+        after: Option<Place>,
+    },
+    /// Returns one page of the targets of a change, and changes nothing.
+    Select {
+        change: BulkChange,
+        after: Option<Place>,
+    },
+    ChangeBatch {
+        change: BulkChange,
+        targets: Vec<Target>,
+    },
+}
+
+/// Where a search continues.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Place {
+    /// A cursor in the index of the workflows that need an operator.
+    Index(String),
+    Key(String),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -64,48 +88,14 @@ pub(crate) enum Change {
 }
 
 /// An operator's answer to the question of a saga.
-#[derive(Debug, Serialize, Deserialize, clap::Args)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[command(about = None, long_about = None)]
 pub(crate) struct Reply {
-    /// The number of the question, from `workflows show`.
     pub(crate) question: u64,
-    /// One of retry, done, not-done, completed, failed and resume. `workflows show` says which are possible, and what they do.
-    #[arg(value_parser = |word: &str| serde_json::from_value::<Choice>(word.into()))]
     pub(crate) choice: Choice,
-    /// The value of the operation for done, or the saga's output for completed, such as '"wire-17"'.
-    #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
+    /// As JSON.
     pub(crate) value: Option<String>,
-    /// How you know. The timeline keeps it.
-    #[arg(long, value_name = "TEXT")]
     pub(crate) note: Option<String>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, clap::Args)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Filter {
-    /// Lists only the workflows with this status.
-    #[arg(long, value_parser = STATUSES)]
-    pub(crate) status: Vec<String>,
-    /// Lists only the unfinished workflows that started under this version or an earlier one.
-    #[arg(long)]
-    pub(crate) version: Option<u32>,
-    /// Lists only the workflows that have passed their point of no return.
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) committed: bool,
-    /// Lists only the workflows that have ended without reading all their signals.
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) unread: bool,
-    /// Lists only the workflows that wait for a step whose last attempt has failed.
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) failing: bool,
-    /// Lists only the workflows that started longer ago than this, such as 2h. Without --status, only unfinished ones.
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) older_than: Option<Duration>,
 }
 
 /// A signal or an update for one workflow.
@@ -126,13 +116,18 @@ impl Request {
             Self::List { name, .. }
             | Self::Show { name, .. }
             | Self::Change { name, .. }
+            | Self::Recent { name, .. }
             | Self::RetryAll { name, .. } => Some(name),
+            Self::Select { change, .. } | Self::ChangeBatch { change, .. } => Some(&change.name),
             Self::Signal(message) | Self::Update { message, .. } => Some(&message.name),
         }
     }
 
     /// Signals and updates are not logged, because they and their replies are the application's data.
     pub(super) fn is_logged(&self) -> bool {
-        matches!(self, Self::Change { .. } | Self::RetryAll { .. } | Self::Release)
+        match self {
+            Self::ChangeBatch { change, .. } => !matches!(change.action, BulkAction::Signal { .. }),
+            _ => matches!(self, Self::Change { .. } | Self::RetryAll { .. } | Self::Release),
+        }
     }
 }

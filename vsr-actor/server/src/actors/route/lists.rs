@@ -71,7 +71,7 @@ async fn dead_letters(system: &ActorSystem, stats: &Stats, after: Option<u64>) -
     let letters = system.dead_letters(after).await?;
     Ok(Page {
         header: after.is_none().then_some(table::DEAD_LETTER_HEADER),
-        rows: letters.iter().map(table::dead_letter).collect(),
+        rows: letters.iter().map(|letter| table::dead_letter(letter, stats)).collect(),
         warning: paused(stats),
         next: letters.last().map(|last| List::DeadLetters { after: Some(last.id) }),
     })

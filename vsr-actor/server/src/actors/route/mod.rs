@@ -11,7 +11,7 @@ use super::{
     send::{Call, Types},
     table, workflows,
 };
-use crate::Program;
+use crate::{Program, auth::Operator};
 use vsr_actor::{
     ErrorChain,
     actors::{ActorSystem, Stats},
@@ -37,7 +37,12 @@ impl Group {
 }
 
 /// Answers a request. The command puts the binary's name before the commands that an error names.
-pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
+pub(super) async fn answer(
+    program: Program,
+    group: Group,
+    operator: Operator,
+    body: String,
+) -> Result<String, String> {
     let request: Request = serde_json::from_str(&body).map_err(|error| {
         format!(
             "the request is invalid ({error}): use the commands of the binary that the replica runs"
@@ -51,8 +56,9 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
         _ => "effects or dead letters",
     };
 
-    let mut answer =
-        execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+    let mut answer = execute(&group, &operator, request)
+        .await
+        .map_err(|error| ErrorChain(&*error).to_string())?;
 
     // A change of several pages is logged once, with the total on its last page.
     if let Some(command) = audit
@@ -61,6 +67,7 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
         tracing::info!(
             command,
             outcome = answer.output.lines().last(),
+            operator = operator.to_string(),
             "an operator has changed {subject}"
         );
     }
@@ -69,14 +76,14 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
     serde_json::to_string(&answer).map_err(|error| error.to_string())
 }
 
-async fn execute(group: &Group, request: Request) -> Outcome {
+async fn execute(group: &Group, operator: &Operator, request: Request) -> Outcome {
     let system = &group.system;
     let stats = &system.stats().await?;
 
     match request {
         Request::List { list, json } => lists::page(group, stats, list, json).await,
         Request::Workflows(request) => {
-            workflows::route::answer(system, group.types, stats, request).await
+            workflows::route::answer(system, group.types, stats, operator, request).await
         }
 
         Request::Indexes { json } => Ok(find::indexes(stats, json).into()),
@@ -116,7 +123,7 @@ async fn execute(group: &Group, request: Request) -> Outcome {
 async fn send(group: &Group, stats: &Stats, call: &Call) -> Outcome {
     check_type(stats, &call.type_name)?;
     let sending = (group.types.send)(&group.system, call)
-        .ok_or("this binary does not have that actor type")?;
+        .ok_or("this binary does not have that actor type")??;
     Ok(json::harmless(&sending.await?).into())
 }
 

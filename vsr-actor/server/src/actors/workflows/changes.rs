@@ -11,8 +11,9 @@ use crate::actors::{
         Answer, Outcome, Request as ActorRequest,
         workflows::{Change, Message, Reply, Request},
     },
-    send::{Call, Types, failed},
+    send::{Call, Sending, Types, failed},
 };
+use crate::auth::Operator;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::{
@@ -21,7 +22,7 @@ use tokio::{
 };
 use vsr_actor::actors::{
     ActorSystem, Failure, Stats,
-    workflows::{Timeline, TimelineEntry, WorkflowStatus, saga::OperatorAnswer},
+    workflows::{Timeline, TimelineEntry, TimelineStatus, WorkflowStatus, saga::OperatorAnswer},
 };
 
 /// How long a retry waits for the workflow's code, which does not run while effects are held.
@@ -37,7 +38,13 @@ const ASKS: &str =
     "the saga asks a question, which only `workflows answer` ends: see `workflows show`";
 const NOT_UNDO_FAILED: &str = "only a workflow that is undo-failed, is stuck while it undoes its work, or has a possible loss can be resolved: see `workflows show`";
 
-pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: Change) -> Outcome {
+pub(super) async fn change(
+    system: &ActorSystem,
+    operator: &Operator,
+    name: &str,
+    key: &str,
+    change: Change,
+) -> Outcome {
     let before = system.workflow_timeline(name, key).await?.ok_or(Failure::NoWorkflow)?;
     let (verb, note) = match change {
         Change::Cancel => {
@@ -48,7 +55,8 @@ pub(super) async fn change(system: &ActorSystem, name: &str, key: &str, change: 
         }
         Change::Question => return questions::raise(system, name, key).await,
         Change::Answer(reply) => {
-            system.answer_saga(name, key, answer_of(reply)?).await?;
+            let answer = answer_of(reply)?.with_author(operator.to_string());
+            system.answer_saga(name, key, answer).await?;
             ("answered the question of", Some(next_status(system, name, key).await))
         }
         Change::Resolve { .. } if before.question.is_some() => return Err(ASKS.into()),
@@ -91,10 +99,9 @@ fn cancellation_note(timeline: &Timeline) -> Option<&'static str> {
 
 /// Names what a deleted workflow leaves behind. The journal does not say which operation an undo action reverses.
 fn deletion_note(timeline: &Timeline) -> Option<String> {
-    let is_done =
-        |entry: &TimelineEntry| entry.ended_at.is_some() && !entry.has_failed && !entry.is_dropped;
     let operations = timeline.entries.iter().filter(|entry| entry.has_effect);
-    let (done, uncertain): (Vec<_>, Vec<_>) = operations.partition(|entry| is_done(entry));
+    let (done, uncertain): (Vec<_>, Vec<_>) =
+        operations.partition(|entry| entry.status == TimelineStatus::Done);
     let (undone, done): (Vec<_>, Vec<_>) = done.into_iter().partition(|entry| entry.is_undo);
 
     let lines = [
@@ -212,16 +219,29 @@ pub(super) async fn retry_page(
 }
 
 pub(super) async fn signal(system: &ActorSystem, types: Types, message: Message) -> Outcome {
+    let output = format!(
+        "queued the signal for {} {}\n",
+        json::word(&message.name),
+        json::word(&message.key)
+    );
+    prepare_signal(system, types, message)?.await?;
+    Ok(output.into())
+}
+
+/// Checks a signal, and returns the future that sends it.
+pub(super) fn prepare_signal(
+    system: &ActorSystem,
+    types: Types,
+    message: Message,
+) -> Result<Sending, String> {
     let Message { name, key, value, idempotency_key } = message;
-    let output = format!("queued the signal for {} {}\n", json::word(&name), json::word(&key));
 
     // The text is passed on, because a parsed value would round the largest numbers.
     parse(&value)?;
     let value = value.trim_start_matches(BYTE_ORDER_MARK).to_owned();
     let call =
         Call { type_name: name, key, message: json::object(&[("Signal", value)]), idempotency_key };
-    (types.send)(system, &call).ok_or("this binary does not have that workflow type")?.await?;
-    Ok(output.into())
+    (types.send)(system, &call).ok_or("this binary does not have that workflow type")?
 }
 
 pub(super) async fn update(

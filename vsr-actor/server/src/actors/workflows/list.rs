@@ -1,16 +1,17 @@
-//! Answers `workflows list`.
+//! Finds the workflows that match a filter, and answers `workflows list`.
 
 use super::rows;
 use crate::actors::{
     protocol::{
         Answer, Outcome, Request as ActorRequest,
-        workflows::{Filter, Request, STATUSES},
+        filter::{Filter, STATUSES},
+        workflows::{Place, Request},
     },
     table::page_text,
 };
 use std::time::{Duration, UNIX_EPOCH};
 use vsr_actor::actors::{
-    ActorError, ActorSystem, Stats,
+    ActorError, ActorSystem, Failure, Stats,
     workflows::{WorkflowInfo, WorkflowStatus},
 };
 
@@ -61,6 +62,37 @@ pub(super) async fn candidates(
     Ok((page, last))
 }
 
+/// Returns the matches of one page, and where the search continues. Unlike [`candidates`], whose requests earlier
+/// releases must understand, it can follow the index over several pages.
+pub(super) async fn matches(
+    system: &ActorSystem,
+    name: &str,
+    filter: &Filter,
+    after: Option<Place>,
+) -> Outcome<(Vec<WorkflowInfo>, Option<Place>)> {
+    let from_index = async |cursor| {
+        let page = system.workflows_needing_operator(name, cursor).await?;
+        Ok((page.rows, page.next.map(|cursor| Place::Index(cursor.to_string()))))
+    };
+    let from_scan = async |key: Option<String>| {
+        let page = candidates(system, name, key.as_deref(), false).await;
+        page.map(|(rows, last)| (rows, last.map(Place::Key)))
+    };
+
+    let (mut rows, next) = match after {
+        Some(Place::Index(cursor)) => from_index(Some(cursor.parse()?)).await,
+        Some(Place::Key(key)) => from_scan(Some(key)).await,
+        None if filter.is_within_index() => match from_index(None).await {
+            Err(ActorError::Failed(Failure::IndexNotReady { .. })) => from_scan(None).await,
+            page => page,
+        },
+        None => from_scan(None).await,
+    }?;
+
+    rows.retain(|info| filter.takes(info));
+    Ok((rows, next))
+}
+
 pub(super) fn needs_operator(info: &WorkflowInfo) -> bool {
     matches!(info.status, WorkflowStatus::Stuck | WorkflowStatus::UndoFailed)
 }
@@ -77,7 +109,7 @@ impl Filter {
             && self.status.iter().all(|status| matches!(status.as_str(), "stuck" | "undo-failed"))
     }
 
-    fn takes(&self, info: &WorkflowInfo) -> bool {
+    pub(super) fn takes(&self, info: &WorkflowInfo) -> bool {
         let age =
             (UNIX_EPOCH + Duration::from_nanos(info.started_at)).elapsed().unwrap_or_default();
         let is_failing = info.waits_for.as_ref().is_some_and(|wait| wait.error.is_some());

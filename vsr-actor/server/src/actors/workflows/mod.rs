@@ -1,11 +1,14 @@
 //! The command `workflows`.
 
 mod attention;
+mod bulk;
 mod changes;
 mod check;
 pub(super) mod discards;
 mod list;
+mod one_or_many;
 mod questions;
+mod recent;
 pub(super) mod route;
 mod rows;
 mod show;
@@ -15,16 +18,18 @@ use super::{
     client::{Format, send, unquoted},
     protocol::{
         Request as ActorRequest,
-        workflows::{Change, Filter, Message, Reply, Request},
+        filter::Filter,
+        workflows::{Change, Message, Request},
     },
 };
 use crate::{
-    AdminClient,
+    AdminClient, Program,
     command_line::{Command, MakeEffects},
     machine::App,
     settings::Layer,
 };
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use one_or_many::{Addressees, AnswerArguments, OneOrMany, SignalArguments};
 use std::{
     io::{self, IsTerminal},
     path::PathBuf,
@@ -65,7 +70,9 @@ enum Action<S: Args> {
         layout: Layout,
     },
     /// Asks a workflow to stop and to undo its work. Steps that have begun finish first, unless they make it stuck.
-    Cancel(One),
+    ///
+    /// With filters in place of the key, it counts the workflows, asks, and cancels them all: `cancel [TYPE] --older-than 2h`.
+    Cancel(Addressees),
     /// Continues a stuck workflow now, runs its failed undo actions again, or ends the backoff of its steps.
     Retry {
         /// The name of the workflow's type.
@@ -90,23 +97,19 @@ enum Action<S: Args> {
         note: String,
     },
     /// Answers the question of a saga. An answer that is invalid or repeated changes nothing.
-    Answer {
-        #[command(flatten)]
-        workflow: One,
-        #[command(flatten)]
-        reply: Reply,
-    },
+    ///
+    /// With filters in place of the key and the number, it counts the sagas, asks, and retries them all:
+    /// `answer [TYPE] retry --status stuck`. No other answer works with filters.
+    Answer(AnswerArguments),
     /// After a restore, makes a saga and its children ask, because a provider has heard from them since the backup.
     Question(One),
     /// Ends the hold of sagas after a restore or a force. First redeliver webhooks, and use `workflows question`.
     Release,
     /// Queues a signal for a workflow.
-    Signal {
-        #[command(flatten)]
-        workflow: One,
-        #[command(flatten)]
-        content: Content,
-    },
+    ///
+    /// With filters in place of the key, it counts the workflows, asks, and signals them all:
+    /// `signal TYPE JSON --status running --idempotency-key KEY`.
+    Signal(SignalArguments),
     /// Asks a workflow to change its state, and prints the reply as JSON. It fails if the workflow refuses.
     Update {
         #[command(flatten)]
@@ -229,8 +232,8 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
             Some(key) if layout.is_wide() => return wide::show(program, &client, &name, &key),
             key => key.map(|key| Request::Show { name, key, json: layout.json, wide: false }),
         },
-        Action::Cancel(workflow) => workflow.change(Change::Cancel),
-        Action::Answer { workflow, reply } => workflow.change(Change::Answer(reply)),
+        Action::Cancel(addressees) => return change(program, &client, addressees.cancel()),
+        Action::Answer(arguments) => return change(program, &client, arguments.parse()),
         Action::Question(workflow) => workflow.change(Change::Question),
         Action::Release => Some(Request::Release),
         Action::Delete(workflow) => workflow.change(Change::Delete),
@@ -241,7 +244,7 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
         Action::Retry { name, key: None, .. } => {
             Some(Request::RetryAll { name, after: None, count: 0 })
         }
-        Action::Signal { workflow, content } => workflow.message(content).map(Request::Signal),
+        Action::Signal(arguments) => return change(program, &client, arguments.parse()),
         Action::Update { workflow, update, content } => {
             workflow.message(content).map(|message| Request::Update { update, message })
         }
@@ -249,4 +252,17 @@ fn run<T: ActorTypes, const VERSION: u32, S: Layer>(
 
     let Some(request) = request else { return ExitCode::from(2) };
     send(program, &client, vec![ActorRequest::Workflows(request)])
+}
+
+fn change(program: &Program, client: &AdminClient, parsed: Result<OneOrMany, String>) -> ExitCode {
+    match parsed {
+        Ok(OneOrMany::One(request)) => {
+            send(program, client, vec![ActorRequest::Workflows(request)])
+        }
+        Ok(OneOrMany::Many(command)) => command.run(program, client),
+        Err(mistake) => {
+            eprintln!("error: {}", program.message(&mistake));
+            ExitCode::from(2)
+        }
+    }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use vsr_actor::actors::{
     ActorSystem, Stats,
     workflows::{
-        TimelineEntry,
+        TimelineEntry, TimelineStatus,
         saga::{Choice, Question, QuestionKind},
     },
 };
@@ -40,12 +40,17 @@ fn meaning(choice: Choice, kind: QuestionKind) -> &'static str {
     }
 }
 
-/// Leaves out a retry whose time has passed since the saga asked.
-fn choices(question: &Question) -> impl Iterator<Item = (String, &'static str)> {
+/// Whether the time for a retry has not passed since the saga asked.
+pub(super) fn takes_retry(question: &Question) -> bool {
     let is_past = |time| (UNIX_EPOCH + Duration::from_nanos(time)).elapsed().is_ok();
-    let has_expired = question.retry_until.is_some_and(is_past);
-    let possible =
-        question.choices.iter().filter(move |choice| **choice != Choice::Retry || !has_expired);
+    question.choices.contains(&Choice::Retry) && !question.retry_until.is_some_and(is_past)
+}
+
+fn choices(question: &Question) -> impl Iterator<Item = (String, &'static str)> {
+    let possible = question
+        .choices
+        .iter()
+        .filter(move |choice| **choice != Choice::Retry || takes_retry(question));
     possible.map(|choice| (choice.to_string(), meaning(*choice, question.kind)))
 }
 
@@ -87,7 +92,7 @@ fn describe(entry: &TimelineEntry) -> String {
         Some(json::harmless(&entry.to_string())),
         entry.input.as_ref().map(|input| format!("input {}", json::value(input))),
         entry.key.as_ref().map(|key| format!("key {key}")),
-        (entry.stands && entry.has_failed).then(|| "outcome unknown".into()),
+        (entry.status == TimelineStatus::Unknown).then(|| "outcome unknown".into()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

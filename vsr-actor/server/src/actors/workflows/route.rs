@@ -1,17 +1,19 @@
 //! Answers the requests of the command `workflows`, and of the live page.
 
-use super::{attention, changes, list, questions, show};
+use super::{attention, bulk, changes, list, questions, recent, show};
 use crate::actors::{
     json,
     protocol::{Outcome, workflows::Request},
     send::Types,
 };
+use crate::auth::Operator;
 use vsr_actor::actors::{ActorSystem, Stats};
 
 pub(in crate::actors) async fn answer(
     system: &ActorSystem,
     types: Types,
     stats: &Stats,
+    operator: &Operator,
     request: Request,
 ) -> Outcome {
     if let Some(name) = request.type_name() {
@@ -30,9 +32,16 @@ pub(in crate::actors) async fn answer(
             let output = if json { details.json(&name, stats) } else { details.text(wide) };
             Ok(output.into())
         }
-        Request::Change { name, key, change } => changes::change(system, &name, &key, change).await,
+        Request::Change { name, key, change } => {
+            changes::change(system, operator, &name, &key, change).await
+        }
         Request::RetryAll { name, after, count } => {
             changes::retry_page(system, name, after, count).await
+        }
+        Request::Recent { name, filter, after } => recent::page(system, name, filter, after).await,
+        Request::Select { change, after } => bulk::select(system, types, change, after).await,
+        Request::ChangeBatch { change, targets } => {
+            bulk::apply(system, types, operator, change, targets).await
         }
         Request::Release => questions::release(system, stats).await,
         Request::Signal(message) => changes::signal(system, types, message).await,

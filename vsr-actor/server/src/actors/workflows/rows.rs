@@ -2,11 +2,11 @@
 
 use crate::actors::{
     json,
-    protocol::workflows::STATUSES,
+    protocol::filter::STATUSES,
     table::{Row, id_object, or_null, short, time},
 };
 use std::time::Duration;
-use vsr_actor::actors::workflows::{TimelineEntry, WorkflowCounts, WorkflowInfo};
+use vsr_actor::actors::workflows::{TimelineEntry, TimelineStatus, WorkflowCounts, WorkflowInfo};
 
 pub(super) const WORKFLOW_HEADER: &[&str] = &["key", "status", "version", "started", "reason"];
 pub(super) const ENTRY_HEADER: &[&str] =
@@ -82,27 +82,27 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
         humantime::format_duration(Duration::from_nanos(end.saturating_sub(entry.started_at)))
             .to_string()
     });
-    let status = match entry.ended_at {
-        None => "pending",
-        Some(_) if entry.is_dropped => "dropped",
-        Some(_) if entry.has_failed => "failed",
-        Some(_) => "done",
+    let status = entry.status.to_string();
+    let error = match entry.error.as_deref().map(json::string) {
+        // The receiver's own words come last, and an operator needs them to find the outcome.
+        Some(error) if entry.status == TimelineStatus::Unknown => error,
+        error => cell(error),
     };
 
     let cells = vec![
         time(entry.started_at),
         json::harmless(&operation),
-        status.into(),
+        status.clone(),
         cell(took.or(entry.due.map(|due| format!("due {}", time(due))))),
         cell((entry.attempts > 0).then(|| entry.attempts.to_string())),
         cell(value.clone()),
-        cell(entry.error.as_deref().map(json::string)),
+        error,
         cell(entry.effect.map(|id| id.to_string())),
     ];
 
     let fields = [
         ("operation", json::string(&operation)),
-        ("status", json::string(status)),
+        ("status", json::string(&status)),
         ("started_at", json::string(&time(entry.started_at))),
         ("ended_at", json_text(entry.ended_at.map(time))),
         ("due", json_text(entry.due.map(time))),
@@ -116,6 +116,8 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
         ("stands", entry.stands.to_string()),
         ("undo", entry.is_undo.to_string()),
         ("child", or_null(entry.child.as_ref().map(id_object))),
+        ("retry_until", json_text(entry.retry_until.map(time))),
+        ("author", json_text(entry.author.as_ref())),
     ];
     Row { cells, json: json::object(&[&fields, more].concat()) }
 }

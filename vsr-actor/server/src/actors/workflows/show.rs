@@ -19,6 +19,8 @@ use vsr_actor::actors::{
 const CHILDREN_MAX: usize = 50;
 const DEPTH_MAX: usize = 4;
 
+const OPERATION_COLUMN: usize = 1;
+
 pub(super) struct Details {
     timeline: Timeline,
     child_errors: BTreeMap<ActorId, String>,
@@ -78,12 +80,16 @@ impl Details {
         entry.error = self.child_error(&entry).cloned().or(entry.error);
 
         let mut row = rows::entry(&entry, &[]);
+        // The input of a call names its method.
+        if let Some(input) = entry.input.as_ref().map(json::value).filter(|input| input != "null") {
+            row.cells[OPERATION_COLUMN] += &format!(" {}", table::short(&input));
+        }
         row.cells.push(cell(entry.key.as_deref().map(json::word)));
         row
     }
 
     fn facts(&self, is_wide: bool) -> Vec<Vec<String>> {
-        let Timeline { info, input, parents, .. } = &self.timeline;
+        let Timeline { info, input, entries, parents, .. } = &self.timeline;
         let state = info
             .state
             .as_ref()
@@ -105,6 +111,8 @@ impl Details {
                     .then(|| format!("{} of its signals", info.unread_signals)),
             ),
         ];
+        facts.extend(entries.iter().map(|entry| ("retrying", retries(entry))));
+        facts.extend(entries.iter().map(|entry| ("answered", authorship(entry))));
 
         if is_wide {
             facts.extend([
@@ -116,6 +124,20 @@ impl Details {
         }
         facts.into_iter().filter_map(|(name, text)| Some(vec![name.into(), text?])).collect()
     }
+}
+
+/// Says how long a failing step is retried.
+fn retries(entry: &TimelineEntry) -> Option<String> {
+    let limit = match entry.retry_until {
+        Some(until) => format!("until {} at the latest", time(until)),
+        None => entry.effect.and(entry.due).map(|_| "without a time limit".into())?,
+    };
+    entry.error.is_some().then(|| json::harmless(&format!("{entry} {limit}")))
+}
+
+fn authorship(entry: &TimelineEntry) -> Option<String> {
+    let author = json::harmless(entry.author.as_ref()?);
+    Some(format!("{} by {author}", time(entry.started_at)))
 }
 
 /// Describes the error that holds up a child, or the descendant for which it waits.

@@ -6,10 +6,7 @@ use crate::{
     actors::{
         client::{ask, write},
         json,
-        protocol::{
-            Request as ActorRequest,
-            workflows::{Filter, Request},
-        },
+        protocol::{Request as ActorRequest, filter::Filter, workflows::Request},
         table::{Row, page_text, rounded},
     },
     process::{self, Level},
@@ -117,7 +114,7 @@ pub(super) fn list(
     })
 }
 
-async fn type_names(
+pub(super) async fn type_names(
     program: &Program,
     client: &AdminClient,
 ) -> Result<Vec<String>, Box<dyn Error>> {

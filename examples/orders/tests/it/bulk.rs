@@ -1,0 +1,251 @@
+//! The commands that retry, cancel or signal many orders.
+
+use crate::{
+    carrier::{CarrierOutage, order_pens},
+    shop::{CURRENT, Shop},
+};
+use serde_json::json;
+use std::time::Duration;
+use vsr_server::prelude::*;
+use vsr_test_support::{Process, http, until};
+
+const RETRY: &str = "workflows answer order retry --status stuck";
+const SIGNAL: &str = "workflows signal order true --status running --idempotency-key ticket-7";
+
+/// Starts orders that stay at their charges, where they collect signals.
+fn start_waiting(shop: &Shop, keys: impl IntoIterator<Item: ToString>) {
+    shop.runtime.block_on(shop.connect().hold_effects(Some("charge"))).unwrap();
+    order_pens(shop, keys);
+}
+
+/// Returns how often each order has this row in its timeline.
+fn counts_of(shop: &Shop, row: &str, keys: impl IntoIterator<Item: ToString>) -> Vec<usize> {
+    let system = shop.connect();
+    let count = |key: String| {
+        let timeline = shop.runtime.block_on(system.workflow_timeline("order", &key)).unwrap();
+        timeline.unwrap().entries.iter().filter(|entry| entry.to_string() == row).count()
+    };
+    keys.into_iter().map(|key| count(key.to_string())).collect()
+}
+
+#[track_caller]
+fn assert_has(output: &str, text: &str) {
+    assert!(output.contains(text), "{text:?} is missing from {output}");
+}
+
+#[test]
+fn one_command_retries_all_orders_and_its_repeat_changes_nothing() {
+    let outage = CarrierOutage::start();
+    order_pens(&outage.shop, 0..60);
+    outage.give_up(60);
+    outage.end();
+
+    let output = outage.shop.ok(&format!("{RETRY} --yes --note ticket-7"));
+    assert_has(&output, "selected 60 workflows: order ");
+    assert_has(&output, "50 of 60\n60 of 60\nanswered retry for 60 of 60 workflows\n");
+    assert_has(&outage.shop.ok("workflows show order 7"), "ticket-7");
+
+    assert_eq!(outage.shop.ok(&format!("{RETRY} --yes")), "no workflow to change\n");
+    outage.assert_books_agree(60);
+}
+
+#[test]
+fn mistakes_and_other_answers_than_retry_change_nothing() {
+    let (shop, _server) = crate::questions::unanswered_wire();
+    let before = shop.ok("workflows show payout 17 --json");
+
+    for (line, message) in [
+        ("answer retry --status stuck", "selected 1 workflow: payout 17\n"),
+        ("cancel --status stuck", "give --yes"),
+        ("cancel payout --yes", "either a key"),
+        ("cancel payout 17 --status stuck --yes", "either a key"),
+        ("cancel 17 --status stuck --yes", "there is no workflow type"),
+        ("answer payout retry --yes", "either a key"),
+        ("answer payout retry --status stuck --value 5 --yes", "takes no value"),
+        ("answer payout 17 last retry", "not the number of a question"),
+        ("signal payout null --status stuck --yes", "add --idempotency-key"),
+        ("signal payout null --status stuck --idempotency-key=", "key is empty"),
+        ("signal payout -5 --status stuck --idempotency-key 1", "the message is invalid"),
+    ] {
+        let (has_succeeded, output) = shop.run(&format!("workflows {line}"));
+        assert!(!has_succeeded && output.contains(message), "{line}: {output}");
+    }
+
+    for choice in ["done", "not-done", "completed", "failed", "resume"] {
+        let (_, output) =
+            shop.run(&format!("workflows answer payout {choice} --status stuck --yes"));
+        assert_has(&output, "only retry can answer many");
+
+        let action = json!({ "answer-retry": { "note": "", "choice": choice } });
+        let change = json!({ "name": "payout", "filter": { "status": [] }, "action": action });
+        let request =
+            json!({ "workflows": { "change-batch": { "change": change, "targets": [] } } });
+        assert_has(&post(&shop, &request.to_string()), "unknown field `choice`");
+    }
+    assert_eq!(shop.ok("workflows show payout 17 --json"), before);
+}
+
+fn post(shop: &Shop, body: &str) -> String {
+    let head = "POST /actors HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: close";
+    let request = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    http(("127.0.0.1", shop.ports(0)[2]), &request, None).unwrap()
+}
+
+#[derive(Serialize, Deserialize)]
+struct Wire;
+
+#[saga(name = "wire")]
+impl Wire {
+    async fn run(self, mut cx: Saga<Self>) -> Result<(), Aborted> {
+        let wire = step("wire", (), async |(), _| Err::<(), _>("no answer".into()));
+        cx.irreversible(wire.key_lifetime(Duration::from_millis(1))).await
+    }
+}
+
+#[test]
+fn a_saga_whose_key_has_expired_is_not_counted_for_a_retry() {
+    let shop = Shop::new(1);
+    let _server = shop.serve_in_process::<Run<Wire>>(Actors::<Run<Wire>>::workflows(()));
+    shop.ok(r#"actors send wire 17 {"Start":null}"#);
+    shop.await_question("wire 17");
+
+    assert_eq!(
+        shop.ok("workflows answer retry --status stuck --yes"),
+        "skipped 1 (cannot be retried safely, and needs its own answer): wire 17\nno workflow to change\n"
+    );
+}
+
+#[test]
+fn long_keys_with_escapes_fit_into_batches_and_stay_text() {
+    let (shop, _server) = Shop::small();
+    let keys = (0..20).map(|number| format!("{}{number}", "\u{1b}".repeat(1000)));
+    start_waiting(&shop, keys.clone());
+
+    let output = shop.ok("workflows cancel --status running --yes");
+    assert!(!output.contains('\u{1b}'));
+    assert_has(&output, "requested the cancellation of 20 of 20 workflows");
+
+    assert_has(&shop.ok("workflows cancel --status running --yes"), "no workflow to change");
+    assert_eq!(counts_of(&shop, "cancellation", keys), [1; 20]);
+}
+
+#[test]
+fn a_signal_that_some_orders_refuse_fails_the_command_and_names_them() {
+    let (shop, _server) = Shop::small();
+    start_waiting(&shop, ["a", "b"]);
+    shop.ok("workflows signal order a false --idempotency-key ticket-7");
+
+    let (has_succeeded, output) = shop.run(&format!("{SIGNAL} --yes"));
+    assert!(!has_succeeded);
+    assert_has(&output, "failed for 1 (the idempotency key was already used");
+    assert_has(&output, "order a\nthe signal has reached 1 of 2 workflows");
+}
+
+#[test]
+fn a_signal_that_is_repeated_after_a_failover_reaches_each_order_once() {
+    const ORDERS: usize = 260;
+    let shop = Shop::new(3);
+    let mut servers = [0, 1, 2].map(|id| shop.start(CURRENT, id, ""));
+    shop.await_ready(0);
+    shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
+    start_waiting(&shop, 0..ORDERS);
+
+    // Wherever the kill hits, the first batch has been committed, and is sent again.
+    let primary = shop.primary();
+    let line = format!("{SIGNAL} --yes --admin 127.0.0.1:{}", shop.ports(primary)[2]);
+    let mut interrupted = shop.spawn(CURRENT, &line);
+    await_text(&interrupted, "50 of 260");
+    servers[usize::from(primary)].kill();
+    interrupted.wait();
+
+    let (_, output) = shop.run_at(shop.primary(), &format!("{SIGNAL} --yes"));
+    assert_has(&output, "the signal has reached 260 of 260 workflows");
+    assert_eq!(counts_of(&shop, "signal", 0..ORDERS), [1; ORDERS]);
+}
+
+fn await_text(process: &Process, text: &str) {
+    until(|| {
+        let output = process.output();
+        if output.contains(text) { Ok(()) } else { Err(output) }
+    });
+}
+
+/// These need `script` of util-linux.
+#[cfg(target_os = "linux")]
+mod on_a_terminal {
+    use super::*;
+    use std::{
+        io::Write,
+        process::{Command, Stdio},
+    };
+
+    /// A command that has counted its workflows, and waits for the operator.
+    struct Prompt(Process);
+
+    impl Prompt {
+        fn of(shop: &Shop, line: &str) -> Self {
+            let line = format!("'{CURRENT}' {line} --admin 127.0.0.1:{}", shop.ports(0)[2]);
+            let mut script = Command::new("script");
+            script
+                .args(["--quiet", "--command", &line, "/dev/null"])
+                .env("SHELL", "/bin/sh")
+                .stdin(Stdio::piped());
+
+            let process = Process::spawn(&mut script, &shop.directory);
+            await_text(&process, "to continue: ");
+            Self(process)
+        }
+
+        fn answer(mut self, word: &str) -> String {
+            writeln!(self.0.child.stdin.as_mut().unwrap(), "{word}").unwrap();
+            self.0.wait();
+            self.0.output()
+        }
+    }
+
+    #[test]
+    fn a_retry_answers_only_the_questions_that_were_counted() {
+        let outage = CarrierOutage::start();
+        let shop = &outage.shop;
+        order_pens(shop, ["same", "again"]);
+        outage.give_up(2);
+        assert_has(&Prompt::of(shop, RETRY).answer(""), "nothing was changed");
+
+        let prompt = Prompt::of(shop, RETRY);
+        shop.ok(&format!(
+            "workflows answer order again {} retry",
+            shop.await_question("order again")
+        ));
+        order_pens(shop, ["late"]);
+        outage.give_up(2);
+
+        let output = prompt.answer("yes");
+        assert_has(&output, "skipped 1 (asks another question by now): order again");
+        assert_has(&output, "answered retry for 1 of 2 workflows");
+        assert_eq!(counts_of(shop, "answer retry", ["same", "again", "late"]), [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_cancellation_spares_an_order_that_has_recovered_and_a_new_one_with_a_counted_key() {
+        let outage = CarrierOutage::start();
+        let shop = &outage.shop;
+        let keys = ["same", "recovered", "replaced"];
+        order_pens(shop, keys);
+        outage.give_up(3);
+
+        let prompt = Prompt::of(shop, "workflows cancel order --status stuck");
+        shop.ok("workflows delete order replaced");
+        order_pens(shop, ["replaced"]);
+        outage.give_up(1);
+        shop.ok(&format!(
+            "workflows answer order recovered {} retry",
+            shop.await_question("order recovered")
+        ));
+
+        assert_has(
+            &prompt.answer("yes"),
+            "skipped 1 (no longer matches the filter): order recovered",
+        );
+        assert_eq!(counts_of(shop, "cancellation", keys), [1, 0, 0]);
+    }
+}

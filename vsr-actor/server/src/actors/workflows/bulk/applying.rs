@@ -1,0 +1,151 @@
+//! Changes one batch of the workflows that an operator has confirmed.
+//!
+//! A batch is safe to send again: an answer names its question, a signal has an idempotency key, and a workflow
+//! accepts only one cancellation.
+
+use super::{
+    rules::{ENDED, GONE},
+    selecting::BATCH_MAX,
+};
+use crate::{
+    actors::{
+        protocol::{
+            Outcome,
+            bulk::{BatchReport, BulkAction, BulkChange, Target},
+            workflows::Message,
+        },
+        send::{SendError, Types},
+        table::time,
+        workflows::changes::prepare_signal,
+    },
+    auth::Operator,
+};
+use std::sync::Arc;
+use tokio::task::JoinSet;
+use vsr_actor::{
+    ErrorChain,
+    actors::{
+        ActorError, ActorSystem, Failure,
+        workflows::saga::{Choice, OperatorAnswer},
+    },
+};
+
+/// Why a target does not count as done.
+enum Miss {
+    Skipped(&'static str),
+    Failed(String),
+}
+
+impl From<ActorError> for Miss {
+    fn from(error: ActorError) -> Self {
+        let text = ErrorChain(&error).to_string();
+        match error {
+            ActorError::Failed(Failure::NoWorkflow) => Self::Skipped(GONE),
+            ActorError::Failed(Failure::WorkflowEnded) => Self::Skipped(ENDED),
+            _ if error.outcome() == vsr_actor::Outcome::NotExecuted => Self::Failed(text),
+            _ => Self::Failed(format!("may have been changed: {text}")),
+        }
+    }
+}
+
+struct Batch {
+    system: ActorSystem,
+    types: Types,
+    author: String,
+    change: BulkChange,
+}
+
+pub(in crate::actors::workflows) async fn apply(
+    system: &ActorSystem,
+    types: Types,
+    operator: &Operator,
+    change: BulkChange,
+    targets: Vec<Target>,
+) -> Outcome {
+    if targets.len() > BATCH_MAX {
+        return Err(format!(
+            "a batch has at most {BATCH_MAX} workflows: send them in several requests"
+        )
+        .into());
+    }
+
+    let batch =
+        Arc::new(Batch { system: system.clone(), types, author: operator.to_string(), change });
+    let mut changes = JoinSet::new();
+    for target in targets {
+        let batch = batch.clone();
+        changes.spawn(async move { (batch.apply_to(&target).await, target.key) });
+    }
+
+    let mut report = BatchReport::default();
+    for (result, key) in changes.join_all().await {
+        match result {
+            Ok(()) => report.done += 1,
+            Err(Miss::Skipped(reason)) => {
+                report.skipped.entry(reason.into()).or_default().push(key)
+            }
+            Err(Miss::Failed(error)) => report.failed.entry(error).or_default().push(key),
+        }
+    }
+    Ok(serde_json::to_string(&report)?.into())
+}
+
+impl Batch {
+    async fn apply_to(&self, target: &Target) -> Result<(), Miss> {
+        let open_question = self.check(target).await?;
+
+        match &self.change.action {
+            BulkAction::AnswerRetry { note } => {
+                let counted = target.question.filter(|_| target.question == open_question);
+                let number = counted.ok_or(Miss::Skipped("asks another question by now"))?;
+                self.retry(&target.key, number, note).await
+            }
+            BulkAction::Cancel => self.cancel(&target.key).await,
+            BulkAction::Signal { value, idempotency_key } => {
+                self.signal(&target.key, value, idempotency_key).await
+            }
+        }
+    }
+
+    /// Checks that a workflow is still as it was counted, because a confirmation can take long. Returns its question.
+    async fn check(&self, target: &Target) -> Result<Option<u64>, Miss> {
+        let BulkChange { name, filter, action } = &self.change;
+        let timeline = self.system.workflow_timeline(name, &target.key).await?;
+        let counted =
+            timeline.filter(|timeline| time(timeline.info.started_at) == target.started_at);
+        let timeline = counted.ok_or(Miss::Skipped(GONE))?;
+
+        if let Some(reason) = action.reason_to_skip(&timeline.info, timeline.question.as_ref()) {
+            return Err(Miss::Skipped(reason));
+        }
+        if !filter.takes(&timeline.info) {
+            return Err(Miss::Skipped("no longer matches the filter"));
+        }
+        Ok(timeline.info.question)
+    }
+
+    async fn retry(&self, key: &str, question: u64, note: &str) -> Result<(), Miss> {
+        let answer =
+            OperatorAnswer::new(question, Choice::Retry).with_note(note).with_author(&self.author);
+        Ok(self.system.answer_saga(&self.change.name, key, answer).await?)
+    }
+
+    async fn cancel(&self, key: &str) -> Result<(), Miss> {
+        let is_accepted = self.system.cancel_workflow(&self.change.name, key).await?;
+        is_accepted.then_some(()).ok_or(Miss::Skipped("can no longer be cancelled"))
+    }
+
+    async fn signal(&self, key: &str, value: &str, idempotency_key: &str) -> Result<(), Miss> {
+        let message = Message {
+            name: self.change.name.clone(),
+            key: key.into(),
+            value: value.into(),
+            idempotency_key: Some(idempotency_key.into()),
+        };
+
+        match prepare_signal(&self.system, self.types, message).map_err(Miss::Failed)?.await {
+            Ok(_) | Err(SendError::Reply(_)) => Ok(()),
+            Err(SendError::Call(error)) => Err(error.into()),
+        }
+    }
+}

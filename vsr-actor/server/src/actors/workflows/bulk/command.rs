@@ -1,0 +1,235 @@
+//! The operator's side of a change to many workflows: counts them, asks, sends the batches, and reports.
+
+use crate::{
+    AdminClient, Program,
+    actors::{
+        client::ask,
+        json,
+        protocol::{
+            Request as ActorRequest,
+            bulk::{BatchReport, BulkAction, BulkChange, KeysByReason, Selection, Target},
+            filter::Filter,
+            workflows::Request,
+        },
+        workflows::wide::type_names,
+    },
+    process::{self, Level},
+    program::print,
+    progress,
+};
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    io::{self, IsTerminal},
+    process::ExitCode,
+};
+
+/// The most workflows that one line names.
+const EXAMPLES_MAX: usize = 5;
+
+const REPEAT: &str = "It is safe to run the same command again";
+
+pub(in crate::actors::workflows) struct BulkCommand {
+    /// `None` selects all types.
+    pub(in crate::actors::workflows) name: Option<String>,
+    pub(in crate::actors::workflows) filter: Filter,
+    pub(in crate::actors::workflows) action: BulkAction,
+    pub(in crate::actors::workflows) is_confirmed: bool,
+}
+
+/// What the operator confirms.
+#[derive(Default)]
+struct Plan {
+    /// Each batch with the type of its workflows.
+    batches: Vec<(String, Vec<Target>)>,
+    selected: Sample,
+    skipped: Reasons,
+    consequence: String,
+}
+
+/// What has become of the batches so far.
+#[derive(Default)]
+struct Totals {
+    done: usize,
+    skipped: Reasons,
+    failed: Reasons,
+}
+
+impl BulkCommand {
+    pub(in crate::actors::workflows) fn run(
+        &self,
+        program: &Program,
+        client: &AdminClient,
+    ) -> ExitCode {
+        process::run(program, Level::WARN, async {
+            let plan = self.plan(program, client).await?;
+            plan.skipped.print("skipped");
+            if plan.selected.count == 0 {
+                print("no workflow to change\n");
+                return Ok(());
+            }
+
+            print(&format!(
+                "selected {}: {}\n{}\n",
+                workflows(plan.selected.count),
+                plan.selected.names(),
+                plan.consequence
+            ));
+            if !self.is_confirmed {
+                confirm()?;
+            }
+            self.carry_out(program, client, plan).await
+        })
+    }
+
+    fn change_of(&self, name: &str) -> BulkChange {
+        BulkChange { name: name.into(), filter: self.filter.clone(), action: self.action.clone() }
+    }
+
+    async fn plan(&self, program: &Program, client: &AdminClient) -> Result<Plan, Box<dyn Error>> {
+        let _spinner = progress::spinner("counting");
+        let names = match &self.name {
+            Some(name) => vec![name.clone()],
+            None => type_names(program, client).await?,
+        };
+
+        let mut plan = Plan::default();
+        for name in names {
+            let first = Request::Select { change: self.change_of(&name), after: None };
+            let mut page = Some(ActorRequest::Workflows(first));
+            while let Some(request) = page {
+                let answer = ask(program, client, &request).await?;
+                plan.add(&name, serde_json::from_str(&answer.output)?);
+                page = answer.next;
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn carry_out(
+        &self,
+        program: &Program,
+        client: &AdminClient,
+        plan: Plan,
+    ) -> Result<(), Box<dyn Error>> {
+        let selected = workflows(plan.selected.count);
+        let mut totals = Totals::default();
+        let sent = self.send(program, client, plan, &mut totals).await;
+
+        let verb = match self.action {
+            BulkAction::AnswerRetry { .. } => "answered retry for",
+            BulkAction::Cancel => "requested the cancellation of",
+            BulkAction::Signal { .. } => "the signal has reached",
+        };
+        totals.skipped.print("skipped");
+        totals.failed.print("failed for");
+        print(&format!("{verb} {} of {selected}\n", totals.done));
+
+        match sent {
+            Err(error) => {
+                Err(format!("{error}. More may have been changed than is counted here. {REPEAT}")
+                    .into())
+            }
+            Ok(()) if totals.failed.0.is_empty() => Ok(()),
+            Ok(()) => Err(format!("the change has failed for some workflows. {REPEAT}").into()),
+        }
+    }
+
+    async fn send(
+        &self,
+        program: &Program,
+        client: &AdminClient,
+        plan: Plan,
+        totals: &mut Totals,
+    ) -> Result<(), Box<dyn Error>> {
+        let advance = progress::items(plan.selected.count);
+        for (name, targets) in plan.batches {
+            let size = targets.len();
+            let request = Request::ChangeBatch { change: self.change_of(&name), targets };
+            let answer = ask(program, client, &ActorRequest::Workflows(request)).await?;
+
+            let report: BatchReport = serde_json::from_str(&answer.output)?;
+            totals.done += report.done;
+            totals.skipped.add(&name, report.skipped);
+            totals.failed.add(&name, report.failed);
+            advance(size);
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    fn add(&mut self, name: &str, selection: Selection) {
+        for batch in selection.batches {
+            self.selected.add(name, batch.iter().map(|target| &target.key));
+            self.batches.push((name.into(), batch));
+        }
+        self.skipped.add(name, selection.skipped);
+        self.consequence = selection.consequence;
+    }
+}
+
+fn confirm() -> Result<(), Box<dyn Error>> {
+    if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
+        return Err("nothing was changed, because there is no terminal on which to ask: give --yes to confirm".into());
+    }
+
+    print("Type `yes` to continue: ");
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    if answer.trim() == "yes" {
+        Ok(())
+    } else {
+        Err("nothing was changed, because the answer was not `yes`".into())
+    }
+}
+
+fn workflows(count: usize) -> String {
+    format!("{count} workflow{}", if count == 1 { "" } else { "s" })
+}
+
+/// Counts workflows, and keeps the names of the first.
+#[derive(Default)]
+struct Sample {
+    count: usize,
+    examples: Vec<String>,
+}
+
+impl Sample {
+    fn add<'a>(&mut self, name: &str, keys: impl ExactSizeIterator<Item = &'a String>) {
+        self.count += keys.len();
+        let examples = keys.take(EXAMPLES_MAX - self.examples.len());
+        self.examples
+            .extend(examples.map(|key| format!("{} {}", json::word(name), json::word(key))));
+    }
+
+    fn names(&self) -> String {
+        let names = self.examples.join(", ");
+        match self.count - self.examples.len() {
+            0 => names,
+            more => format!("{names} and {more} more"),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Reasons(BTreeMap<String, Sample>);
+
+impl Reasons {
+    fn add(&mut self, name: &str, more: KeysByReason) {
+        for (reason, keys) in more {
+            self.0.entry(reason).or_default().add(name, keys.iter());
+        }
+    }
+
+    fn print(&self, verb: &str) {
+        for (reason, sample) in &self.0 {
+            print(&format!(
+                "{verb} {} ({}): {}\n",
+                sample.count,
+                json::harmless(reason),
+                sample.names()
+            ));
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Collects the workflows that a change would apply to, one page at a time.
+
+use super::rules::GONE;
+use crate::actors::{
+    json,
+    protocol::{
+        Answer, Outcome, Request as ActorRequest,
+        bulk::{BulkAction, BulkChange, Selection, Target},
+        workflows::{Message, Place, Request},
+    },
+    send::Types,
+    table::time,
+    workflows::{changes::prepare_signal, list},
+};
+use vsr_actor::actors::{ActorSystem, workflows::WorkflowInfo};
+
+/// The workflows of one batch are changed concurrently.
+pub(super) const BATCH_MAX: usize = 50;
+
+/// The keys of a batch leave most of a request's 64 KiB to the signal or the note.
+const BATCH_KEY_BYTES: usize = 8 << 10;
+
+pub(in crate::actors::workflows) async fn select(
+    system: &ActorSystem,
+    types: Types,
+    change: BulkChange,
+    after: Option<Place>,
+) -> Outcome {
+    check_signal(system, types, &change)?;
+    let (matches, after) = list::matches(system, &change.name, &change.filter, after).await?;
+
+    let mut selection =
+        Selection { consequence: change.action.consequence().into(), ..Selection::default() };
+    let mut targets = Vec::new();
+    for info in matches {
+        match reason_to_skip(system, &change, &info).await? {
+            Some(reason) => selection.skipped.entry(reason.into()).or_default().push(info.key),
+            None => targets.push(Target {
+                key: info.key,
+                started_at: time(info.started_at),
+                question: info.question,
+            }),
+        }
+    }
+    selection.batches = batches(targets);
+
+    let output = serde_json::to_string(&selection)?;
+    let next = after.is_some().then_some(Request::Select { change, after });
+    Ok(Answer { output, note: None, next: next.map(ActorRequest::Workflows) })
+}
+
+/// Refuses an invalid signal before the operator is asked.
+fn check_signal(system: &ActorSystem, types: Types, change: &BulkChange) -> Outcome<()> {
+    let BulkAction::Signal { value, idempotency_key } = &change.action else { return Ok(()) };
+    if idempotency_key.is_empty() {
+        return Err(
+            "the idempotency key is empty: give a name for this signal, such as a ticket's number"
+                .into(),
+        );
+    }
+
+    let message = Message {
+        name: change.name.clone(),
+        key: String::new(),
+        value: value.clone(),
+        idempotency_key: None,
+    };
+    Ok(prepare_signal(system, types, message).map(drop)?)
+}
+
+async fn reason_to_skip(
+    system: &ActorSystem,
+    BulkChange { name, action, .. }: &BulkChange,
+    info: &WorkflowInfo,
+) -> Outcome<Option<&'static str>> {
+    // A list has only the number of a question.
+    let needs_question =
+        matches!(action, BulkAction::AnswerRetry { .. }) && info.question.is_some();
+    if !needs_question {
+        return Ok(action.reason_to_skip(info, None));
+    }
+
+    Ok(match system.workflow_timeline(name, &info.key).await? {
+        Some(timeline) => action.reason_to_skip(&timeline.info, timeline.question.as_ref()),
+        None => Some(GONE),
+    })
+}
+
+fn batches(targets: Vec<Target>) -> Vec<Vec<Target>> {
+    let mut batches: Vec<Vec<Target>> = Vec::new();
+    let mut key_bytes = 0;
+    for target in targets {
+        let size = json::string(&target.key).len();
+        key_bytes += size;
+        match batches.last_mut() {
+            Some(batch) if batch.len() < BATCH_MAX && key_bytes <= BATCH_KEY_BYTES => {
+                batch.push(target)
+            }
+            _ => {
+                batches.push(vec![target]);
+                key_bytes = size;
+            }
+        }
+    }
+    batches
+}
