@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 use tokio::{runtime, sync::oneshot, task::JoinHandle};
-use tracing::{Dispatch, dispatcher, subscriber::NoSubscriber};
+use tracing::{Dispatch, dispatcher, instrument::WithSubscriber, subscriber::NoSubscriber};
 
 /// Why a task has no result.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -72,9 +72,17 @@ pub(super) fn spawn<T: Send + 'static>(
     let future: Boxed<'static, ()> = Box::pin(async move { _ = sender.send(future.await) });
     let place = match pool {
         Some(pool) => Place::Pool(Task::start(pool, site, future)),
-        None => Place::Runtime(tokio::spawn(future)),
+        None => Place::Runtime(match current_subscriber() {
+            Some(logs) => tokio::spawn(future.with_subscriber(logs)),
+            None => tokio::spawn(future),
+        }),
     };
     Running { result, place }
+}
+
+/// A task logs to the subscriber of the code that has spawned it.
+fn current_subscriber() -> Option<Dispatch> {
+    dispatcher::get_default(|logs| (!logs.is::<NoSubscriber>()).then(|| logs.clone()))
 }
 
 impl Task {
@@ -87,13 +95,11 @@ impl Task {
             Ok(()) => State { future: Some(future), ..State::default() },
             Err(stopped) => State { outcome: Some(Err(stopped)), ..State::default() },
         };
-        let logs =
-            dispatcher::get_default(|logs| (!logs.is::<NoSubscriber>()).then(|| logs.clone()));
         let task = Arc::new(Self {
             pool,
             site,
             runtime: runtime::Handle::current(),
-            logs,
+            logs: current_subscriber(),
             state: Mutex::new(state),
         });
         task.wake_by_ref();
