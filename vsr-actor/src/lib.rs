@@ -76,6 +76,7 @@
 //! |---|---|---|
 //! | `disk` | yes | The storage engine that keeps actors on disk. |
 //! | `tls` | no | Authentication and encryption: `PeerSecurity` between replicas, and secrets and certificates in [`ClientSecurity`]. |
+//! | `opentelemetry` | no | Calls, handlers, effects and steps become spans of the caller's trace, if your subscriber has a layer of `tracing-opentelemetry`. |
 //! | `prometheus-text` | no | `observe::prometheus`, which renders the metrics as text for your own HTTP server. |
 //! | `prometheus` | no | The same, and an HTTP endpoint that serves them. |
 //!

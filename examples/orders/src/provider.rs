@@ -106,11 +106,14 @@ impl Provider {
         body: Value,
     ) -> Result<StatusCode, EffectError> {
         // All attempts at a step have the same key, by which the provider recognises a repeat.
-        let request = Request::post(format!("{}/{path}", self.url))
+        let mut request = Request::post(format!("{}/{path}", self.url))
             .header("Content-Type", "application/json")
-            .header("Idempotency-Key", &attempt.key)
-            .body(body.to_string())?;
+            .header("Idempotency-Key", &attempt.key);
+        if let Some(trace) = attempt.trace {
+            request = request.header("traceparent", trace.to_string());
+        }
 
+        let request = request.body(body.to_string())?;
         Ok(self.client.request(request).await?.status())
     }
 }

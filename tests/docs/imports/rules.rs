@@ -86,6 +86,7 @@ const ACTOR_LAYERS: &[&str] = &[
     "workflow_data",
     "handler",
     "state",
+    "spans",
     "model",
 ];
 

@@ -55,6 +55,7 @@ mod response;
 mod route;
 mod shared;
 mod shutdown;
+mod span;
 mod steering;
 mod upload;
 mod workflows;

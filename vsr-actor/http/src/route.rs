@@ -8,6 +8,7 @@ use crate::{
     response::{Answer, close_if_unread, ignored_fields_header, with_share},
     shared::{SchemaOf, Shared},
     shutdown,
+    span::RequestSpan,
     upload::{check_media_type, is_blank, read_body},
 };
 use axum::{
@@ -26,7 +27,11 @@ use std::{
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
 };
-use vsr_actor::actors::workflows::{Run, Workflow};
+use tracing::Instrument;
+use vsr_actor::{
+    TraceContext,
+    actors::workflows::{Run, Workflow},
+};
 
 const REQUESTS: &str = "vsr_gateway_requests_total";
 
@@ -163,14 +168,16 @@ impl Route {
     }
 
     pub(crate) async fn serve(self: Arc<Self>, shared: Arc<Shared>, request: Request) -> Response {
+        let span = RequestSpan::begin(&request, &self.name);
         let ignored = Arc::default();
         let stopped = shutdown::imminent(request.extensions().get().cloned());
         let version = request.version();
         let (parts, mut body) = request.into_parts();
 
+        let serving = self.try_serve(&shared, parts, &mut body, &ignored, span.trace);
         let answer = tokio::select! {
             biased;
-            answer = AssertUnwindSafe(self.try_serve(&shared, parts, &mut body, &ignored)).catch_unwind() => {
+            answer = AssertUnwindSafe(serving.instrument(span.span.clone())).catch_unwind() => {
                 answer.unwrap_or_else(|_| Err(Problem::panicked()))
             }
             () = stopped => Err(self.cut_off()),
@@ -185,6 +192,7 @@ impl Route {
 
         let status = response.status().as_str().to_owned();
         metrics::counter!(REQUESTS, "route" => self.name.clone(), "status" => status).increment(1);
+        span.end(response.status());
         response
     }
 
@@ -203,6 +211,7 @@ impl Route {
         mut parts: Parts,
         body: &mut Body,
         ignored: &Arc<OnceLock<Vec<String>>>,
+        trace: Option<TraceContext>,
     ) -> Answer {
         let values = Values::parse(parts.uri.query().unwrap_or_default(), self.parameters)?;
         let access = self.access(parts.headers, &values)?;
@@ -211,8 +220,6 @@ impl Route {
         let caller = (shared.authorize)(access.clone()).await?;
         let body = self.read_body(&access.headers, body, shared).await?;
 
-        let trace =
-            access.headers.get("traceparent").and_then(|value| value.to_str().ok()?.parse().ok());
         let system = match trace {
             Some(trace) => shared.system.with_trace(trace),
             None => shared.system.clone(),

@@ -64,6 +64,7 @@ pub mod telemetry {
         AttemptCounters, StateMeters, count_unheard_refusal, count_unread_signals,
         count_watch_reset,
     };
+    pub use crate::observe::otel::{HAS_OPENTELEMETRY, Traced, current_trace, keep_out_of_traces};
     pub use crate::observe::spans::{commit_span, effect_span};
 }
 

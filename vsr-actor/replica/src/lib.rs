@@ -73,6 +73,7 @@
 //! | Feature | Enables |
 //! |---|---|
 //! | `tls` | Authentication and encryption: `PeerSecurity` between replicas, and secrets and certificates in [`ClientSecurity`]. |
+//! | `opentelemetry` | A request continues the current span of `tracing-opentelemetry`, without [`Client::with_trace`]. |
 //! | `prometheus-text` | `observe::prometheus`, which renders the metrics as text for your own HTTP server. |
 //! | `prometheus` | The same, and an HTTP endpoint that serves them. |
 //!

@@ -31,6 +31,7 @@
 //! |---|---|---|
 //! | `disk` | yes | The storage engine that keeps actors on disk. A program without actors can leave it out. |
 //! | `gateway` | no | `Server::gateway`, an HTTP and JSON API for actors, and the re-export of `vsr_gateway`. |
+//! | `opentelemetry` | no | Traces of calls, effects and workflows, which the server exports by OTLP as the variables `OTEL_*` say. |
 #![deny(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

@@ -27,6 +27,7 @@ mod full_volume;
 #[allow(dead_code, reason = "`main.rs` uses the rest")]
 mod gateway;
 mod hangs;
+mod logs;
 #[allow(dead_code, unused_imports, reason = "the other program uses the rest")]
 mod probe;
 mod released;

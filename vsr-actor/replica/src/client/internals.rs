@@ -4,13 +4,16 @@ use super::{Client, read_job::ReadJob, version};
 use crate::{Payload, Query, RequestError, StateMachine};
 use std::{sync::Arc, time::Duration};
 use tokio::runtime::Handle as Runtime;
-use vsr_core::{OpNumber, ReadKind};
+use vsr_core::{OpNumber, ReadKind, TraceContext};
 
 /// The private methods of [`Client`] and [`RemoteClient`](crate::RemoteClient).
 #[doc(hidden)]
 pub trait ClientInternals<M: StateMachine> {
     /// Returns the deadline of this clone of the client.
     fn own_deadline(&self) -> Duration;
+
+    /// Returns the trace that `with_trace` has given this clone.
+    fn own_trace(&self) -> Option<TraceContext>;
 
     /// Returns the runtime on which the client's own tasks run.
     fn runtime(&self) -> &Runtime;
@@ -43,6 +46,10 @@ pub trait ClientInternals<M: StateMachine> {
 impl<M: StateMachine> ClientInternals<M> for Client<M> {
     fn own_deadline(&self) -> Duration {
         self.deadline
+    }
+
+    fn own_trace(&self) -> Option<TraceContext> {
+        self.trace.as_deref().copied()
     }
 
     fn runtime(&self) -> &Runtime {

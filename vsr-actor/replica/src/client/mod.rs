@@ -39,7 +39,7 @@ use crate::{
     ClientConfig, Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
     client::endpoints::{EndpointsView, version},
     encoding,
-    observe::RequestSpan,
+    observe::{RequestSpan, otel::current_trace},
     state_machine::replies::Waiting,
     util::{
         tasks::Work,
@@ -150,6 +150,8 @@ impl<M: StateMachine> Client<M> {
     ///
     /// The trace context travels with each request, and appears in the spans and events of the replicas
     /// that execute it. The state machine does not see it, and reads do not carry it.
+    ///
+    /// With the feature `opentelemetry`, a request continues the current span without this method.
     ///
     /// ```
     /// # use vsr_replica::{Client, StateMachine};
@@ -299,6 +301,7 @@ impl<M: StateMachine> Client<M> {
             Err(error) => return Err((to, error)),
         };
         let trace = span.map_or(&self.trace, |span| &span.trace).clone();
+        let trace = trace.or_else(|| current_trace().map(Arc::new));
         self.owner
             .session
             .push(QueuedRequest::new(bytes, to, since, after(since, self.deadline), trace), place)

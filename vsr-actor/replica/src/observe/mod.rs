@@ -10,6 +10,7 @@ mod definition;
 mod macros;
 mod meters;
 mod observers;
+pub(crate) mod otel;
 mod port;
 #[cfg(feature = "prometheus-text")]
 pub mod prometheus;

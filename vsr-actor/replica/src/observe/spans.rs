@@ -1,9 +1,12 @@
 //! The tracing spans of a request: one on the client, and one where the operation is executed.
 
-use super::{SpanId, TraceId};
+use super::{
+    SpanId, TraceId,
+    otel::{Traced, current_trace},
+};
 use crate::util::random::entropy;
 use std::sync::Arc;
-use tracing::{Level, Span};
+use tracing::{Level, Span, field::Empty};
 use vsr_core::{OpNumber, TraceContext, ViewNumber};
 
 /// The client's span `vsr.request`, which lasts from the call to the reply.
@@ -27,16 +30,16 @@ impl RequestSpan {
     }
 
     fn begin(trace: Option<&Arc<TraceContext>>) -> Self {
-        let trace = trace.cloned().or_else(fresh);
-        let ids = trace.as_ref().map(|trace| (TraceId(trace.trace_id()), SpanId(trace.span_id())));
-        let (trace_id, span_id) = ids.unzip();
-        let span = tracing::debug_span!(
-            target: "vsr::request",
-            "vsr.request",
-            trace_id = trace_id.map(|id| id.to_string()),
-            span_id = span_id.map(|id| id.to_string()),
-        );
-        Self { span, trace }
+        let span = tracing::debug_span!(target: "vsr::request", "vsr.request", trace_id = Empty, span_id = Empty);
+        let parent = trace.map(|trace| **trace).or_else(current_trace);
+        let own = Traced::begin(&span, parent).map(|traced| traced.trace());
+
+        let trace = parent.or(own).or_else(fresh);
+        if let Some(trace) = trace {
+            span.record("trace_id", TraceId(trace.trace_id()).to_string());
+            span.record("span_id", SpanId(trace.span_id()).to_string());
+        }
+        Self { span, trace: trace.map(Arc::new) }
     }
 
     /// Runs `code` inside the span.
@@ -45,32 +48,41 @@ impl RequestSpan {
     }
 }
 
-fn fresh() -> Option<Arc<TraceContext>> {
+fn fresh() -> Option<TraceContext> {
     let trace_id = u128::from(entropy()) << 64 | u128::from(entropy());
-    TraceContext::new(trace_id, entropy(), TraceContext::SAMPLED).map(Arc::new)
+    TraceContext::new(trace_id, entropy(), TraceContext::SAMPLED)
 }
 
 /// Returns the span for executing a traced operation. It contains whatever the state machine logs.
 pub fn commit_span(trace: TraceContext, op: OpNumber, view: ViewNumber) -> Span {
-    tracing::debug_span!(
+    let span = tracing::debug_span!(
         target: "vsr::trace",
         "vsr.commit",
         trace_id = %TraceId(trace.trace_id()),
         span_id = %SpanId(trace.span_id()),
         op = op.0,
         view = view.0,
-    )
+    );
+    Traced::begin(&span, Some(trace));
+    span
 }
 
 /// Returns the span of an attempt at an effect that a traced call has led to.
-pub fn effect_span(trace: TraceContext, name: &str, key: &str, attempt: u32) -> Span {
-    tracing::debug_span!(
+pub fn effect_span(
+    trace: TraceContext,
+    name: &str,
+    key: impl Fn() -> String,
+    attempt: u32,
+) -> Span {
+    let span = tracing::debug_span!(
         target: "vsr::trace",
         "vsr.effect",
         trace_id = %TraceId(trace.trace_id()),
         span_id = %SpanId(trace.span_id()),
         name,
-        key,
+        key = key(),
         attempt,
-    )
+    );
+    Traced::begin(&span, Some(trace));
+    span
 }

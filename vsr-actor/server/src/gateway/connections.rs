@@ -68,7 +68,11 @@ pub(super) async fn serve(
     places: usize,
     mut stop: Stop,
 ) {
-    let router = router.layer(Extension(Shutdown::new(stop.clone())));
+    let mut router = router.layer(Extension(Shutdown::new(stop.clone())));
+    if cfg!(feature = "opentelemetry") && tls.is_some() {
+        // For the span of a request, which does not name its scheme.
+        router = router.layer(Extension(hyper::http::uri::Scheme::HTTPS));
+    }
     let brief_router = router.clone().layer(Extension(Brief));
     let connection_stop = stop.clone();
     let serve_one = |stream, stay| {

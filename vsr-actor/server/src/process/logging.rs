@@ -1,17 +1,25 @@
-//! Sends log messages to standard error.
+//! Installs the subscriber of the process, which sends log messages to standard error.
 
-use super::log_queue::LogQueue;
+use super::{
+    log_format::{EscapedFields, Lines},
+    log_queue::LogQueue,
+    traces,
+};
+use crate::Program;
 use std::{
     io::{self, IsTerminal, Write},
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tracing::warn;
+use tracing::{Metadata, warn};
 use tracing_subscriber::{
-    filter::{LevelFilter, ParseError, Targets},
+    Registry,
+    filter::{LevelFilter, ParseError, Targets, filter_fn},
     fmt::writer::BoxMakeWriter,
+    layer::Filter,
     prelude::*,
 };
+use vsr_actor::actors::spans;
 
 /// How long an exit waits for a reader that has stalled.
 const EXIT_PATIENCE: Duration = Duration::from_secs(5);
@@ -20,19 +28,20 @@ const EXIT_PATIENCE: Duration = Duration::from_secs(5);
 static QUEUE: OnceLock<Arc<LogQueue>> = OnceLock::new();
 
 /// For a command, whose log must keep its order with what it prints.
-pub(super) fn log_to_stderr(level: LevelFilter) {
-    log_to(BoxMakeWriter::new(io::stderr), level);
+pub(super) fn log_to_stderr(program: &Program, level: LevelFilter) {
+    log_to(program, BoxMakeWriter::new(io::stderr), level);
 }
 
 /// For a replica. [`end_log`] must precede the exit.
-pub(super) fn log_through_queue(level: LevelFilter) -> io::Result<()> {
+pub(super) fn log_through_queue(program: &Program, level: LevelFilter) -> io::Result<()> {
     let queue = LogQueue::start(unlocked_stderr()?)?;
-    log_to(BoxMakeWriter::new(QUEUE.get_or_init(|| queue).clone()), level);
+    log_to(program, BoxMakeWriter::new(QUEUE.get_or_init(|| queue).clone()), level);
     Ok(())
 }
 
-/// Prints the waiting lines, and then this text.
+/// Exports the waiting spans, and prints the waiting lines and then this text.
 pub(super) fn end_log(text: &str) {
+    traces::finish();
     match QUEUE.get() {
         Some(queue) => queue.finish_with(text, EXIT_PATIENCE),
         None => eprint!("{text}"),
@@ -51,20 +60,37 @@ fn unlocked_stderr() -> io::Result<impl Write + Send> {
 }
 
 /// Filters by `RUST_LOG`, or by `level` if that is unset or invalid.
-fn log_to(writer: BoxMakeWriter, level: LevelFilter) {
+fn log_to(program: &Program, writer: BoxMakeWriter, level: LevelFilter) {
     let asked = std::env::var("RUST_LOG").unwrap_or_default();
     let by_level = || Targets::new().with_default(level);
     let (events, refused) = match events_asked_for(&asked) {
         Ok(events) => (events.unwrap_or_else(by_level), None),
         Err(reason) => (by_level(), Some(reason)),
     };
+
     let colours = io::stderr().is_terminal();
-    let lines = tracing_subscriber::fmt::layer().with_ansi(colours).with_writer(writer);
-    // An application that has installed its own subscriber keeps it.
-    let _ = tracing_subscriber::registry().with(lines.with_filter(events)).try_init();
+    let lines = tracing_subscriber::fmt::layer()
+        .with_ansi(colours)
+        .fmt_fields(EscapedFields)
+        .event_format(Lines::new(colours))
+        .with_writer(writer)
+        .with_filter(with_context(events));
+    traces::install(program, tracing_subscriber::registry().with(lines));
+
     if let Some(reason) = refused {
         warn!(%reason, RUST_LOG = %asked, "RUST_LOG is ignored: use targets and levels, such as info,vsr=debug");
     }
+}
+
+/// Adds the spans that give a line its context, whatever the level. [`Lines`] gets that of a handler without its span.
+fn with_context(events: Targets) -> impl Filter<Registry> {
+    let level_max = Filter::<Registry>::max_level_hint(&events).unwrap_or(LevelFilter::TRACE);
+    let is_logged = move |metadata: &Metadata<'_>| match metadata.target() {
+        spans::WORK => true,
+        spans::CALLS | spans::HANDLERS => false,
+        target => events.would_enable(target, metadata.level()),
+    };
+    filter_fn(is_logged).with_max_level_hint(level_max.max(LevelFilter::INFO))
 }
 
 /// Parses a filter of targets and levels. Span and field filters are not supported, because they need a regex

@@ -1,10 +1,12 @@
 //! Runs a [command](crate::Server::command) as the built-in ones run: with logging, a runtime, signal
 //! handlers and exit codes.
 
+mod log_format;
 mod log_queue;
 mod logging;
 mod memory;
 mod signal;
+mod traces;
 
 pub use memory::available_memory;
 pub use signal::StopSignal;
@@ -40,8 +42,9 @@ fn run_boxed(
     level: Level,
     work: Work<'_, Result<(), Box<dyn Error>>>,
 ) -> ExitCode {
-    log_to_stderr(level.into());
+    log_to_stderr(program, level.into());
     let result = Runtime::new().map_err(Into::into).and_then(|runtime| complete(runtime, work));
+    end_log("");
     result.map_or_else(|error| fail(program, &*error), |()| ExitCode::SUCCESS)
 }
 
@@ -72,7 +75,7 @@ pub(crate) fn serve_spawned(
 }
 
 fn serve_on(program: &Program, threads: NonZeroUsize, work: Work<'_, ExitCode>) -> ExitCode {
-    match log_through_queue(Level::INFO.into()).and_then(|()| runtime(threads)) {
+    match log_through_queue(program, Level::INFO.into()).and_then(|()| runtime(threads)) {
         Ok(runtime) => {
             let code = complete(runtime, work);
             end_log("");

@@ -3,12 +3,16 @@
 use crate::{
     Client, PayloadError, RemoteClient, RequestError, TraceContext,
     actors::{
-        handler::type_list::{ActorTypes, find},
+        handler::{
+            type_list::{ActorTypes, find},
+            types::Find,
+        },
         machine::Actors,
         model::{
             Actor, ActorError, Failure, caller::Caller, command::Command, losses::decode_received,
             value::decode,
         },
+        spans::{self, HAS_OPENTELEMETRY, call::CallSpan},
         wire::{
             operation::{CheckedCommand, ReplyBytes},
             read::{Read, ReadAnswer},
@@ -82,17 +86,23 @@ macro_rules! connection {
                 let copy = ($may_be_older && first != Caller::Older)
                     .then(|| (command.clone(), message.clone()));
 
+                let span = span_of(&command, &message, || self.own_trace(), find::<T>);
+
                 // Decoding the message here keeps one that no replica could decode out of the log.
                 let request =
                     CheckedCommand::new(command, message, find::<T>)?.sent_by(first, find::<T>)?;
-                match (self.request(request.into()).await?.0.result, copy) {
+                let result = match span {
+                    Some(span) => Box::pin(submit_within(span, self, request)).await,
+                    None => self.request(request.into()).await?.0.result.map_err(Into::into),
+                };
+
+                match (result, copy) {
                     // The client has only now learnt of a version that may have removed a field.
-                    (Err(Failure::Unencodable { .. }), Some((command, message)))
-                        if caller() != first =>
-                    {
-                        self.execute(command, message).await
-                    }
-                    (result, _) => Ok(result?),
+                    (
+                        Err(ActorError::Failed(Failure::Unencodable { .. })),
+                        Some((command, message)),
+                    ) if caller() != first => self.execute(command, message).await,
+                    (result, _) => result,
                 }
             }
 
@@ -133,6 +143,31 @@ macro_rules! connection {
 
 connection!(Client, false);
 connection!(RemoteClient, true);
+
+/// Returns the span of a call to an actor, if a layer exports it.
+#[inline]
+fn span_of(
+    command: &Command,
+    message: &[u8],
+    own_trace: impl FnOnce() -> Option<TraceContext>,
+    find: Find,
+) -> Option<CallSpan> {
+    match command {
+        Command::Call { to, .. } if HAS_OPENTELEMETRY && spans::are_wanted() => {
+            CallSpan::begin(to, own_trace(), || find(&to.type_name).ok()?.method_of(message))
+        }
+        _ => None,
+    }
+}
+
+async fn submit_within(
+    span: CallSpan,
+    client: &dyn GroupClient,
+    request: CheckedCommand,
+) -> Result<ReplyBytes, ActorError> {
+    let client = client.with_trace(span.trace());
+    span.around(client.submit(request)).await
+}
 
 /// Returns whether trying again later can succeed.
 pub(in crate::actors) fn is_temporary(error: &ActorError) -> bool {

@@ -52,6 +52,11 @@ pub(in crate::actors) trait Function: Send + Sync {
         false
     }
 
+    /// Returns the key of a step, which takes the place of its effect's id.
+    fn step_key(&self, _: &PendingEffect) -> Option<String> {
+        None
+    }
+
     /// Returns the message for a step that has succeeded, although its job was cut off in the turn behind it.
     fn succeeded(&self, _: &Shared, _: &Job) -> Option<Bytes> {
         None

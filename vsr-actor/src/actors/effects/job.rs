@@ -14,6 +14,7 @@ use crate::{
         client::connection::{GroupClient, RETRY_DELAY, is_temporary},
         handler::{failed::guarded, sites, types::Find},
         model::{Failure, GaveUp, Position, command::Command, limits::nanoseconds, value::decode},
+        spans::{self, attempt::Subject},
         state::{effects::PendingEffect, resident::shortened},
         wire::operation::CheckedCommand,
     },
@@ -28,7 +29,7 @@ use tokio::{
     sync::{oneshot, watch},
     time::{sleep, timeout},
 };
-use tracing::{Instrument, instrument::WithSubscriber};
+use tracing::{Instrument, Span};
 
 const NO_FUNCTION: &str =
     "no function is registered for it: add one with `Effects::on` or `Effects::workflow`";
@@ -106,6 +107,15 @@ enum Problem {
     Rejected(Bytes),
     /// Its function has ended processes.
     Crashes,
+}
+
+/// Returns the attribute `error.type` of an attempt that has failed.
+fn error_type(attempted: &Option<Attempted>) -> Option<&'static str> {
+    match attempted {
+        Some(Ok(_)) => None,
+        Some(Err(_)) => Some("failed"),
+        None => Some("interrupted"),
+    }
 }
 
 impl Worker {
@@ -374,16 +384,18 @@ impl Worker {
         let job = self.job.clone();
         let effect = &self.job.effect;
         let trace = effect.progress.trace;
+        let debug_span =
+            trace.map(|trace| effect_span(trace, effect.name(), || self.key(), job.attempt));
+        let _entered = debug_span.as_ref().map(Span::enter);
+
         // A step has a key of its own, and a turn needs none.
-        let key = if function.is_of_library() && trace.is_none() {
-            String::new()
-        } else {
-            effect.id.text()
-        };
-        let attempt =
+        let key = if function.is_of_library() { String::new() } else { effect.id.text() };
+        let mut attempt =
             Attempt { key, actor: effect.actor.clone(), number: job.attempt, trace, undoes: None };
-        let span =
-            trace.map(|trace| effect_span(trace, effect.name(), &attempt.key, attempt.number));
+
+        // The job of a step also runs its workflow, so it makes the span itself.
+        let span = (spans::are_wanted() && !function.is_of_library())
+            .then(|| attempt.begin_span(Subject::Effect(effect.name())));
 
         let version = self.binary_version();
         let shared = self.shared.clone();
@@ -403,10 +415,21 @@ impl Worker {
             Some(attempted)
         };
 
-        match span {
-            Some(span) => Box::pin(run.instrument(span).with_current_subscriber()),
-            None => Box::pin(run.with_current_subscriber()),
+        let run: Boxed<'static, _> = match span {
+            Some(span) => Box::pin(span.around(run, error_type)),
+            None => Box::pin(run),
+        };
+        match &debug_span {
+            Some(span) => Box::pin(run.instrument(span.clone())),
+            None => run,
         }
+    }
+
+    /// Returns the key that the receiver sees.
+    pub(super) fn key(&self) -> String {
+        let effect = &self.job.effect;
+        let own = self.function.as_ref().and_then(|function| function.step_key(effect));
+        own.unwrap_or_else(|| effect.id.text())
     }
 
     async fn run_guarded<T: Send + 'static>(
@@ -505,7 +528,7 @@ impl Worker {
 
         tracing::warn!(
             target: "vsr::actors",
-            name = effect.name(), key = %effect.id, actor = %effect.actor, reason,
+            name = effect.name(), key = %self.key(), id = %effect.id, actor = %effect.actor, reason,
             "an effect waits for an operator"
         );
         let fail = command(effect.id, reason.into());

@@ -20,6 +20,7 @@ use super::{
     handler::type_list::ActorTypes,
     machine::Actors,
     model::{Actor, ActorId, Effect, command::EARLY_RESULT, workflow::TURN},
+    spans::attempt::{AttemptSpan, Subject},
     state::effects::Kind,
     workflow_data::error::WorkflowError,
     workflows::{Code, MissingCode, Workflow, WorkflowContext, WorkflowFunction},
@@ -53,12 +54,20 @@ pub struct Attempt {
     /// One more than the attempts that have failed. A crash repeats the number of the attempt that it cuts off.
     pub number: u32,
     /// The trace of the call that has led to the effect. Its text is the value of the header `traceparent`.
+    /// If the attempt is exported to OpenTelemetry, it names the attempt's own span.
     pub trace: Option<TraceContext>,
     /// In an undo action or a void of a saga, the key of the step that it takes back.
     pub undoes: Option<String>,
 }
 
 impl Attempt {
+    /// Begins the span of this attempt, and makes it the parent of the receiver's span.
+    pub(super) fn begin_span(&mut self, subject: Subject<'_>) -> AttemptSpan {
+        let span = AttemptSpan::begin(subject, &self.actor, &self.key, self.number, self.trace);
+        self.trace = span.trace().or(self.trace);
+        span
+    }
+
     /// Creates a first attempt without a trace, for a test of an effect function. The actor of type `A` with the key
     /// `actor` has requested it.
     pub fn new<A: Actor>(actor: impl AsRef<str>, key: impl Into<String>) -> Self {

@@ -5,7 +5,7 @@ use super::{
     clock::ReplicatedClock,
     completions::{Completions, commit_batch},
     job::{Ending, Message, Reached, Worker, commit},
-    scheduler::{Job, Pending, Scheduler},
+    scheduler::{Pending, Scheduler},
     shared::Shared,
 };
 use crate::{
@@ -349,12 +349,13 @@ impl Jobs {
         if let Some((_, reason)) = setback
             && !was_aborted
         {
-            self.log_failure(job, &reason);
+            self.log_failure(worker, &reason);
         }
     }
 
     /// Logs a failed job, or only counts it if another of its kind was logged recently.
-    fn log_failure(&mut self, job: &Job, reason: &str) {
+    fn log_failure(&mut self, worker: &Worker, reason: &str) {
+        let job = &worker.job;
         let effect = &job.effect;
         let kind = effect.kind();
         let now = Instant::now();
@@ -370,8 +371,8 @@ impl Jobs {
         let unlogged = self.logged.insert(kind, (now, 0)).map_or(0, |(_, count)| count);
         tracing::warn!(
             target: "vsr::actors",
-            name = effect.name(), key = %effect.id, actor = %effect.actor, attempt = job.attempt,
-            reason, unlogged, "an effect failed"
+            name = effect.name(), key = %worker.key(), id = %effect.id, actor = %effect.actor,
+            attempt = job.attempt, reason, unlogged, "an effect failed"
         );
     }
 
@@ -385,7 +386,7 @@ impl Jobs {
         self.unused_settings.retain(|(actor_type, unused)| {
             if actor_type == workflow {
                 tracing::warn!(
-                    target: "vsr::actors", %workflow, %step, %unused,
+                    target: "vsr::actors", %workflow, step = %step.escape_debug(), %unused,
                     "a step is retried with the default settings, and no step has used those of another name yet: check \
                      the name in `step_config`"
                 );

@@ -16,6 +16,10 @@ use crate::{
             limits::{at_most, check_key},
             outputs::{Fired, Outputs},
         },
+        spans::{
+            self, current_trace,
+            handler::{Arrival, Ending, HandlerSpan},
+        },
         state::record::ActorRecord,
     },
     guard::{self, Enclosing},
@@ -107,7 +111,14 @@ impl<'a> Call<'a> {
         let emitted_before = self.scope.emitted.len();
         let mut outputs = Outputs { trace: self.outputs.trace, ..Outputs::default() };
         let mut record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
-        let reply = self.run_callee(&callee, &mut record, &mut outputs)?;
+
+        let span = spans::are_wanted().then(|| self.enter_span(&callee));
+        let ran = self.run_callee(&callee, &mut record, &mut outputs);
+        if let Some(span) = span {
+            span.end(ending(&ran, &outputs));
+        }
+
+        let reply = ran?;
         self.scope.check_time()?;
         if outputs.is_rolled_back {
             return Ok(reply);
@@ -123,6 +134,13 @@ impl<'a> Call<'a> {
         let numbered = emitted.filter(|(_, output)| output.has_position()).count();
         self.position.index = self.position.index.saturating_add(numbered as u32);
         Ok(reply)
+    }
+
+    #[inline(never)]
+    fn enter_span(&self, callee: &Callee<'_>) -> HandlerSpan {
+        let parent = current_trace().or(self.outputs.trace);
+        let method = || self.find?(&callee.actor.type_name).ok()?.method_of(callee.message);
+        HandlerSpan::enter(&callee.actor, Arrival::Invocation, parent, &method)
     }
 
     /// Runs the application's code. Its changes stay in `record` and `outputs`.
@@ -166,5 +184,14 @@ impl<'a> Call<'a> {
             Err(Abort::Failed(failed)) => Err(failed.within(&callee.actor, callee.message).into()),
             Err(cause) => Err(cause),
         }
+    }
+}
+
+fn ending<'a>(ran: &'a Result<Vec<u8>, Abort>, outputs: &Outputs) -> Ending<'a> {
+    match ran {
+        Ok(_) if outputs.is_rolled_back => Ending::RolledBack,
+        Ok(_) => Ending::Done,
+        Err(Abort::Failed(failed)) => Ending::Failed(&failed.failure),
+        Err(_) => Ending::Aborted,
     }
 }

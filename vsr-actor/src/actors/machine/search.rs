@@ -13,6 +13,7 @@ use crate::{
             ActorId, Encoded, Failure, Position,
             limits::{PAGE_BYTES, PAGE_MAX, at_most},
         },
+        spans::{self, handler::HandlerSpan},
         state::{
             State,
             indexes::{FAILED, LISTED, id_of},
@@ -267,8 +268,11 @@ impl PageReader {
         let class = sites::named_class(Code::Query, self.actor_type.name, name);
         let site = Site { input, ..sites::of_key(class, actor.key()) };
 
+        let span = spans::are_wanted().then(|| HandlerSpan::enter_query(actor));
         let answered =
             guard::run(site, || run(actor, record, self.versions, argument)).map_err(Failed::from);
+        drop(span);
+
         let answer = answered.flatten().map_err(|failed| logged(failed, actor, name))?;
         at_most("state_bytes_max", answer.len() as u64, self.answer_bytes_max)?;
         Ok(answer)

@@ -1,6 +1,9 @@
 //! What the layers below the workflows know about them.
 
-use super::value::{append, decode};
+use super::{
+    ask::AskHeader,
+    value::{append, decode},
+};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use smol_str::SmolStr;
 use std::{fmt, time::Duration};
@@ -8,6 +11,21 @@ use vsr_core::checksum;
 
 /// The name of the effect that polls a workflow's future. Each step is an effect with its own name.
 pub(in crate::actors) const TURN: &str = "workflow-turn";
+
+/// Whether a workflow's message is `WorkflowMessage::Internal`, which only keeps the journal.
+pub(in crate::actors) fn is_internal(message: &[u8]) -> bool {
+    let (_, message) = AskHeader::split(message);
+    message.starts_with(b"\x81\xa8Internal")
+}
+
+/// Returns the name under which users know this variant of `WorkflowMessage`.
+pub(in crate::actors) fn method_of(variant: &str, message: &[u8]) -> SmolStr {
+    match variant {
+        "StartChild" | "StartFor" => "start".into(),
+        "SignalWithStart" => "signal_with_start".into(),
+        _ => name_of_update(message).unwrap_or_else(|| variant.to_lowercase().into()),
+    }
+}
 
 /// Returns `None` for any other message of a workflow. It runs no code of the application.
 pub(in crate::actors) fn name_of_update(message: &[u8]) -> Option<SmolStr> {

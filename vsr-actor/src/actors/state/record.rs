@@ -1,6 +1,7 @@
 //! The stored form of one actor.
 
 use super::fields::Fields;
+use crate::TraceContext;
 use crate::actors::model::{
     outputs::{Output, Outputs},
     value::{Encoded, append, as_bytes},
@@ -24,7 +25,7 @@ pub(in crate::actors) struct ActorRecord<'a> {
     #[serde(skip)]
     pub(in crate::actors) written_by: Option<u32>,
     /// The version that wrote the fields which the last writer did not know, and has kept. It follows, with the
-    /// periods of the timers, if there is either or an entry.
+    /// periods and traces of the timers, if there is one of these or an entry.
     #[serde(skip)]
     pub(in crate::actors) carried_from: Option<u32>,
     /// Its entries in the [indexes](super::indexes), which take the rest of the record.
@@ -43,14 +44,47 @@ pub(in crate::actors) struct Timer<'a> {
     /// In nanoseconds, or 0 if it fires once.
     #[serde(skip)]
     pub(in crate::actors) period: u64,
+    /// The trace that has set it, if that is sampled.
+    #[serde(skip)]
+    pub(in crate::actors) trace: Option<TraceContext>,
 }
 
 /// The optional part of a record between its writer and its entries.
 #[derive(Serialize, Deserialize)]
 struct Extension {
     carried_from: Option<u32>,
-    /// One for each timer.
-    periods: Vec<u64>,
+    /// The period of each timer. If any has a trace, [`trace_numbers`] for each follow, which earlier releases skip.
+    numbers: Vec<u64>,
+}
+
+impl Extension {
+    fn of(record: &ActorRecord<'_>) -> Self {
+        let timers = &record.timers;
+        let mut numbers: Vec<_> = timers.iter().map(|timer| timer.period).collect();
+        if timers.iter().any(|timer| timer.trace.is_some()) {
+            numbers.extend(timers.iter().flat_map(|timer| trace_numbers(timer.trace)));
+        }
+        Self { carried_from: record.carried_from, numbers }
+    }
+
+    fn add_to(self, record: &mut ActorRecord<'_>) {
+        record.carried_from = self.carried_from;
+        for (timer, period) in record.timers.iter_mut().zip(&self.numbers) {
+            timer.period = *period;
+        }
+
+        let (traces, _) = self.numbers.get(record.timers.len()..).unwrap_or_default().as_chunks();
+        for (timer, &[high, low, span_id]) in record.timers.iter_mut().zip(traces) {
+            let trace_id = u128::from(high) << 64 | u128::from(low);
+            timer.trace = TraceContext::new(trace_id, span_id, TraceContext::SAMPLED);
+        }
+    }
+}
+
+/// Returns the halves of the trace's id and the span's id, or zeros.
+fn trace_numbers(trace: Option<TraceContext>) -> [u64; 3] {
+    let Some(trace) = trace else { return [0; 3] };
+    [(trace.trace_id() >> 64) as u64, trace.trace_id() as u64, trace.span_id()]
 }
 
 impl<'a> ActorRecord<'a> {
@@ -92,10 +126,7 @@ impl<'a> ActorRecord<'a> {
         if length < bytes.len() {
             let (extension, size): (Extension, _) =
                 bincode::serde::decode_from_slice(&bytes[length..], config)?;
-            record.carried_from = extension.carried_from;
-            for (timer, period) in record.timers.iter_mut().zip(extension.periods) {
-                timer.period = period;
-            }
+            extension.add_to(&mut record);
             record.entries = &bytes[length + size..];
         }
         Ok(record)
@@ -116,10 +147,9 @@ impl<'a> ActorRecord<'a> {
 
         if self.carried_from.is_some()
             || !self.entries.is_empty()
-            || self.timers.iter().any(|timer| timer.period > 0)
+            || self.timers.iter().any(|timer| timer.period > 0 || timer.trace.is_some())
         {
-            let periods = self.timers.iter().map(|timer| timer.period).collect();
-            append(&Extension { carried_from: self.carried_from, periods }, into);
+            append(&Extension::of(self), into);
             into.extend_from_slice(self.entries);
         }
     }
@@ -192,7 +222,11 @@ impl<'a> ActorRecord<'a> {
         self.timers.insert(at, timer);
     }
 
-    pub(in crate::actors) fn change_timers(&mut self, outputs: &[Output]) {
+    pub(in crate::actors) fn change_timers(
+        &mut self,
+        outputs: &[Output],
+        trace: Option<&TraceContext>,
+    ) {
         for output in outputs {
             if let Output::SetTimer { name, .. } | Output::CancelTimer(name) = output {
                 self.timers.retain(|timer| timer.name != *name);
@@ -204,8 +238,28 @@ impl<'a> ActorRecord<'a> {
                     note,
                     message: message.to_vec().into(),
                     period,
+                    trace: trace.copied().filter(|trace| trace.is_sampled()),
                 });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_traces_of_timers_follow_their_periods_in_the_same_list() {
+        let head: &[u8] = &[0, 2, 5, 1, b'a', 0, 1, 0xc0, 6, 1, b'b', 0, 1, 0xc0, 1, 0x80, 0];
+        let extension = [0, 8, 0, 60, 0, 0, 0, 1, 2, 3];
+        let bytes = [head, &extension, b"entries"].concat();
+
+        let record = ActorRecord::of(&bytes);
+        let timers: Vec<_> =
+            record.timers.iter().map(|timer| (timer.period, timer.trace)).collect();
+        assert_eq!(timers, [(0, None), (60, TraceContext::new(1 << 64 | 2, 3, 1))]);
+        assert_eq!(record.entries, b"entries");
+        assert_eq!(record.encoded()[..], bytes);
     }
 }

@@ -317,6 +317,9 @@ pub(in crate::actors) struct Turn {
     /// A question, and the value that an operator has stated for it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(in crate::actors) check: Option<(u32, Encoded)>,
+    /// See [`Progress::seen`](super::stored::Progress::seen).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(in crate::actors) seen: u64,
 }
 
 /// Asks for an attempt at a step.

@@ -55,6 +55,10 @@ pub(in crate::actors) struct Progress {
     pub(in crate::actors) wake_at: Option<u64>,
     pub(in crate::actors) stuck: Option<Stuck>,
     pub(in crate::actors) end: Option<(u64, Outcome)>,
+    /// The code has seen the entries that begin before this offset, so a replay of them logs nothing. It is stored behind
+    /// everything else, where release 0.1.5 skips it. 0 means unknown.
+    #[serde(skip)]
+    pub(in crate::actors) seen: u64,
 }
 
 /// What format 2 adds to the progress. A workflow of format 1 leaves all of it at the defaults.
@@ -229,13 +233,16 @@ impl Stored {
 }
 
 fn decode_progress(format: u8, mut bytes: &[u8]) -> Result<(Progress, Safeguards), DecodeError> {
-    let progress = take(&mut bytes)?;
+    let mut progress: Progress = take(&mut bytes)?;
     let mut safeguards = if format >= 2 { take(&mut bytes)? } else { Safeguards::default() };
     if format >= 3 {
         safeguards.declared = take(&mut bytes)?;
     }
     if format >= 4 {
         safeguards.inbox = take(&mut bytes)?;
+    }
+    if let Some(seen) = bytes.first_chunk() {
+        progress.seen = u32::from_le_bytes(*seen).into();
     }
     Ok((progress, safeguards))
 }
@@ -258,6 +265,11 @@ impl Serialize for Stored {
         }
         if format >= 4 {
             append(&self.safeguards.inbox, &mut progress);
+        }
+        if let Ok(seen @ 1..) = u32::try_from(self.progress.seen)
+            && self.progress.is_unfinished()
+        {
+            progress.extend_from_slice(&seen.to_le_bytes());
         }
         (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
     }

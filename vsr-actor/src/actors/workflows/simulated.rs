@@ -117,6 +117,7 @@ impl WorkflowCode {
             is_format_2: true,
             lacks_room: false,
             check: None,
+            seen: 0,
         });
         let ends_with_error = matches!(decision.starts.last(), Some((_, Command::End(Err(_)))));
         if decision.cause.is_none() && !ends_with_error {

@@ -1,7 +1,7 @@
 //! Workflows in backups: restores, and the format of their journals.
 
 use super::*;
-use crate::common::Directory;
+use crate::{common::Directory, logs::Warnings};
 use std::path::Path;
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 
@@ -101,6 +101,27 @@ async fn a_backup_of_format_2_continues_with_its_keys() {
             "1aa91d69f32237a0-0"
         ]
     );
+    replica.shutdown().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_replay_of_a_released_journal_logs_only_what_is_new() {
+    let warnings = Warnings::collect();
+    let effects = World::default().effects(async |input, cx, world| {
+        tracing::warn!("the code begins");
+        let ended = code_2(input, cx, world).await;
+        tracing::warn!("the code ends");
+        ended
+    });
+
+    let directory = Directory::new();
+    let (replica, system) = restored(&directory, BACKUP_2, effects).await;
+    system.workflow::<Flow>("child").signal("again".into()).await.unwrap();
+    system.resume_effects().await.unwrap();
+    ended(&system.workflow("parent")).await.unwrap();
+
+    assert_eq!(warnings.count("the code begins"), 0);
+    assert_eq!(warnings.count("the code ends"), 2);
     replica.shutdown().await.unwrap();
 }
 

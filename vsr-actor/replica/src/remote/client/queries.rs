@@ -2,7 +2,7 @@
 
 use super::{RemoteClient, connection::QueryResult};
 use crate::{
-    Payload, PayloadError, Query, RequestError, Stale, StateMachine, Token,
+    Payload, PayloadError, Query, RequestError, Stale, StateMachine, Token, TraceContext,
     client::{
         internals::ClientInternals,
         read_job::{Attempt, ReadJob, Work},
@@ -106,6 +106,10 @@ impl<M: StateMachine> RemoteClient<M> {
 impl<M: StateMachine> ClientInternals<M> for RemoteClient<M> {
     fn own_deadline(&self) -> Duration {
         self.client.own_deadline()
+    }
+
+    fn own_trace(&self) -> Option<TraceContext> {
+        self.client.own_trace()
     }
 
     fn runtime(&self) -> &Runtime {

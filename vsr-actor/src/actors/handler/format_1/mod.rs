@@ -52,7 +52,7 @@ pub(in crate::actors) fn handle<A: Actor>(
             return Ok(());
         }
 
-        record.change_timers(&outputs.list);
+        record.change_timers(&outputs.list, None);
         at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
 
         encode_checked(&actor, &mut outputs.bytes)?;

@@ -38,6 +38,9 @@ impl JournalWriter<'_, '_> {
             return;
         }
 
+        if let Ok(decision) = &decision {
+            self.progress.seen = decision.seen;
+        }
         if self.safeguards.declared.question().is_some() {
             self.progress.needs_turn = true;
             return self.take_check(decision);

@@ -37,11 +37,15 @@ impl JournalWriter<'_, '_> {
         ahead: Lookahead,
         decision: Decision,
     ) {
+        let Lookahead(length, time, _) = ahead;
+        if length == self.journal.len() as u64 {
+            // The code has seen the next entry, even if its decision does not count.
+            self.progress.seen = length + 1;
+        }
         if !self.waits_only_for(step) || !self.still_holds(ahead) {
             return self.finish(step, Ok(value), Attempts::FIRST);
         }
 
-        let Lookahead(length, time, _) = ahead;
         let now = mem::replace(&mut self.now, time);
         self.finish(step, Ok(value), Attempts::FIRST);
         self.now = now;

@@ -8,6 +8,10 @@ use crate::{
     actors::{
         handler::{failed::guarded, sites},
         model::{Encoded, Failure, value::append},
+        spans::{
+            self,
+            handler::{Arrival, Ending, HandlerSpan},
+        },
         workflow_data::{
             control::encoded,
             inbox::{BUSY, Queued, QueuedEntry, QueuedUpdate, UpdateReply},
@@ -138,14 +142,26 @@ impl JournalWriter<'_, '_> {
         let message =
             encoded(&WorkflowMessage::<Untyped>::QueueUpdate(name.to_string(), value.clone(), 0));
         let site = sites::of_message(Code::Handler, self.call.actor, &message);
-        let reply =
-            guarded(site, || self.apply_update(name, &value, arrived_at)).map_err(|failed| {
-                failed.warn_of_fault(self.call.actor);
-                if failed.is_of_culprit() {
-                    self.call.outputs.culprit = Some(message);
-                }
-                failed.failure
+
+        let span = spans::are_wanted().then(|| {
+            let trace = self.safeguards.trace;
+            HandlerSpan::enter(self.call.actor, Arrival::Stored, trace, &|| Some(name.clone()))
+        });
+        let applied = guarded(site, || self.apply_update(name, &value, arrived_at));
+        if let Some(span) = span {
+            span.end(match &applied {
+                Ok(_) => Ending::Done,
+                Err(failed) => Ending::Failed(&failed.failure),
             });
+        }
+
+        let reply = applied.map_err(|failed| {
+            failed.warn_of_fault(self.call.actor);
+            if failed.is_of_culprit() {
+                self.call.outputs.culprit = Some(message);
+            }
+            failed.failure
+        });
         self.call.outputs.late_replies.push((slot, reply));
     }
 

@@ -120,6 +120,7 @@ impl JournalWriter<'_, '_> {
             is_format_2: self.format().is_announced(),
             lacks_room: self.safeguards.lacks_room,
             check: self.safeguards.declared.unchecked_value(),
+            seen: self.progress.seen,
         });
         self.call.emit_numbered(|_| Ok(Output::Effect(TURN.into(), turn)));
     }

@@ -41,7 +41,7 @@ impl Replay {
 
         self.origin.late_work.is_hidden.fetch_not(Relaxed);
         let guessed_from = self.guessed_from;
-        *self = Self::at_start(self.origin.clone(), None);
+        self.restart();
         self.guessed_from = guessed_from;
         self.play_all().map(drop).map_err(|_| mismatch)
     }

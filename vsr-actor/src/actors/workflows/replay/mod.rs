@@ -12,6 +12,7 @@ mod finish;
 mod history;
 pub(super) mod inferred;
 mod late_work;
+mod logging;
 mod message;
 pub(super) mod operations;
 mod outcomes;
@@ -31,6 +32,7 @@ pub(super) use starting::Ticket;
 
 use super::{Workflow, WorkflowContext, WorkflowError, pending::decoded, state::StateType};
 use crate::{
+    TraceContext,
     actors::{
         model::{
             ActorId, Encoded, Failure, MigrationRules,
@@ -46,6 +48,7 @@ use crate::{
 };
 use compare::ChangedMessages;
 use late_work::LateWork;
+use logging::Logging;
 use operations::Boxed;
 use outcomes::Arrival;
 use std::{
@@ -150,6 +153,7 @@ pub(super) struct Replay {
     guessed_from: Option<usize>,
     /// A wrong guess costs a whole replay, and is likely to recur.
     pub(super) has_guessed_wrong: bool,
+    logging: Logging,
 }
 
 impl Replay {
@@ -182,10 +186,23 @@ impl Replay {
             planted: None,
             guessed_from: None,
             has_guessed_wrong: false,
+            logging: Logging::default(),
         }
     }
 
-    /// Replays a whole journal.
+    /// Replaces the future with one that has played nothing.
+    fn restart(&mut self) {
+        let logging = self.logging.for_restart();
+        *self = Self::at_start(self.origin.clone(), None);
+        self.logging = logging;
+    }
+
+    /// Lets the code log for the entries from the offset `seen` on. Until this is called, it logs nothing.
+    pub(super) fn log_from(&mut self, seen: u64, trace: Option<TraceContext>) {
+        self.logging.enable(seen as usize, trace);
+    }
+
+    /// Replays a whole journal, in silence.
     pub(super) fn of(
         code: &Code,
         deployed: u32,
@@ -214,14 +231,21 @@ impl Replay {
 
     /// Continues with the next bytes of the journal. After an error, the replay is at its beginning again.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.origin.journal().extend_from_slice(bytes);
-        let played = self.play(bytes).or_else(|mismatch| self.try_other_rule(mismatch));
+        let mut journal = self.origin.journal();
+        let from = journal.len();
+        journal.extend_from_slice(bytes);
+        drop(journal);
+
+        let played = self.play(from, bytes).or_else(|mismatch| self.try_other_rule(mismatch));
         let fed = played.and_then(|()| match self.workflow() {
             Some(workflow) => self.changed.check(&workflow.lock()),
             None => Ok(()),
         });
-        if fed.is_err() {
-            self.start_over();
+
+        self.logging.end_turn(fed.is_err());
+        match fed {
+            Ok(()) => self.logging.advance_to(from + bytes.len()),
+            Err(_) => self.start_over(),
         }
         fed
     }
@@ -229,7 +253,7 @@ impl Replay {
     fn start_over(&mut self) {
         self.origin.journal().clear();
         self.origin.late_work.reset();
-        *self = Self::at_start(self.origin.clone(), None);
+        self.restart();
     }
 
     /// Shows the code the result of a step, as the journal will probably have it. `time` is in milliseconds.
@@ -258,6 +282,11 @@ impl Replay {
 
             self.guessed_from = None;
             if !stored.starts_with(&self.origin.journal()[guessed_from..]) {
+                self.logging.correct_guess(
+                    guessed_from,
+                    &self.origin.journal()[guessed_from..],
+                    stored,
+                );
                 self.start_over();
                 self.has_guessed_wrong = true;
             }
@@ -294,6 +323,8 @@ impl Replay {
 impl Drop for Replay {
     fn drop(&mut self) {
         let Some(Started { workflow, future }) = self.started.take() else { return };
+        let _silence = self.logging.silence_replay();
+
         // The application's destructors may use the context.
         workflow.lock().poller = Some(thread::current().id());
         _ = caught(|| drop(future));

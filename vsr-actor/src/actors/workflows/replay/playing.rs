@@ -31,11 +31,12 @@ const NO_START: &str = "the journal has no start";
 impl Replay {
     pub(super) fn play_all(&mut self) -> Result<Arc<LoadedWorkflow>, String> {
         let journal = self.origin.journal().clone();
-        self.play(&journal)?;
+        self.play(0, &journal)?;
         Ok(self.workflow().ok_or(NO_START)?.clone())
     }
 
-    pub(super) fn play(&mut self, bytes: &[u8]) -> Result<(), String> {
+    /// `bytes` begin at the offset `from` of the journal.
+    pub(super) fn play(&mut self, from: usize, bytes: &[u8]) -> Result<(), String> {
         let entries: Vec<_> = entries(bytes).collect::<Result<_, _>>()?;
         let mut late_signals = BTreeMap::new();
         let mut questions = BTreeMap::<_, Vec<_>>::new();
@@ -48,13 +49,17 @@ impl Replay {
         }
         if !late_signals.is_empty() && self.started.is_some() {
             // This future may have seen the timeout that the signal replaces.
-            *self = Self::at_start(self.origin.clone(), None);
+            self.restart();
             return self.play_all().map(drop);
         }
 
+        let first_new = self.logging.first_new(from, bytes, &entries);
         let played = caught(|| {
-            for (time, entry) in entries {
+            for (index, (time, entry)) in entries.into_iter().enumerate() {
                 guard::note_progress();
+                if first_new == Some(index) {
+                    self.logging.go_live();
+                }
                 if let Entry::Done(id, ..) = &entry
                     && let Some(signal) = late_signals.remove(id)
                 {

@@ -25,6 +25,7 @@ impl Replay {
     pub(super) fn poll(&mut self) -> Result<(), String> {
         let Some(Started { workflow, future }) = &mut self.started else { return Ok(()) };
         let _replaying = Replaying::begin(workflow.reader());
+        let _logging = self.logging.enter(&self.origin.actor);
         let waker = Waker::from(self.woken.clone());
         workflow.lock().poller = Some(thread::current().id());
 

@@ -43,6 +43,7 @@ pub(super) async fn catch_up(
         return Ok(None);
     }
 
+    replay.log_from(stored.progress.seen, stored.safeguards.trace);
     Ok(Some(run_code(actor, || replay.follow(0, &stored.journal).map(drop))))
 }
 

@@ -54,6 +54,7 @@ pub(super) fn take_next_turn(
         is_format_2: true,
         lacks_room: false,
         check: None,
+        seen: 0,
     };
 
     let decision = run_code(&job.effect.actor, || {

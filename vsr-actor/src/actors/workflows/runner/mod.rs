@@ -1,5 +1,6 @@
 //! Runs the turns and the steps of workflows, as effects.
 
+mod attempt;
 mod cache;
 mod catching_up;
 mod lookahead;
@@ -30,6 +31,7 @@ use crate::{
     guard,
 };
 use async_trait::async_trait;
+use attempt::attempt_step;
 use bytes::Bytes;
 use cache::{Cache, SharedReplay};
 use catching_up::{catch_up, follow};
@@ -111,12 +113,14 @@ impl WorkflowFunction {
     async fn turn(
         &self,
         shared: &Shared,
-        actor: &ActorId,
+        effect: &PendingEffect,
         turn: Turn,
     ) -> Result<Option<Control>, Unfinished> {
+        let actor = &effect.actor;
         let length = turn.from as usize + turn.entries.len();
         let cached = shared.replays.get(&self.code, actor, turn.run, length);
         let mut replay = cached.lock().await;
+        replay.log_from(turn.seen, effect.progress.trace);
         let fed = follow(shared, actor, turn.run, &mut replay, turn.from, &turn.entries).await?;
         let Some(fed) = fed else { return Ok(None) };
 
@@ -177,7 +181,7 @@ impl WorkflowFunction {
         let error = last_error.map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
         let attempt = Attempt { key: step.key.clone(), undoes: step.undoes.clone(), ..attempt };
-        let outcome = match code(attempt).await {
+        let outcome = match attempt_step(&code, &step, name, attempt).await {
             Ok(outcome) => outcome,
             Err(error) => match Retry::rejection_in(&*error) {
                 Some(rejection) if step.expiry.is_some() => {
@@ -229,7 +233,7 @@ impl Function for WorkflowFunction {
         let effect = &job.effect;
         let unreadable = |error: crate::PayloadError| Unfinished::Unable(error.to_string());
         let control = if effect.name() == TURN {
-            self.turn(shared, &effect.actor, effect.effect.decode().map_err(unreadable)?).await?
+            self.turn(shared, effect, effect.effect.decode().map_err(unreadable)?).await?
         } else {
             self.step(shared, job, effect.effect.decode().map_err(unreadable)?, attempt).await?
         };
@@ -245,6 +249,10 @@ impl Function for WorkflowFunction {
 
     fn is_of_library(&self) -> bool {
         true
+    }
+
+    fn step_key(&self, effect: &PendingEffect) -> Option<String> {
+        effect.effect.decode::<Step>().ok().map(|step| step.key)
     }
 
     fn succeeded(&self, shared: &Shared, job: &Job) -> Option<Bytes> {

@@ -138,7 +138,11 @@ impl<W: Workflow> Driver<W> {
     }
 
     fn take_turn(&mut self, turn: &Turn) -> Control {
-        let replay = self.replay();
+        let workflow = &self.actor.member;
+        let mut replay =
+            Replay::new(&self.code, workflow.conditions().deployed, &workflow.id, turn.run);
+        replay.log_from(turn.seen, None);
+        let replay = replay.feed(&self.actor.state().stored.journal).map(|()| replay);
         self.warnings.extend(replay.iter().flat_map(Replay::warnings));
 
         let decision = replay.map(|replay| replay.decision(turn));
