@@ -21,3 +21,4 @@ pub(super) mod stored;
 pub(super) mod terms;
 pub(super) mod timeline;
 pub(super) mod timeline_entry;
+mod waits;

@@ -11,6 +11,7 @@ use super::{
     stored::{PendingOperation, Stored},
     terms::Role,
     timeline_entry::{TimelineEntry, TimelineStatus},
+    waits::Waits,
 };
 use crate::actors::{
     model::{ActorId, Encoded, Position},
@@ -36,6 +37,9 @@ pub struct Timeline {
     pub parents: Vec<ActorId>,
     /// The question for which a saga waits.
     pub question: Option<Question>,
+    /// For `vsr-server`: whether it waits for a signal that has not arrived.
+    #[doc(hidden)]
+    pub wants_signal: bool,
 }
 
 impl Timeline {
@@ -58,8 +62,14 @@ impl Timeline {
         let others = waiting.filter(|parent| Some(*parent) != owner);
         let parents = owner.into_iter().chain(others).cloned().collect();
 
-        let mut timeline =
-            Self { info, input: reader.input, entries: reader.lines, parents, question };
+        let mut timeline = Self {
+            info,
+            input: reader.input,
+            entries: reader.lines,
+            parents,
+            question,
+            wants_signal: reader.waits.wants_signal(),
+        };
         timeline.info.undoing |=
             stored.progress.is_unfinished() && timeline.entries.iter().any(|line| line.is_undo);
         timeline.find_wait();
@@ -113,6 +123,7 @@ struct Reader {
     /// The subject and the line of each question without an answer.
     open_questions: Vec<(Option<u32>, usize)>,
     standing: Standing,
+    waits: Waits,
 }
 
 /// Returns `None` for an entry that has no value, or whose value was not kept.
@@ -135,6 +146,17 @@ fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
 impl Reader {
     fn read(&mut self, time: u64, entry: Entry) {
         self.standing.read(&entry);
+        let ended_wait = self.waits.read(&entry);
+        self.update_lines(time, entry);
+
+        if let Some((id, status)) = ended_wait
+            && let Some(&index) = self.places.get(&id)
+        {
+            self.lines[index].status = status;
+        }
+    }
+
+    fn update_lines(&mut self, time: u64, entry: Entry) {
         match entry {
             Entry::Seed(_)
             | Entry::StartOp(_)
@@ -182,13 +204,8 @@ impl Reader {
         let Some(&(kind, index)) = self.unfinished.get(&id) else { return };
         let line = &mut self.lines[index];
         line.ended_at = Some(time);
-        line.is_dropped = kind == Kind::Sleep;
-        line.status = match kind {
-            Kind::Sleep => TimelineStatus::Dropped,
-            // A wait is also stopped when it gets what it has waited for.
-            Kind::Signal => TimelineStatus::Done,
-            _ => TimelineStatus::Unknown,
-        };
+        line.is_dropped = kind == Kind::Sleep && line.text.ends_with(Kind::Sleep.name());
+        line.status = TimelineStatus::Unknown;
     }
 
     fn finish(&mut self, time: u64, id: u32, outcome: Outcome, attempts: Attempts) {

@@ -72,7 +72,9 @@ pub enum TimelineStatus {
     Failed,
     /// The operation has ended without an answer, and may or may not have been done.
     Unknown,
-    /// The workflow has stopped waiting for a timer or an answer.
+    /// A wait for a signal or a condition has ended at its timeout.
+    TimedOut,
+    /// The workflow has stopped waiting, as after a cancellation.
     Dropped,
     /// The question waits for an operator.
     Open,
@@ -87,6 +89,7 @@ impl fmt::Display for TimelineStatus {
             Self::Done => "done",
             Self::Failed => "failed",
             Self::Unknown => "unknown",
+            Self::TimedOut => "timed-out",
             Self::Dropped => "dropped",
             Self::Open => "open",
             Self::Answered => "answered",

@@ -34,6 +34,7 @@ mod undo;
 mod update_queue;
 mod updates;
 mod upgrades;
+mod waits;
 
 use super::*;
 use std::{marker::Send, sync::Mutex};
