@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    carrier::{CARRIER_ERROR, CarrierOutage, order_pens},
+    carrier::{CARRIER_ERROR, CarrierOutage, order_pens, start_waiting},
     outage::{ERROR, Outage, STUCK},
     shop::{CURRENT, NEXT, Shop},
 };
@@ -359,8 +359,7 @@ fn the_page_repeats_an_interrupted_signal_safely_and_cancels_only_what_it_lists(
     let shop = &outage.shop;
     order_pens(shop, ["failing"]);
     outage.await_failing(1);
-    shop.runtime.block_on(shop.connect().hold_effects(Some("charge"))).unwrap();
-    order_pens(shop, ["waiting"]);
+    start_waiting(shop, ["waiting"]);
 
     let mut browser = Browser::start();
     let mut page = browser.open(&format!(
@@ -376,17 +375,26 @@ fn the_page_repeats_an_interrupted_signal_safely_and_cancels_only_what_it_lists(
     submit(&mut page, "#signal-all", "true");
     await_text(&mut page, "#said.bad", "More may have been changed");
     page.click("#signal-all button");
-    await_text(&mut page, "#said", "The signal has reached 2 of 2");
+    await_text(&mut page, "#said", "Skipped 2 (waits for no signal now)");
+
+    page.click("#older-than");
+    page.text("2h");
+    page.value("$('older-than').blur(), 0");
+    await_text(&mut page, "#recent .bad", "whole minutes");
+    page.click("#cancel-all button");
+    await_text(&mut page, "#said.bad", "whole minutes");
+    page.value("$('older-than').value = '', 0");
 
     page.click("#only-failing");
     await_text(&mut page, "#recent h3", "Newest: 1");
     page.click("#cancel-all button");
     await_text(&mut page, "#said", "Requested the cancellation of 1 of 1");
 
-    for (key, cancellations) in [("failing", 1), ("waiting", 0)] {
-        let timeline = shop.ok(&format!("workflows show order {key}"));
-        let counts = [" signal ", " cancellation "].map(|row| timeline.matches(row).count());
-        assert_eq!(counts, [1, cancellations], "{timeline}");
+    for (key, expected) in [("failing", [0, 1]), ("waiting", [1, 0])] {
+        let timeline = shop.ok(&format!("workflows show order {key} --json"));
+        let counts = ["signal", "cancellation"]
+            .map(|row| timeline.matches(&format!(r#""operation":"{row}""#)).count());
+        assert_eq!(counts, expected, "{timeline}");
     }
 
     page.click("#recent .link");

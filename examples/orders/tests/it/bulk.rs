@@ -1,7 +1,7 @@
 //! The commands that retry, cancel or signal many orders.
 
 use crate::{
-    carrier::{CarrierOutage, order_pens},
+    carrier::{CarrierOutage, order_pens, start_waiting},
     shop::{CURRENT, Shop},
 };
 use serde_json::json;
@@ -11,12 +11,6 @@ use vsr_test_support::{Process, http, until};
 
 const RETRY: &str = "workflows answer order retry --status stuck";
 const SIGNAL: &str = "workflows signal order true --status running --idempotency-key ticket-7";
-
-/// Starts orders that stay at their charges, where they collect signals.
-fn start_waiting(shop: &Shop, keys: impl IntoIterator<Item: ToString>) {
-    shop.runtime.block_on(shop.connect().hold_effects(Some("charge"))).unwrap();
-    order_pens(shop, keys);
-}
 
 /// Returns how often each order has this row in its timeline.
 fn counts_of(shop: &Shop, row: &str, keys: impl IntoIterator<Item: ToString>) -> Vec<usize> {
@@ -57,6 +51,7 @@ fn mistakes_and_other_answers_than_retry_change_nothing() {
     for (line, message) in [
         ("answer retry --status stuck", "selected 1 workflow: payout 17\n"),
         ("cancel --status stuck", "give --yes"),
+        ("answer retry --failing --yes", "select it with --status stuck"),
         ("cancel payout --yes", "either a key"),
         ("cancel payout 17 --status stuck --yes", "either a key"),
         ("cancel 17 --status stuck --yes", "there is no workflow type"),
@@ -91,6 +86,8 @@ fn post(shop: &Shop, body: &str) -> String {
     http(("127.0.0.1", shop.ports(0)[2]), &request, None).unwrap()
 }
 
+type OwnTypes = (Run<Wire>, Run<Export>, Run<Poll>);
+
 #[derive(Serialize, Deserialize)]
 struct Wire;
 
@@ -105,7 +102,7 @@ impl Wire {
 #[test]
 fn a_saga_whose_key_has_expired_is_not_counted_for_a_retry() {
     let shop = Shop::new(1);
-    let _server = shop.serve_in_process::<Run<Wire>>(Actors::<Run<Wire>>::workflows(()));
+    let _server = shop.serve_in_process::<OwnTypes>(Actors::<OwnTypes>::workflows(()));
     shop.ok(r#"actors send wire 17 {"Start":null}"#);
     shop.await_question("wire 17");
 
@@ -113,6 +110,45 @@ fn a_saga_whose_key_has_expired_is_not_counted_for_a_retry() {
         shop.ok("workflows answer retry --status stuck --yes"),
         "skipped 1 (cannot be retried safely, and needs its own answer): wire 17\nno workflow to change\n"
     );
+}
+
+#[test]
+fn a_signal_shows_its_value_and_filters_and_skips_an_order_that_would_not_read_it() {
+    let outage = CarrierOutage::start();
+    let shop = &outage.shop;
+    order_pens(shop, ["shipping"]);
+    outage.await_failing(1);
+    start_waiting(shop, ["waiting"]);
+
+    let output = shop.ok(&format!("{SIGNAL} --older-than 1ms --yes"));
+    assert_has(&output, "skipped 1 (waits for no signal now): order shipping");
+    assert_has(&output, "Filters: running, older than 1ms.\nEach workflow gets the signal true,");
+    assert_eq!(counts_of(shop, "signal", ["shipping", "waiting"]), [0, 1]);
+}
+
+#[derive(Serialize, Deserialize)]
+struct Export;
+
+#[workflow(name = "export")]
+impl Export {
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+        cx.step("export", async |_| Ok("too large".repeat(1 << 19))).await.map(drop)
+    }
+}
+
+#[test]
+fn a_cancellation_of_many_gives_up_no_step_that_has_succeeded() {
+    let shop = Shop::new(1);
+    let _server = shop.serve_in_process::<OwnTypes>(Actors::<OwnTypes>::workflows(()));
+    shop.ok(r#"actors send export 17 {"Start":null}"#);
+    shop.await_output("workflows show export 17", "status stuck");
+
+    assert_has(&shop.ok("workflows cancel --status stuck --yes"), "cancellation of 1 of 1");
+    let timeline = shop.ok("workflows show export 17 --json");
+    assert!(!timeline.contains("given up"), "{timeline}");
+
+    shop.ok("workflows cancel export 17");
+    shop.await_output("workflows show export 17 --json", "given up");
 }
 
 #[test]
@@ -129,16 +165,35 @@ fn long_keys_with_escapes_fit_into_batches_and_stay_text() {
     assert_eq!(counts_of(&shop, "cancellation", keys), [1; 20]);
 }
 
-#[test]
-fn a_signal_that_some_orders_refuse_fails_the_command_and_names_them() {
-    let (shop, _server) = Shop::small();
-    start_waiting(&shop, ["a", "b"]);
-    shop.ok("workflows signal order a false --idempotency-key ticket-7");
+#[derive(Serialize, Deserialize)]
+struct Poll;
 
-    let (has_succeeded, output) = shop.run(&format!("{SIGNAL} --yes"));
+#[workflow(name = "poll", signal = bool)]
+impl Poll {
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<(), WorkflowError> {
+        while cx.signal(Duration::MAX).await?.is_some() {}
+        Ok(())
+    }
+}
+
+#[test]
+fn a_workflow_that_waits_again_takes_no_second_signal_with_the_same_key() {
+    let shop = Shop::new(1);
+    let _server = shop.serve_in_process::<OwnTypes>(Actors::<OwnTypes>::workflows(()));
+    for (key, signal) in [("a", false), ("b", true)] {
+        shop.ok(&format!(r#"actors send poll {key} {{"Start":null}}"#));
+        shop.ok(&format!("workflows signal poll {key} {signal} --idempotency-key ticket-7"));
+    }
+    let signal = SIGNAL.replace("order", "poll");
+    shop.await_output(&signal, "selected 2 workflows");
+
+    let (has_succeeded, output) = shop.run(&format!("{signal} --yes"));
     assert!(!has_succeeded);
     assert_has(&output, "failed for 1 (the idempotency key was already used");
-    assert_has(&output, "order a\nthe signal has reached 1 of 2 workflows");
+    assert_has(&output, "poll a\nthe signal has reached 1 of 2 workflows");
+
+    let timeline = shop.ok("workflows show poll b --json");
+    assert_eq!(timeline.matches(r#""operation":"signal""#).count(), 1);
 }
 
 #[test]
@@ -147,10 +202,9 @@ fn a_signal_that_is_repeated_after_a_failover_reaches_each_order_once() {
     let shop = Shop::new(3);
     let mut servers = [0, 1, 2].map(|id| shop.start(CURRENT, id, ""));
     shop.await_ready(0);
-    shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
     start_waiting(&shop, 0..ORDERS);
 
-    // Wherever the kill hits, the first batch has been committed, and is sent again.
+    // Wherever the kill hits, the first batch has been committed.
     let primary = shop.primary();
     let line = format!("{SIGNAL} --yes --admin 127.0.0.1:{}", shop.ports(primary)[2]);
     let mut interrupted = shop.spawn(CURRENT, &line);
@@ -158,8 +212,8 @@ fn a_signal_that_is_repeated_after_a_failover_reaches_each_order_once() {
     servers[usize::from(primary)].kill();
     interrupted.wait();
 
-    let (_, output) = shop.run_at(shop.primary(), &format!("{SIGNAL} --yes"));
-    assert_has(&output, "the signal has reached 260 of 260 workflows");
+    let (has_succeeded, output) = shop.run_at(shop.primary(), &format!("{SIGNAL} --yes"));
+    assert!(has_succeeded, "{output}");
     assert_eq!(counts_of(&shop, "signal", 0..ORDERS), [1; ORDERS]);
 }
 

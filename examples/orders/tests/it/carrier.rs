@@ -100,6 +100,24 @@ async fn serve_provider(is_down: Arc<AtomicBool>) -> u16 {
 
 /// Orders one pen under each key.
 pub(crate) fn order_pens(shop: &Shop, keys: impl IntoIterator<Item: ToString>) {
+    order_each(shop, "pen", keys);
+}
+
+/// Starts orders that wait for their approval. Their turns are then held, so that they keep waiting after a signal.
+pub(crate) fn start_waiting(shop: &Shop, keys: impl IntoIterator<Item: ToString>) {
+    let keys = Vec::from_iter(keys);
+    let count = keys.len();
+    shop.ok(r#"actors send product desk {"Add":{"count":500,"cents":40000}}"#);
+    order_each(shop, "desk", keys);
+
+    until(|| {
+        let waiting = shop.ok("workflows list order --json").matches("wait for a signal").count();
+        if waiting == count { Ok(()) } else { Err(format!("{waiting} orders wait")) }
+    });
+    shop.runtime.block_on(shop.connect().hold_effects(Some("workflow-turn"))).unwrap();
+}
+
+fn order_each(shop: &Shop, product: &'static str, keys: impl IntoIterator<Item: ToString>) {
     let system = shop.connect();
     let orders =
         Vec::from_iter(keys.into_iter().map(|key| system.workflow::<Order>(key.to_string())));
@@ -108,7 +126,7 @@ pub(crate) fn order_pens(shop: &Shop, keys: impl IntoIterator<Item: ToString>) {
     for batch in orders.chunks(50) {
         until(|| {
             let starts =
-                batch.iter().cloned().map(|order| async move { order.start(of("pen", 1)).await });
+                batch.iter().cloned().map(|order| async move { order.start(of(product, 1)).await });
             let results =
                 shop.runtime.block_on(async { JoinSet::from_iter(starts).join_all().await });
             results

@@ -32,3 +32,19 @@ pub(crate) struct Filter {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) older_than: Option<Duration>,
 }
+
+impl Filter {
+    /// Returns a text such as `running, older than 2h`.
+    pub(crate) fn describe(&self) -> String {
+        let Self { status, version, committed, unread, failing, older_than } = self;
+        let parts = [
+            (!status.is_empty()).then(|| status.join(" or ")),
+            version.map(|version| format!("up to version {version}")),
+            committed.then(|| "committed".into()),
+            unread.then(|| "with unread signals".into()),
+            failing.then(|| "with a failing step".into()),
+            older_than.map(|age| format!("older than {}", humantime::format_duration(age))),
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join(", ")
+    }
+}

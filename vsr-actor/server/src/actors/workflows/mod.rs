@@ -107,7 +107,7 @@ enum Action<S: Args> {
     Release,
     /// Queues a signal for a workflow.
     ///
-    /// With filters in place of the key, it counts the workflows, asks, and signals them all:
+    /// With filters in place of the key, it counts the workflows, asks, and signals those that wait for a signal:
     /// `signal TYPE JSON --status running --idempotency-key KEY`.
     Signal(SignalArguments),
     /// Asks a workflow to change its state, and prints the reply as JSON. It fails if the workflow refuses.

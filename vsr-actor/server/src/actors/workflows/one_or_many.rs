@@ -120,6 +120,9 @@ impl AnswerArguments {
             Choice::Retry if self.value.is_some() => {
                 Err("retry takes no value: leave that out".into())
             }
+            Choice::Retry if self.addressees.filter.failing => {
+                Err("a saga that asks has given its step up, so --failing misses it: select it with --status stuck".into())
+            }
             Choice::Retry => {
                 Ok(BulkAction::AnswerRetry { note: self.note.clone().unwrap_or_default() })
             }

@@ -14,7 +14,7 @@ use crate::{
             bulk::{BatchReport, BulkAction, BulkChange, Target},
             workflows::Message,
         },
-        send::{SendError, Types},
+        send::{Call, SendError, Types},
         table::time,
         workflows::changes::prepare_signal,
     },
@@ -44,6 +44,15 @@ impl From<ActorError> for Miss {
             ActorError::Failed(Failure::WorkflowEnded) => Self::Skipped(ENDED),
             _ if error.outcome() == vsr_actor::Outcome::NotExecuted => Self::Failed(text),
             _ => Self::Failed(format!("may have been changed: {text}")),
+        }
+    }
+}
+
+impl From<SendError> for Miss {
+    fn from(error: SendError) -> Self {
+        match error {
+            SendError::Call(error) => error.into(),
+            SendError::Reply(_) => Self::Failed(error.to_string()),
         }
     }
 }
@@ -115,7 +124,7 @@ impl Batch {
             timeline.filter(|timeline| time(timeline.info.started_at) == target.started_at);
         let timeline = counted.ok_or(Miss::Skipped(GONE))?;
 
-        if let Some(reason) = action.reason_to_skip(&timeline.info, timeline.question.as_ref()) {
+        if let Some(reason) = action.reason_to_skip(&timeline) {
             return Err(Miss::Skipped(reason));
         }
         if !filter.takes(&timeline.info) {
@@ -130,8 +139,18 @@ impl Batch {
         Ok(self.system.answer_saga(&self.change.name, key, answer).await?)
     }
 
+    /// Unlike `cancel_workflow`, it gives up no step that may have succeeded. That is a decision about one workflow.
     async fn cancel(&self, key: &str) -> Result<(), Miss> {
-        let is_accepted = self.system.cancel_workflow(&self.change.name, key).await?;
+        let call = Call {
+            type_name: self.change.name.clone(),
+            key: key.into(),
+            message: r#""Cancel""#.into(),
+            idempotency_key: None,
+        };
+
+        let sending = (self.types.send)(&self.system, &call);
+        let sending = sending.ok_or(Miss::Skipped("has a type that this binary lacks"))?;
+        let is_accepted = sending.map_err(Miss::Failed)?.await? == "true";
         is_accepted.then_some(()).ok_or(Miss::Skipped("can no longer be cancelled"))
     }
 
@@ -143,9 +162,7 @@ impl Batch {
             idempotency_key: Some(idempotency_key.into()),
         };
 
-        match prepare_signal(&self.system, self.types, message).map_err(Miss::Failed)?.await {
-            Ok(_) | Err(SendError::Reply(_)) => Ok(()),
-            Err(SendError::Call(error)) => Err(error.into()),
-        }
+        prepare_signal(&self.system, self.types, message).map_err(Miss::Failed)?.await?;
+        Ok(())
     }
 }

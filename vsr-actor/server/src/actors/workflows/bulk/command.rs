@@ -27,7 +27,7 @@ use std::{
 /// The most workflows that one line names.
 const EXAMPLES_MAX: usize = 5;
 
-const REPEAT: &str = "It is safe to run the same command again";
+const REPEAT: &str = "A repeat changes no workflow twice, and selects those that match by then";
 
 pub(in crate::actors::workflows) struct BulkCommand {
     /// `None` selects all types.

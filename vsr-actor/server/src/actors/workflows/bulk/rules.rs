@@ -1,43 +1,54 @@
 //! Decides which workflows an action applies to, both when they are counted and when they are changed.
 
-use crate::actors::{protocol::bulk::BulkAction, workflows::questions::takes_retry};
+use crate::actors::{
+    json,
+    protocol::bulk::{BulkAction, BulkChange},
+    table::short,
+    workflows::questions::takes_retry,
+};
 use vsr_actor::actors::workflows::{
-    WorkflowInfo,
+    Timeline,
     saga::{Question, QuestionKind},
 };
 
 pub(super) const ENDED: &str = "has ended";
 pub(super) const GONE: &str = "has expired or was deleted";
 
+const RETRY: &str = "Each saga runs its operation again, even after a cancellation: with the same key if the outcome is \
+    unknown, and with a new one if it was not done. A saga with further questions asks the next one first.";
+
+const CANCELLATION: &str = "Each workflow is asked to stop and to run its undo actions. Steps that have begun are still \
+    retried, and if an irreversible one succeeds, nothing is undone. A stuck workflow still needs its answer or its repair.";
+
 impl BulkAction {
     /// Returns why this action leaves a workflow alone.
-    pub(super) fn reason_to_skip(
-        &self,
-        info: &WorkflowInfo,
-        question: Option<&Question>,
-    ) -> Option<&'static str> {
+    pub(super) fn reason_to_skip(&self, timeline: &Timeline) -> Option<&'static str> {
+        let info = &timeline.info;
         match self {
             _ if info.ended_at.is_some() => Some(ENDED),
-            Self::AnswerRetry { .. } => reason_against_retry(question),
+            Self::AnswerRetry { .. } => reason_against_retry(timeline.question.as_ref()),
             Self::Cancel if info.committed => Some("has committed"),
             Self::Cancel if info.cancel_requested => Some("was cancelled before"),
             Self::Signal { .. } if info.is_saga && info.cause.is_some() => Some("has aborted"),
+            // It would end with an unread signal, or take this one for the answer to a later wait.
+            Self::Signal { .. } if !timeline.wants_signal => Some("waits for no signal now"),
             Self::Cancel | Self::Signal { .. } => None,
         }
     }
+}
 
-    pub(super) fn consequence(&self) -> &'static str {
-        match self {
-            Self::AnswerRetry { .. } => {
-                "Each saga runs its operation again: with the same key if the outcome is unknown, and with a new one if it was not done."
-            }
-            Self::Cancel => {
-                "Each workflow undoes its work, and gives up any step that makes it stuck. A saga that asks a question waits for its answer first."
-            }
-            Self::Signal { .. } => {
-                "Each workflow gets the signal, unless it has had it with this idempotency key within the keys' retention."
-            }
-        }
+impl BulkChange {
+    /// Repeats what the operator has asked for, and says what it does.
+    pub(super) fn consequence(&self) -> String {
+        let effect = match &self.action {
+            BulkAction::AnswerRetry { .. } => RETRY.into(),
+            BulkAction::Cancel => CANCELLATION.into(),
+            BulkAction::Signal { value, .. } => format!(
+                "Each workflow gets the signal {}, unless it has had it with this idempotency key.",
+                json::harmless(&short(value))
+            ),
+        };
+        format!("Filters: {}.\n{effect}", self.filter.describe())
     }
 }
 

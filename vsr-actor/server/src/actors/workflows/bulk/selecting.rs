@@ -1,6 +1,6 @@
 //! Collects the workflows that a change would apply to, one page at a time.
 
-use super::rules::GONE;
+use super::rules::{ENDED, GONE};
 use crate::actors::{
     json,
     protocol::{
@@ -29,8 +29,7 @@ pub(in crate::actors::workflows) async fn select(
     check_signal(system, types, &change)?;
     let (matches, after) = list::matches(system, &change.name, &change.filter, after).await?;
 
-    let mut selection =
-        Selection { consequence: change.action.consequence().into(), ..Selection::default() };
+    let mut selection = Selection { consequence: change.consequence(), ..Selection::default() };
     let mut targets = Vec::new();
     for info in matches {
         match reason_to_skip(system, &change, &info).await? {
@@ -73,15 +72,12 @@ async fn reason_to_skip(
     BulkChange { name, action, .. }: &BulkChange,
     info: &WorkflowInfo,
 ) -> Outcome<Option<&'static str>> {
-    // A list has only the number of a question.
-    let needs_question =
-        matches!(action, BulkAction::AnswerRetry { .. }) && info.question.is_some();
-    if !needs_question {
-        return Ok(action.reason_to_skip(info, None));
+    if info.ended_at.is_some() {
+        return Ok(Some(ENDED));
     }
 
     Ok(match system.workflow_timeline(name, &info.key).await? {
-        Some(timeline) => action.reason_to_skip(&timeline.info, timeline.question.as_ref()),
+        Some(timeline) => action.reason_to_skip(&timeline),
         None => Some(GONE),
     })
 }
