@@ -81,7 +81,7 @@ impl Account {
 
     #[query]
     pub fn balance(&self) -> i64 {
-        info!("queried");
+        info_span!("summing").in_scope(|| info!("queried"));
         self.cents
     }
 }

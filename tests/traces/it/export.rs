@@ -136,6 +136,7 @@ async fn the_standard_variables_apply_and_a_shutdown_exports_the_rest() {
     );
     let (mut server, system) = serve(&group, &variables).await;
     system.actor("ada").invoke(Note { text: SECRET.into() }).await.unwrap();
+    system.actor::<Account>("ada").query(Balance).await.unwrap();
     server.stop();
 
     let spans = collector.await_span("account/Note");
@@ -196,12 +197,13 @@ async fn a_collector_that_never_answers_holds_up_neither_calls_nor_the_exit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_variable_is_named_and_the_server_still_serves() {
+async fn a_mistake_in_the_setup_is_named_and_the_server_still_serves() {
     for (variables, expected) in [
         ("OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "set it to http/protobuf"),
         ("OTEL_EXPORTER_OTLP_ENDPOINT=127.0.0.1:4318", "ENDPOINT must be a URL"),
         ("OTEL_EXPORTER_OTLP_TIMEOUT=5s", "give a number of milliseconds"),
         ("OTEL_TRACES_EXPORTER=jaeger", "set it to otlp or none"),
+        ("OWN_SUBSCRIBER=1", "has installed its own subscriber"),
         ("OTEL_TRACES_SAMPLER=sometimes", "OTEL_TRACES_SAMPLER"),
     ] {
         let group = ProcessGroup::new(1);

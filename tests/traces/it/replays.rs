@@ -130,6 +130,32 @@ async fn the_trial_of_a_dropped_branch_logs_nothing() {
     assert_eq!(marks(&log), [0, 1]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_signal_that_overtakes_the_commit_of_a_step_repeats_no_line() {
+    let log = Log::collect();
+    let mut group = start(Effects::new()).await;
+    let payment = group.system.workflow::<Payment>("p1");
+    group.deploy(Effects::new().workflow(move |_: Payment, cx: Cx| {
+        let payment = payment.clone();
+        async move {
+            let webhook = async move |_| {
+                tokio::spawn(async move { payment.signal(()).await });
+                Ok(())
+            };
+            cx.step("charge", webhook).await?;
+            info!(mark = 0);
+            cx.signal(MINUTE).await?;
+            info!(mark = 1);
+            cx.sleep(SECOND).await?;
+            info!(mark = 2);
+            Ok(())
+        }
+    }));
+
+    begin_payment(&group).await.result().await.unwrap().unwrap();
+    assert_eq!(marks(&log), [0, 1, 2]);
+}
+
 #[test]
 fn a_unit_test_logs_each_line_once() {
     let log = Log::collect();

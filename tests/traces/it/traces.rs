@@ -216,3 +216,31 @@ async fn a_query_begins_no_trace() {
     assert_eq!(field(&log.only("queried"), "vsr.actor.key"), "ada");
     assert!(exported.0.lock().unwrap().iter().all(|span| span.name == "vsr.leadership"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_its_caller_gives_up_does_not_look_like_a_success() {
+    let (exported, _log) = Exported::collect();
+    let group = start(effects()).await;
+    let ada = group.system.actor("ada");
+    tokio::select! {
+        biased;
+        _ = ada.invoke(Add { cents: 1 }) => panic!("a call takes more than one poll"),
+        () = async {} => {}
+    }
+
+    let spans = exported.spans().await;
+    let expected = ["account/Add (client): interrupted", "  account/Add (server)"];
+    assert_eq!(spans.tree(&spans.0[0]), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_is_exported_while_a_span_of_its_code_still_waits() {
+    let (exported, _log) = Exported::collect();
+    let group = start(effects()).await;
+    group.system.hold_effects(Some("charge")).await.unwrap();
+    begin_payment(&group).await;
+
+    let spans = exported.spans().await;
+    assert!(spans.named("paying").is_empty());
+    assert_eq!(spans.named("turn payment").len(), 1);
+}

@@ -7,11 +7,11 @@ use axum::{
 use tracing::{Span, field::Empty};
 use vsr_actor::{
     TraceContext,
-    actors::spans::{CALLS, HAS_OPENTELEMETRY, Traced, current_trace},
+    actors::spans::{Awaited, CALLS, HAS_OPENTELEMETRY, Traced, current_trace},
 };
 
 pub(crate) struct RequestSpan {
-    traced: Option<Traced>,
+    traced: Option<Awaited>,
     pub(crate) span: Span,
     /// The context that the request's calls continue.
     pub(crate) trace: Option<TraceContext>,
@@ -43,17 +43,15 @@ impl RequestSpan {
             http.response.status_code = Empty,
         );
 
-        let traced = Traced::begin(&span, parent);
-        let trace = traced.as_ref().map(Traced::trace).or(parent);
+        let traced = Traced::begin(&span, parent).map(Awaited::new);
+        let trace = traced.as_ref().map(Awaited::trace).or(parent);
         Self { traced, span, trace }
     }
 
     pub(crate) fn end(self, status: StatusCode) {
         self.span.record("http.response.status_code", i64::from(status.as_u16()));
-        if let Some(traced) = &self.traced
-            && status.is_server_error()
-        {
-            traced.fail(status.as_str());
+        if let Some(traced) = self.traced {
+            traced.end(status.is_server_error().then(|| status.as_str()));
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The span of one attempt at an effect or a step.
 
-use super::{Traced, WORK, join_trace};
+use super::{Awaited, WORK, join_trace};
 use crate::{TraceContext, actors::model::ActorId};
-use std::thread;
 use tracing::{Instrument, Span, field::Empty};
 
 /// What an attempt is for, with its name.
@@ -14,8 +13,7 @@ pub(in crate::actors) enum Subject<'a> {
 }
 
 pub(in crate::actors) struct AttemptSpan {
-    /// `None` once the attempt has ended.
-    traced: Option<Traced>,
+    traced: Option<Awaited>,
     span: Span,
 }
 
@@ -49,32 +47,24 @@ impl AttemptSpan {
         if let Some(traced) = &traced {
             traced.rename(format!("{word} {name}"));
         }
-        Self { traced, span }
+        Self { traced: traced.map(Awaited::new), span }
     }
 
     /// Returns its own context, if a layer exports it.
     pub(in crate::actors) fn trace(&self) -> Option<TraceContext> {
-        self.traced.as_ref().map(Traced::trace)
+        self.traced.as_ref().map(Awaited::trace)
     }
 
     /// Runs the attempt. `error_type` returns `None` for a success.
     pub(in crate::actors) async fn around<T>(
-        mut self,
+        self,
         attempt: impl Future<Output = T>,
         error_type: fn(&T) -> Option<&'static str>,
     ) -> T {
         let outcome = attempt.instrument(self.span.clone()).await;
-        if let Some((traced, error_type)) = self.traced.take().zip(error_type(&outcome)) {
-            traced.fail(error_type);
+        if let Some(traced) = self.traced {
+            traced.end(error_type(&outcome));
         }
         outcome
-    }
-}
-
-impl Drop for AttemptSpan {
-    fn drop(&mut self) {
-        if let Some(traced) = &self.traced {
-            traced.fail(if thread::panicking() { "panic" } else { "interrupted" });
-        }
     }
 }

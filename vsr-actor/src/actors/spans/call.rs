@@ -1,6 +1,6 @@
 //! The caller's span, which lasts from the request to the reply.
 
-use super::{CALLS, Traced, current_trace, error_type, name_after_method};
+use super::{Awaited, CALLS, Traced, current_trace, error_type, name_after_method};
 use crate::{
     Outcome, TraceContext,
     actors::model::{ActorError, ActorId},
@@ -9,7 +9,7 @@ use smol_str::SmolStr;
 use tracing::{Instrument, Span};
 
 pub(in crate::actors) struct CallSpan {
-    traced: Traced,
+    traced: Awaited,
     span: Span,
 }
 
@@ -29,7 +29,7 @@ impl CallSpan {
         if traced.is_recording() {
             name_after_method(&traced, to.type_name(), method().as_deref());
         }
-        Some(Self { traced, span })
+        Some(Self { traced: Awaited::new(traced), span })
     }
 
     /// Returns the context that the request must carry.
@@ -42,13 +42,11 @@ impl CallSpan {
         call: impl Future<Output = Result<T, ActorError>>,
     ) -> Result<T, ActorError> {
         let result = call.instrument(self.span.clone()).await;
-        if let Err(error) = &result {
-            self.traced.fail(match error {
-                ActorError::Failed(failure) => error_type(failure),
-                _ if error.outcome() == Outcome::NotExecuted => "not_executed",
-                _ => "no_reply",
-            });
-        }
+        self.traced.end(result.as_ref().err().map(|error| match error {
+            ActorError::Failed(failure) => error_type(failure),
+            _ if error.outcome() == Outcome::NotExecuted => "not_executed",
+            _ => "no_reply",
+        }));
         result
     }
 }

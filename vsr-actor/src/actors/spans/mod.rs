@@ -5,11 +5,13 @@
 //! primary that is killed loses its latest spans, and their children would be cut off from the trace.
 
 pub(super) mod attempt;
+mod awaited;
 pub(super) mod call;
 pub(super) mod handler;
 pub(super) mod turn;
 
 pub use crate::telemetry::{HAS_OPENTELEMETRY, Traced, current_trace};
+pub use awaited::Awaited;
 pub use handler::write_running_handler;
 
 use crate::{TraceContext, actors::model::Failure, observe::TraceId};

@@ -20,7 +20,7 @@ pub(in crate::actors) struct TurnSpan {
 impl TurnSpan {
     pub(in crate::actors) fn begin(workflow: &ActorId, parent: Option<TraceContext>) -> Self {
         let span = tracing::info_span!(
-            target: WORK, "vsr.workflow",
+            target: WORK, parent: None, "vsr.workflow",
             vsr.actor.type = workflow.type_name(), vsr.actor.key = workflow.key(), trace_id = Empty,
         );
 
@@ -35,10 +35,13 @@ impl TurnSpan {
         self.span.clone().entered()
     }
 
-    pub(in crate::actors) fn mark_stuck(&self) {
-        if let Some(traced) = &self.traced {
+    pub(in crate::actors) fn end(self, is_stuck: bool) {
+        let Some(traced) = &self.traced else { return };
+        if is_stuck {
             traced.fail("stuck");
         }
+        // A span of the code may stay open for days.
+        traced.end();
     }
 }
 

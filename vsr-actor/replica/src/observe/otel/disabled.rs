@@ -36,5 +36,7 @@ impl Traced {
 
     pub fn link(&self, _: TraceContext) {}
 
+    pub fn end(&self) {}
+
     pub fn fail(&self, _: &str) {}
 }

@@ -65,6 +65,11 @@ impl Traced {
         self.context.span().add_link(remote(other), Vec::new());
     }
 
+    /// Exports the span now. `tracing` would keep it open for as long as any of its children.
+    pub fn end(&self) {
+        self.context.span().end();
+    }
+
     /// Marks the span as failed. It gets no description, because the text of an error may quote a payload.
     pub fn fail(&self, error_type: &str) {
         self.set("error.type", error_type);

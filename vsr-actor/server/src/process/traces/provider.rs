@@ -5,7 +5,7 @@ use super::{
     variables::{ask_for_export, variable},
 };
 use crate::Program;
-use opentelemetry::{KeyValue, global, trace::TracerProvider};
+use opentelemetry::{Context, KeyValue, global, trace::TracerProvider};
 use opentelemetry_sdk::{
     Resource,
     propagation::TraceContextPropagator,
@@ -14,7 +14,9 @@ use opentelemetry_sdk::{
 };
 use std::{io, sync::OnceLock, time::Duration};
 use tracing::{Level, Metadata, Subscriber, subscriber::with_default};
+use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::{Layer, filter::filter_fn, prelude::*, registry::LookupSpan};
+use vsr_actor::actors::spans::WORK;
 
 /// The SDK would wait for 5 s, and a process that is killed loses the spans that wait.
 const EXPORT_DELAY: Duration = Duration::from_millis(200);
@@ -35,6 +37,11 @@ where
                 // For the libraries with which the application calls other services.
                 global::set_text_map_propagator(TraceContextPropagator::new());
                 _ = PROVIDER.set(provider);
+            } else if !is_any_span_exported() {
+                tracing::warn!(
+                    "no traces are exported, because the program has installed its own subscriber: remove that, or \
+                     give it a layer of tracing-opentelemetry 0.34 that takes the target vsr::span"
+                );
             }
         }
         Ok(None) => _ = logs.try_init(),
@@ -45,6 +52,12 @@ where
             }
         }
     }
+}
+
+/// Asks the installed subscriber, with a span that is not exported itself.
+fn is_any_span_exported() -> bool {
+    let probe = tracing::info_span!(target: WORK, "vsr.probe");
+    probe.set_parent(Context::new().with_telemetry_suppressed()).is_ok()
 }
 
 /// Exports the waiting spans.
@@ -104,8 +117,7 @@ where
         .with_filter(filter_fn(is_exported).with_max_level_hint(Level::INFO))
 }
 
-/// Log lines stay out, because they may quote a payload. A term as primary and a query belong to no call.
+/// Log lines stay out, because they may quote a payload. A term as primary belongs to no call.
 fn is_exported(metadata: &Metadata<'_>) -> bool {
-    let has_no_call = matches!(metadata.name(), "vsr.leadership" | "vsr.query");
-    metadata.is_span() && *metadata.level() <= Level::INFO && !has_no_call
+    metadata.is_span() && *metadata.level() <= Level::INFO && metadata.name() != "vsr.leadership"
 }

@@ -1,5 +1,6 @@
 //! Lets a workflow's code log when it sees an entry for the first time, and silences it when it replays one.
 
+use super::Moment;
 use crate::{
     TraceContext,
     actors::{
@@ -20,6 +21,16 @@ pub(super) struct Logging {
     /// silence would keep its parent open for ever.
     is_live: bool,
     turn: Option<Box<TurnSpan>>,
+    /// A result that an earlier future was shown ahead of its commit, and that this one has not reached yet.
+    guess: Option<Guess>,
+    /// While that result is played again, how far the earlier future had got with it.
+    silent_until: Option<Moment>,
+}
+
+#[derive(Clone, Copy)]
+struct Guess {
+    step: u32,
+    reached: Moment,
 }
 
 /// Decides where the logs of this thread go, until it is dropped.
@@ -36,7 +47,7 @@ impl Logging {
 
     /// Returns the logging of a new future for the same journal.
     pub(super) fn for_restart(&self) -> Self {
-        Self { seen: self.seen, trace: self.trace, ..Self::default() }
+        Self { seen: self.seen, trace: self.trace, guess: self.guess, ..Self::default() }
     }
 
     /// Notes that the code has seen the journal up to this length.
@@ -44,14 +55,12 @@ impl Logging {
         self.seen = self.seen.map(|seen| seen.max(length));
     }
 
-    /// Takes back a wrong guess at this offset. If only its time was wrong, the code has still seen that entry.
-    pub(super) fn correct_guess(&mut self, offset: usize, guessed: &[u8], stored: &[u8]) {
-        let success_in = |bytes| match entries(bytes).next()? {
-            Ok((_, Entry::Done(step, Ok(_), _))) => Some(step),
-            _ => None,
-        };
-        let is_same_entry = success_in(guessed) == success_in(stored);
-        self.seen = self.seen.map(|_| offset + usize::from(is_same_entry));
+    /// Takes back the entry that was wrongly guessed at this offset, and has led the code to the moment `reached`.
+    pub(super) fn take_back(&mut self, offset: usize, guessed: &[u8], reached: Moment) {
+        self.seen = self.seen.map(|_| offset);
+        if let Some(Ok((_, Entry::Done(step, ..)))) = entries(guessed).next() {
+            self.guess = Some(Guess { step, reached });
+        }
     }
 
     /// Returns the index of the first new entry. `bytes` are the encoding of `played`, and begin at the offset `from`.
@@ -78,8 +87,26 @@ impl Logging {
         Some(replaced.unwrap_or(index))
     }
 
-    pub(super) fn go_live(&mut self) {
-        self.is_live = true;
+    /// Decides whether the code logs what it does with this entry.
+    pub(super) fn begin_entry(&mut self, entry: &Entry, is_new: bool) {
+        self.silent_until = None;
+        match (self.guess, entry) {
+            (Some(guess), Entry::Done(step, Ok(_), _)) if *step == guess.step => {
+                self.guess = None;
+                self.silent_until = is_new.then_some(guess.reached);
+            }
+            // The code waits only for that step. Unlike an update or a cancellation, a signal cannot change what it
+            // does with the result.
+            (Some(_), Entry::Signal(_)) => {}
+            _ => self.is_live |= is_new,
+        }
+    }
+
+    /// Returns whether the code logs from its next outcome on, although it was silent so far.
+    pub(super) fn ends_silence_at(&mut self, moment: Moment) -> bool {
+        let ends = self.silent_until.take_if(|until| moment >= *until).is_some();
+        self.is_live |= ends;
+        ends
     }
 
     /// Returns the scope for a poll of the code.
@@ -100,10 +127,8 @@ impl Logging {
     }
 
     pub(super) fn end_turn(&mut self, is_stuck: bool) {
-        if let Some(turn) = self.turn.take()
-            && is_stuck
-        {
-            turn.mark_stuck();
+        if let Some(turn) = self.turn.take() {
+            turn.end(is_stuck);
         }
     }
 }

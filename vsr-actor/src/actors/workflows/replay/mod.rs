@@ -282,10 +282,11 @@ impl Replay {
 
             self.guessed_from = None;
             if !stored.starts_with(&self.origin.journal()[guessed_from..]) {
-                self.logging.correct_guess(
+                let reached = self.workflow().map_or(0, |workflow| workflow.lock().moment);
+                self.logging.take_back(
                     guessed_from,
                     &self.origin.journal()[guessed_from..],
-                    stored,
+                    reached,
                 );
                 self.start_over();
                 self.has_guessed_wrong = true;

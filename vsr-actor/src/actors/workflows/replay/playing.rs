@@ -57,8 +57,8 @@ impl Replay {
         let played = caught(|| {
             for (index, (time, entry)) in entries.into_iter().enumerate() {
                 guard::note_progress();
-                if first_new == Some(index) {
-                    self.logging.go_live();
+                if let Some(first_new) = first_new {
+                    self.logging.begin_entry(&entry, index >= first_new);
                 }
                 if let Entry::Done(id, ..) = &entry
                     && let Some(signal) = late_signals.remove(id)

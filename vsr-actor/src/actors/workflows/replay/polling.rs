@@ -25,7 +25,7 @@ impl Replay {
     pub(super) fn poll(&mut self) -> Result<(), String> {
         let Some(Started { workflow, future }) = &mut self.started else { return Ok(()) };
         let _replaying = Replaying::begin(workflow.reader());
-        let _logging = self.logging.enter(&self.origin.actor);
+        let mut log_scope = self.logging.enter(&self.origin.actor);
         let waker = Waker::from(self.woken.clone());
         workflow.lock().poller = Some(thread::current().id());
 
@@ -46,7 +46,12 @@ impl Replay {
             let next = if is_trial_over { None } else { operations.show_next() };
 
             if let Some(next) = next {
+                let moment = operations.moment;
                 drop(operations);
+                if self.logging.ends_silence_at(moment) {
+                    drop(log_scope.take());
+                    log_scope = self.logging.enter(&self.origin.actor);
+                }
                 next.wake();
             } else if operations.has_new_state && !is_trial_over {
                 drop(operations);
