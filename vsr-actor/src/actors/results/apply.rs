@@ -51,21 +51,29 @@ impl Cursor {
     /// Applies what a step changes in the head. Returns the count of a command.
     #[inline]
     pub(in crate::actors) fn step(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
-        // These are two of the three steps of a call.
-        if matches!(step, Step::Write { .. } | Step::Reply(_)) {
-            0
-        } else {
-            self.change_head(head, step)
+        // The steps of every call and message stay out of the large function, which is costly to enter.
+        match *step {
+            Step::Write { .. } | Step::Reply(_) => {}
+            Step::Handled(actor) => self.count_handled(head, actor),
+            Step::Dequeue => _ = head.dequeue(),
+            _ => return self.change_head(head, step),
         }
+        0
+    }
+
+    #[inline]
+    fn count_handled(&mut self, head: &mut ResidentState, actor: Id<'_>) {
+        self.turn_to(actor);
+        head.handled += 1;
     }
 
     fn change_head(&mut self, head: &mut ResidentState, step: &Step<'_>) -> u64 {
         let Self { writer, trace, .. } = *self;
         match *step {
-            Step::Handled(actor) | Step::Failed(actor) => {
-                self.turn_to(actor);
-                head.handled += 1;
-                head.failed += u64::from(matches!(step, Step::Failed(_)));
+            Step::Handled(_) | Step::Dequeue => unreachable!("`step` applies these itself"),
+            Step::Failed(actor) => {
+                self.count_handled(head, actor);
+                head.failed += 1;
             }
             Step::Send(to, message) => {
                 let from = Some(self.actor.clone());
@@ -87,7 +95,6 @@ impl Cursor {
                 let message = Encoded(message.into());
                 head.add_dead_letter(Envelope { to, from, message, writer, trace: None }, reason);
             }
-            Step::Dequeue => _ = head.dequeue(),
             Step::Tick => head.tick(),
             Step::HasSpace => head.waiting.release(&Cause::DiskSpace),
             Step::Strike(ref strike) => head.strike(strike),
