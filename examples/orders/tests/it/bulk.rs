@@ -280,6 +280,26 @@ mod on_a_terminal {
     }
 
     #[test]
+    fn a_signal_answers_only_the_wait_that_was_counted() {
+        let shop = Shop::new(1);
+        let _server = shop.serve_in_process::<OwnTypes>(Actors::<OwnTypes>::workflows(()));
+        let signal = SIGNAL.replace("order", "poll");
+        shop.ok(r#"actors send poll a {"Start":null}"#);
+        shop.await_output(&signal, "selected 1 workflow");
+
+        let prompt = Prompt::of(&shop, &signal);
+        shop.ok("workflows signal poll a true");
+        shop.await_output(&signal, "selected 1 workflow");
+        assert_has(&prompt.answer("yes"), "skipped 1 (waits for another signal by now): poll a");
+
+        shop.await_output("workflows show poll a", "wait for a signal ended");
+        assert_has(
+            &shop.ok("workflows show poll a --json"),
+            r#""wait for a signal","status":"done""#,
+        );
+    }
+
+    #[test]
     fn a_cancellation_spares_an_order_that_has_recovered_and_a_new_one_with_a_counted_key() {
         let outage = CarrierOutage::start();
         let shop = &outage.shop;

@@ -37,9 +37,9 @@ pub struct Timeline {
     pub parents: Vec<ActorId>,
     /// The question for which a saga waits.
     pub question: Option<Question>,
-    /// For `vsr-server`: whether it waits for a signal that has not arrived.
+    /// For `vsr-server`: the number of the open wait that would get the next signal.
     #[doc(hidden)]
-    pub wants_signal: bool,
+    pub signal_wait: Option<u32>,
 }
 
 impl Timeline {
@@ -54,6 +54,7 @@ impl Timeline {
         }
         reader.add_pending(stored);
         reader.add_roles();
+        reader.mark_ended_waits();
         let declared = &stored.safeguards.declared;
         let question = declared.question().map(|open| reader.question(open, &declared.planned));
 
@@ -68,7 +69,7 @@ impl Timeline {
             entries: reader.lines,
             parents,
             question,
-            wants_signal: reader.waits.wants_signal(),
+            signal_wait: reader.waits.without_signal.first().copied(),
         };
         timeline.info.undoing |=
             stored.progress.is_unfinished() && timeline.entries.iter().any(|line| line.is_undo);
@@ -146,17 +147,7 @@ fn instant(text: &str, time: u64, value: Option<Encoded>) -> TimelineEntry {
 impl Reader {
     fn read(&mut self, time: u64, entry: Entry) {
         self.standing.read(&entry);
-        let ended_wait = self.waits.read(&entry);
-        self.update_lines(time, entry);
-
-        if let Some((id, status)) = ended_wait
-            && let Some(&index) = self.places.get(&id)
-        {
-            self.lines[index].status = status;
-        }
-    }
-
-    fn update_lines(&mut self, time: u64, entry: Entry) {
+        self.waits.read(&entry);
         match entry {
             Entry::Seed(_)
             | Entry::StartOp(_)
@@ -205,7 +196,8 @@ impl Reader {
         let line = &mut self.lines[index];
         line.ended_at = Some(time);
         line.is_dropped = kind == Kind::Sleep && line.text.ends_with(Kind::Sleep.name());
-        line.status = TimelineStatus::Unknown;
+        line.status =
+            if line.has_effect { TimelineStatus::Unknown } else { TimelineStatus::Dropped };
     }
 
     fn finish(&mut self, time: u64, id: u32, outcome: Outcome, attempts: Attempts) {
@@ -284,6 +276,15 @@ impl Reader {
         for (_, index) in self.open_questions.drain(places) {
             self.lines[index].status = status;
             self.lines[index].ended_at = Some(time);
+        }
+    }
+
+    fn mark_ended_waits(&mut self) {
+        for id in &self.waits.all {
+            let line = &mut self.lines[self.places[id]];
+            if line.ended_at.is_some() && !line.has_failed {
+                line.status = TimelineStatus::Ended;
+            }
         }
     }
 

@@ -72,9 +72,9 @@ pub enum TimelineStatus {
     Failed,
     /// The operation has ended without an answer, and may or may not have been done.
     Unknown,
-    /// A wait for a signal or a condition has ended at its timeout.
-    TimedOut,
-    /// The workflow has stopped waiting, as after a cancellation.
+    /// A wait for a signal or a condition is over, with or without it. Each signal and update has an entry of its own.
+    Ended,
+    /// The workflow has given up a sleep or a question.
     Dropped,
     /// The question waits for an operator.
     Open,
@@ -89,7 +89,7 @@ impl fmt::Display for TimelineStatus {
             Self::Done => "done",
             Self::Failed => "failed",
             Self::Unknown => "unknown",
-            Self::TimedOut => "timed-out",
+            Self::Ended => "ended",
             Self::Dropped => "dropped",
             Self::Open => "open",
             Self::Answered => "answered",

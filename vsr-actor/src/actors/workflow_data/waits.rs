@@ -1,67 +1,32 @@
-//! Reads from a journal how each wait has ended. The journal only says that its timer has fired or was stopped.
+//! Finds the waits for signals and conditions in a journal.
+//!
+//! The journal says when the timer of such a wait has fired or was stopped, but not what the code has got. Only a replay
+//! knows that, so a timeline does not guess it.
 
-use super::{
-    journal::{Entry, Kind},
-    timeline_entry::TimelineStatus,
-};
-use std::collections::BTreeMap;
+use super::journal::{Entry, Kind};
+use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub(super) struct Waits {
-    open: BTreeMap<u32, Wait>,
-    /// The signals that no wait has taken yet.
-    signals: usize,
-}
-
-#[derive(PartialEq)]
-enum Wait {
-    Sleep,
-    Signal,
-    Condition,
-    /// A cancellation has ended it before its condition could.
-    CancelledCondition,
+    pub(super) all: Vec<u32>,
+    /// The open waits for which no signal has arrived.
+    pub(super) without_signal: BTreeSet<u32>,
 }
 
 impl Waits {
-    /// Returns the wait that this entry ends, and its status.
-    pub(super) fn read(&mut self, entry: &Entry) -> Option<(u32, TimelineStatus)> {
+    pub(super) fn read(&mut self, entry: &Entry) {
         match entry {
-            Entry::Issued(label) if label.kind.is_timer() => {
-                let wait = match label.kind {
-                    Kind::Signal => Wait::Signal,
-                    _ if label.name.is_empty() => Wait::Sleep,
-                    _ => Wait::Condition,
-                };
-                self.open.insert(label.id, wait);
+            Entry::Issued(label) if label.kind == Kind::Signal => {
+                self.all.push(label.id);
+                self.without_signal.insert(label.id);
             }
-            Entry::Signal(_) => self.signals += 1,
-            Entry::Cancel => {
-                for wait in self.open.values_mut().filter(|wait| **wait == Wait::Condition) {
-                    *wait = Wait::CancelledCondition;
-                }
+            // A wait for a condition is a sleep with a name.
+            Entry::Issued(label) if label.kind == Kind::Sleep && !label.name.is_empty() => {
+                self.all.push(label.id)
             }
-            Entry::LateSignal(id, _) => return Some((*id, TimelineStatus::Done)),
-            Entry::Stopped(id) => return Some((*id, self.end(*id, false)?)),
-            Entry::Done(id, Ok(_), _) => return Some((*id, self.end(*id, true)?)),
+            Entry::Signal(_) => _ = self.without_signal.pop_first(),
+            Entry::Stopped(id) | Entry::Done(id, ..) => _ = self.without_signal.remove(id),
             _ => {}
         }
-        None
-    }
-
-    fn end(&mut self, id: u32, has_fired: bool) -> Option<TimelineStatus> {
-        Some(match (self.open.remove(&id)?, has_fired) {
-            (Wait::Signal, _) if self.signals > 0 => {
-                self.signals -= 1;
-                TimelineStatus::Done
-            }
-            (Wait::Sleep, true) | (Wait::Condition, false) => TimelineStatus::Done,
-            (_, true) => TimelineStatus::TimedOut,
-            (_, false) => TimelineStatus::Dropped,
-        })
-    }
-
-    /// Whether the code would take another signal at once.
-    pub(super) fn wants_signal(&self) -> bool {
-        self.open.values().filter(|wait| **wait == Wait::Signal).count() > self.signals
     }
 }

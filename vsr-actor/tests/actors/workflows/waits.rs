@@ -32,8 +32,9 @@ fn statuses_after(act: impl FnOnce(&mut TestWorkflow<Gate>)) -> [String; 2] {
 }
 
 #[test]
-fn a_wait_is_done_only_if_it_has_got_what_it_waited_for() {
-    assert_eq!(statuses_after(|test| test.signal(()).unwrap()), ["done"; 2]);
-    assert_eq!(statuses_after(|test| test.advance(DAY)), ["timed-out"; 2]);
-    assert_eq!(statuses_after(TestWorkflow::cancel), ["dropped"; 2]);
+fn a_wait_that_is_over_claims_no_outcome() {
+    assert_eq!(statuses_after(|_| ()), ["pending"; 2]);
+    assert_eq!(statuses_after(|test| test.signal(()).unwrap()), ["ended"; 2]);
+    assert_eq!(statuses_after(|test| test.advance(DAY)), ["ended"; 2]);
+    assert_eq!(statuses_after(TestWorkflow::cancel), ["ended"; 2]);
 }

@@ -33,6 +33,7 @@ pub(crate) struct Target {
     /// Tells it from a later workflow with the same key.
     pub(crate) started_at: String,
     pub(crate) question: Option<u64>,
+    pub(crate) signal_wait: Option<u32>,
 }
 
 /// The keys of workflows, by a reason that applies to them.

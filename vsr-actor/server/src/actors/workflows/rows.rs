@@ -100,9 +100,11 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
         cell(entry.effect.map(|id| id.to_string())),
     ];
 
+    // Scripts know a wait that is over as `done`.
+    let is_ended_wait = entry.status == TimelineStatus::Ended;
     let fields = [
         ("operation", json::string(&operation)),
-        ("status", json::string(&status)),
+        ("status", json::string(if is_ended_wait { "done" } else { &status })),
         ("started_at", json::string(&time(entry.started_at))),
         ("ended_at", json_text(entry.ended_at.map(time))),
         ("due", json_text(entry.due.map(time))),
@@ -118,6 +120,7 @@ pub(super) fn entry(entry: &TimelineEntry, more: &[(&str, String)]) -> Row {
         ("child", or_null(entry.child.as_ref().map(id_object))),
         ("retry_until", json_text(entry.retry_until.map(time))),
         ("author", json_text(entry.author.as_ref())),
+        ("ended_wait", is_ended_wait.to_string()),
     ];
     Row { cells, json: json::object(&[&fields, more].concat()) }
 }

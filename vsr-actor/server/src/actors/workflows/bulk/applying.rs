@@ -26,7 +26,10 @@ use vsr_actor::{
     ErrorChain,
     actors::{
         ActorError, ActorSystem, Failure,
-        workflows::saga::{Choice, OperatorAnswer},
+        workflows::{
+            Timeline,
+            saga::{Choice, OperatorAnswer},
+        },
     },
 };
 
@@ -101,23 +104,26 @@ pub(in crate::actors::workflows) async fn apply(
 
 impl Batch {
     async fn apply_to(&self, target: &Target) -> Result<(), Miss> {
-        let open_question = self.check(target).await?;
+        let timeline = self.check(target).await?;
 
         match &self.change.action {
             BulkAction::AnswerRetry { note } => {
-                let counted = target.question.filter(|_| target.question == open_question);
+                let counted = target.question.filter(|_| target.question == timeline.info.question);
                 let number = counted.ok_or(Miss::Skipped("asks another question by now"))?;
                 self.retry(&target.key, number, note).await
             }
             BulkAction::Cancel => self.cancel(&target.key).await,
+            BulkAction::Signal { .. } if target.signal_wait != timeline.signal_wait => {
+                Err(Miss::Skipped("waits for another signal by now"))
+            }
             BulkAction::Signal { value, idempotency_key } => {
                 self.signal(&target.key, value, idempotency_key).await
             }
         }
     }
 
-    /// Checks that a workflow is still as it was counted, because a confirmation can take long. Returns its question.
-    async fn check(&self, target: &Target) -> Result<Option<u64>, Miss> {
+    /// Checks that a workflow is still as it was counted, because a confirmation can take long.
+    async fn check(&self, target: &Target) -> Result<Timeline, Miss> {
         let BulkChange { name, filter, action } = &self.change;
         let timeline = self.system.workflow_timeline(name, &target.key).await?;
         let counted =
@@ -130,7 +136,7 @@ impl Batch {
         if !filter.takes(&timeline.info) {
             return Err(Miss::Skipped("no longer matches the filter"));
         }
-        Ok(timeline.info.question)
+        Ok(timeline)
     }
 
     async fn retry(&self, key: &str, question: u64, note: &str) -> Result<(), Miss> {

@@ -31,7 +31,9 @@ impl BulkAction {
             Self::Cancel if info.cancel_requested => Some("was cancelled before"),
             Self::Signal { .. } if info.is_saga && info.cause.is_some() => Some("has aborted"),
             // It would end with an unread signal, or take this one for the answer to a later wait.
-            Self::Signal { .. } if !timeline.wants_signal => Some("waits for no signal now"),
+            Self::Signal { .. } if timeline.signal_wait.is_none() => {
+                Some("waits for no signal now")
+            }
             Self::Cancel | Self::Signal { .. } => None,
         }
     }

@@ -32,13 +32,9 @@ pub(in crate::actors::workflows) async fn select(
     let mut selection = Selection { consequence: change.consequence(), ..Selection::default() };
     let mut targets = Vec::new();
     for info in matches {
-        match reason_to_skip(system, &change, &info).await? {
-            Some(reason) => selection.skipped.entry(reason.into()).or_default().push(info.key),
-            None => targets.push(Target {
-                key: info.key,
-                started_at: time(info.started_at),
-                question: info.question,
-            }),
+        match target_of(system, &change, &info).await? {
+            Ok(target) => targets.push(target),
+            Err(reason) => selection.skipped.entry(reason.into()).or_default().push(info.key),
         }
     }
     selection.batches = batches(targets);
@@ -67,19 +63,28 @@ fn check_signal(system: &ActorSystem, types: Types, change: &BulkChange) -> Outc
     Ok(prepare_signal(system, types, message).map(drop)?)
 }
 
-async fn reason_to_skip(
+/// The inner error is the reason to skip the workflow.
+async fn target_of(
     system: &ActorSystem,
     BulkChange { name, action, .. }: &BulkChange,
     info: &WorkflowInfo,
-) -> Outcome<Option<&'static str>> {
+) -> Outcome<Result<Target, &'static str>> {
     if info.ended_at.is_some() {
-        return Ok(Some(ENDED));
+        return Ok(Err(ENDED));
+    }
+    let Some(timeline) = system.workflow_timeline(name, &info.key).await? else {
+        return Ok(Err(GONE));
+    };
+    if let Some(reason) = action.reason_to_skip(&timeline) {
+        return Ok(Err(reason));
     }
 
-    Ok(match system.workflow_timeline(name, &info.key).await? {
-        Some(timeline) => action.reason_to_skip(&timeline),
-        None => Some(GONE),
-    })
+    Ok(Ok(Target {
+        key: timeline.info.key,
+        started_at: time(info.started_at),
+        question: timeline.info.question,
+        signal_wait: timeline.signal_wait,
+    }))
 }
 
 fn batches(targets: Vec<Target>) -> Vec<Vec<Target>> {
