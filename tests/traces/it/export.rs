@@ -8,7 +8,7 @@ use super::{
 use std::{net::TcpListener, process::Command};
 use tokio::task::JoinSet;
 use vsr_actor::actors::ActorSystem;
-use vsr_test_support::{Process, ProcessGroup, certificates, free_ports, http, until};
+use vsr_test_support::{Process, ProcessGroup, certificates, free_ports, get, http, until};
 
 const ORDERS: &str = env!("CARGO_BIN_EXE_traced-orders");
 
@@ -83,6 +83,13 @@ async fn an_order_is_one_trace_from_its_request_to_its_refund_across_a_kill() {
     // The primary dies with whatever it has not exported yet.
     collector.await_span("step charge");
     servers[first].kill();
+
+    // Once no step is in flight, only the stored workflow knows the trace.
+    until(|| {
+        let state = get(("127.0.0.1", gateway), "/order/state?key=o1")
+            .map_err(|error| error.to_string())?;
+        if state.contains("awaiting") { Ok(()) } else { Err(state) }
+    });
     post(gateway, "/order/signal?key=o1", "Idempotency-Key: 2", "false");
 
     collector.await_span("POST /order/start");
