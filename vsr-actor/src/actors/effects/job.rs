@@ -386,6 +386,7 @@ impl Worker {
         let trace = effect.progress.trace;
         let debug_span =
             trace.map(|trace| effect_span(trace, effect.name(), || self.key(), job.attempt));
+        // This makes it the parent of the attempt's span, so that a log line shows both.
         let _entered = debug_span.as_ref().map(Span::enter);
 
         // A step has a key of its own, and a turn needs none.

@@ -53,7 +53,7 @@ pub(in crate::actors) fn is_anything_logged() -> bool {
 
 /// Drops all events and new spans of this thread, until the guard is dropped.
 pub(in crate::actors) fn silence() -> DefaultGuard {
-    // `tracing` does not know of `Dispatch::none`. It would take that for the only subscriber, and disable for good
+    // `tracing` does not know of `Dispatch::none`. It would take that for the only subscriber, and permanently disable
     // each log line that a replay is the first to reach.
     static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(Silence));
     dispatcher::set_default(&SILENCE)

@@ -48,7 +48,7 @@ impl Addressees {
         }
     }
 
-    /// A key that a script has left empty must not select all workflows, so many need a filter.
+    /// A key that a script has left empty must not select all workflows, so a bulk change needs a filter.
     fn has_filter(&self) -> bool {
         self.filter != Filter::default()
     }

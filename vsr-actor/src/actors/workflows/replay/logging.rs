@@ -14,11 +14,12 @@ use tracing::{dispatcher::DefaultGuard, span::EnteredSpan};
 /// The default never logs, as for a trial or a check.
 #[derive(Default)]
 pub(super) struct Logging {
-    /// The code has seen the entries that begin before this offset, in this process or another. 0 means unknown.
+    /// The code has seen the entries that begin before this offset, in this process or another. 0 means unknown,
+    /// and `None` that it has seen all.
     seen: Option<usize>,
     trace: Option<TraceContext>,
     /// Whether this future has reached a new entry. It is never silenced again, because a span that it dropped in
-    /// silence would keep its parent open for ever.
+    /// silence would keep its parent open forever.
     is_live: bool,
     turn: Option<Box<TurnSpan>>,
     /// A result that an earlier future was shown ahead of its commit, and that this one has not reached yet.
