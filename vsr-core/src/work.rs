@@ -26,6 +26,7 @@ pub struct Work {
     pub(crate) first: OpNumber,
     pub(crate) timestamp: u64,
     pub(crate) result_bytes_max: usize,
+    pub(crate) outstanding: usize,
     pub(crate) run: Arc<Run>,
     /// The requests of `run` that have no result yet.
     pub(crate) left: Range<usize>,
@@ -91,6 +92,14 @@ impl Work {
     #[must_use]
     pub fn result_bytes_max(&self) -> usize {
         self.result_bytes_max
+    }
+
+    /// Returns about how many requests the primary had when this work began: in its queue, in this work, and in the log
+    /// without being applied.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outstanding(&self) -> usize {
+        self.outstanding
     }
 
     /// Returns the total size of the results so far.

@@ -1,6 +1,7 @@
 //! Durable actors: calls, messages, timers, effects, events, indexes and changed types. `slow.rs` has the rest.
 
 mod backpressure;
+mod batches;
 mod calls;
 #[path = "../../replica/tests/common/mod.rs"]
 #[allow(dead_code, reason = "the tests of vsr-replica use the rest")]
@@ -54,7 +55,7 @@ type Shared = Actors<SharedTypes>;
 
 type SharedTypes = (
     (Probe, Counter),
-    calls::Unordered,
+    (batches::Spinner, calls::Unordered),
     effect_batches::Library,
     effect_commands::Sender,
     effect_outcomes::Payer,

@@ -21,8 +21,9 @@ use std::{
 };
 use vsr_core::{Replica, Time, Work};
 
-/// The longest time that applying pauses for a batch.
-const PAUSE_MAX: Duration = Duration::from_millis(5);
+/// The longest time that applying pauses for a batch. It leaves time for the last handler of a long batch, because
+/// resuming before its end copies the pointers to all shards of the actors.
+const PAUSE_MAX: Duration = ExecutionBudget::LONG.saturating_mul(2);
 
 /// A read from disk counts as hanging once this many checks, spread over the handler timeout, have
 /// found it in progress. Unlike a single deadline, the count does not advance while the whole

@@ -128,11 +128,17 @@ pub(crate) struct Progress {
 }
 
 impl ExecutionBudget {
-    /// A work should end after this long, because replies and reads wait for that.
-    pub const LENGTH: Duration = Duration::from_millis(1);
+    /// A work may last this long, however many requests it has.
+    pub const SHORT: Duration = Duration::from_millis(1);
 
-    pub fn is_over(&self) -> bool {
-        self.began.is_some_and(|began| began.elapsed() >= Self::LENGTH)
+    /// A work ends after this long, because replies and reads wait for that.
+    pub const LONG: Duration = Duration::from_millis(4);
+
+    /// Returns whether a work should end before its next request.
+    pub fn is_over(&self, work: &Work) -> bool {
+        self.began.is_some_and(|began| {
+            is_enough(began.elapsed(), work.result_count(), work.outstanding())
+        })
     }
 
     /// Returns a function that says whether `time` has passed since this call.
@@ -182,7 +188,43 @@ impl ExecutionBudget {
     }
 }
 
+/// While one work is executed, a second is replicated, and the callers of a third get their replies.
+const WORKS_IN_FLIGHT: usize = 3;
+
+/// Each work becomes a log entry, which costs all replicas about a millisecond together, so slow handlers continue for
+/// longer. But a work that took all outstanding requests would leave the handlers idle until those are answered.
+fn is_enough(elapsed: Duration, done: usize, outstanding: usize) -> bool {
+    let has_its_share = done * WORKS_IN_FLIGHT >= outstanding;
+    elapsed >= if has_its_share { ExecutionBudget::SHORT } else { ExecutionBudget::LONG }
+}
+
 /// The timeout that a handler has exceeded.
 #[derive(Debug)]
 #[deprecated(note = "use `Failure::TimedOut`")]
 pub struct TimedOut(pub Duration);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the size of a work whose handlers take this long each.
+    fn size_of_work(handler_micros: u64, outstanding: usize) -> usize {
+        let is_last = |done: &usize| {
+            is_enough(Duration::from_micros(handler_micros * *done as u64), *done, outstanding)
+        };
+        (1..outstanding).find(is_last).unwrap_or(outstanding)
+    }
+
+    #[test]
+    fn a_work_grows_with_the_outstanding_requests_up_to_its_longest_time() {
+        assert_eq!(
+            [10, 60, 150, 3000].map(|outstanding| size_of_work(50, outstanding)),
+            [10, 20, 50, 80]
+        );
+    }
+
+    #[test]
+    fn fast_handlers_leave_requests_for_the_next_work() {
+        assert_eq!(size_of_work(5, 256), 200);
+    }
+}

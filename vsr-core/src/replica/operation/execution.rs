@@ -104,6 +104,7 @@ impl Replica {
         let timestamp = self.replicated_now();
         self.compare_clocks(timestamp);
 
+        let outstanding = left.len() + self.requests_beside_work();
         let since = self.now.monotonic;
         let keeps = self.switched_off(RuleSwitch::KeepUnloggedResults);
         let execution = self.execution()?;
@@ -123,12 +124,19 @@ impl Replica {
             first: self.log.op().next(),
             timestamp,
             result_bytes_max: self.config.limits.operation_bytes_max,
+            outstanding,
             items: Vec::with_capacity(left.len()),
             bytes: Vec::with_capacity(run.body().len()),
             run,
             left,
             skipped,
         })
+    }
+
+    fn requests_beside_work(&self) -> usize {
+        let Mode::Primary(primary) = &self.mode else { return 0 };
+        let unapplied = self.log.op().0 - self.commits.last_applied().0;
+        primary.queue.len() + unapplied as usize
     }
 
     /// Returns the requests from `start` on that may be executed now, those among them that the commit will
