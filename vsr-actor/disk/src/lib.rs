@@ -9,12 +9,14 @@ mod error;
 #[cfg(feature = "lsm")]
 mod lsm;
 mod memory;
+mod pace;
 mod records;
 
 pub use error::EngineError;
 #[cfg(feature = "lsm")]
 pub use lsm::{DirectoryEngineSet, LsmEngine};
 pub use memory::{MemoryEngine, MemoryEngineSet};
+pub use pace::{Pace, give_way};
 pub use records::{
     CACHED_TABLE, Changes, Checkpoint, Class, FullSnapshot, LOG_TABLE, ReadError, RecordTotals,
     Records, RecordsConfig, Retention, Stream, Sum, merge, time_of,

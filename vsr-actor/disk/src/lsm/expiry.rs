@@ -1,6 +1,6 @@
 //! Lets compaction remove expired records.
 
-use crate::HasExpired;
+use crate::{HasExpired, give_way};
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 use std::sync::{Arc, Mutex};
 
@@ -22,6 +22,7 @@ struct Filter(Option<Arc<HasExpired>>);
 
 impl CompactionFilter for Filter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        give_way();
         match &self.0 {
             // `Remove` leaves a tombstone, so that an older value in a lower level stays hidden.
             Some(has_expired) if has_expired(item.key(), &item.value()?) => Ok(Verdict::Remove),

@@ -4,7 +4,7 @@ use super::{
     BUFFER_BYTES, CACHED_TABLE, Current, NUMBER_KEY, ReadError, RecordTotals, Records,
     RecordsConfig, Retention, cursors::Cursors, stream::read_into,
 };
-use crate::{Bytes, Change, Engine, EngineError, error::invalid, lock};
+use crate::{Bytes, Change, Engine, EngineError, error::invalid, give_way, lock};
 use bincode::config::standard;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -91,6 +91,7 @@ impl Records {
 
         // The list may be large, so it is filtered in place.
         changes.retain(|(key, new)| {
+            give_way();
             if is_new(key) || failure.is_some() {
                 return new.is_some();
             }
@@ -179,6 +180,7 @@ impl Checkpoint {
         write_field(Some(&self.head), &mut to)?;
 
         for (key, value) in changes.iter() {
+            give_way();
             write_field(Some(key), &mut to)?;
             write_field(value.as_deref(), &mut to)?;
         }
@@ -254,6 +256,7 @@ impl Checkpoint {
 
         // The lock is released between chunks, so that readers do not wait for the whole checkpoint.
         for chunk in to_cache.chunks(CACHED_AT_ONCE) {
+            chunk.iter().for_each(|_| give_way());
             let mut cache = lock(&records.cache);
             for (key, value) in chunk {
                 cache.set(key, value.as_ref());

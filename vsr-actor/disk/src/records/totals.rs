@@ -309,6 +309,7 @@ impl RecordTotals {
         added[first_expiring..].sort_by_cached_key(|(_, value)| time_of(value));
 
         for (key, value) in added {
+            crate::give_way();
             self.add(key, value, retention);
         }
     }

@@ -1,7 +1,7 @@
 //! The writes to the engine: commits, compaction and rewrites.
 
 use super::{Current, Records, number_record};
-use crate::{Engine, EngineError, Expired, RewriteStep, Rewritten, lock};
+use crate::{Engine, EngineError, Expired, RewriteStep, Rewritten, give_way, lock};
 use std::{iter, sync::Arc};
 
 impl Records {
@@ -22,7 +22,8 @@ impl Records {
             None => self.config.engine_set.create(self.name, self.config.cache_bytes)?,
         };
 
-        let mut changes = iter::once(number_record(current.number)).chain(pending.iter().cloned());
+        let records = pending.iter().cloned().inspect(|_| give_way());
+        let mut changes = iter::once(number_record(current.number)).chain(records);
         let committed = engine.commit(&mut changes);
         if let Some(damage) = copy_of_damage(&committed) {
             self.fail(damage);
@@ -34,6 +35,11 @@ impl Records {
         if let Some(current) = &mut *lock(&self.current) {
             *current = Arc::new(flushed);
         }
+
+        // Freeing the changes takes about as long as writing them.
+        let changes = pending.clone();
+        drop(current);
+        Arc::into_inner(changes).into_iter().flatten().for_each(|_| give_way());
         Ok(())
     }
 

@@ -16,7 +16,7 @@ use crate::{
     encoding::on_disk::{Reading, Unsaved},
 };
 use std::{iter, sync::Arc};
-use vsr_disk::{Bytes, Change, ReadError, RecordTotals, Records};
+use vsr_disk::{Bytes, Change, ReadError, RecordTotals, Records, give_way};
 
 /// The tables at one checkpoint.
 #[derive(Debug)]
@@ -101,6 +101,7 @@ impl LowerLayers {
         let mut patched_records = Vec::new();
         for (type_name, actors) in &layer.store.patched {
             for (key, patched) in actors {
+                give_way();
                 let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
                 let record = self.load(&actor, Some(patched))?.map(|record| record.0);
                 patched_records.push((keys::of_actor(type_name, key).into(), record));
@@ -335,15 +336,18 @@ impl Layer {
     /// Adds all changes but the patches to `changes`, and sorts them.
     pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
         for type_name in self.store.types.keys() {
-            changes.extend(actor_changes(&self.store, type_name, None));
+            changes.extend(actor_changes(&self.store, type_name, None).inspect(|_| give_way()));
         }
-        changes.extend(timer_changes(&self.store, None).flatten());
-        changes.extend(entry_changes(&self.store, &[]));
-        changes.extend(self.key_changes());
+        changes.extend(timer_changes(&self.store, None).flatten().inspect(|_| give_way()));
+        changes.extend(entry_changes(&self.store, &[]).inspect(|_| give_way()));
+        changes.extend(self.key_changes().inspect(|_| give_way()));
         self.add_event_changes(&mut changes, now);
 
         // This sort is fast for the parts that are in order already.
-        changes.sort_by(|(one, _), (other, _)| one.cmp(other));
+        changes.sort_by(|(one, _), (other, _)| {
+            give_way();
+            one.cmp(other)
+        });
         changes
     }
 
@@ -360,6 +364,7 @@ impl Layer {
         let first_time = times.find(|time| *time > 0).unwrap_or(now);
 
         for (position, event) in self.events.ring.iter() {
+            give_way();
             let record = event.to_record(event.time.max(first_time));
             let time = &record[..8];
             changes.push((keys::of_event(Some(&event.actor), *position).into(), Some(time.into())));

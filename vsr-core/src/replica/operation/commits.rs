@@ -457,6 +457,18 @@ impl Replica {
         self.snapshot.as_ref()
     }
 
+    /// Returns whether so much was applied since the snapshot in progress began that it should not be delayed. Until it
+    /// is durable, the log grows, and a restart must replay it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn snapshot_is_late(&self) -> bool {
+        let limits = &self.config.limits;
+        self.commits.writing.as_ref().is_some_and(|writing| {
+            self.commits.emitted.0.saturating_sub(writing.at.op.0) >= limits.snapshot_interval_ops
+                || self.commits.bytes_since_snapshot >= limits.snapshot_interval_bytes / 2
+        })
+    }
+
     /// Estimates the size of a snapshot: that of the last one, and of the operations since.
     #[must_use]
     pub fn snapshot_bytes(&self) -> u64 {
@@ -673,6 +685,29 @@ mod tests {
                 return None;
             }
         }
+    }
+
+    #[test]
+    fn a_snapshot_is_late_once_another_interval_is_applied() {
+        let mut effects = Vec::new();
+        let mut config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
+        config.limits.snapshot_interval_ops = 4;
+        let started = Replica::start(Now::default(), config, Restored::default(), &mut effects);
+        let mut replica = started.expect("a valid configuration");
+        settle(&mut replica, &mut effects);
+
+        // The host never finishes the snapshot that begins at the fourth operation.
+        let is_late_after = |client| {
+            ask(
+                &mut replica,
+                Origin::Register { client: ClientId(client) },
+                Bytes::new(),
+                &mut effects,
+            );
+            settle(&mut replica, &mut effects);
+            replica.snapshot_is_late()
+        };
+        assert_eq!((1..=9).map(is_late_after).position(|is_late| is_late), Some(7));
     }
 
     /// A host that observes each operation supplies replies one by one, and others supply them

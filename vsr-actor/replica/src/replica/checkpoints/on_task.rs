@@ -72,13 +72,14 @@ impl ReplicaTask {
         );
 
         let previous = self.core.durable_snapshot().and_then(checkpoint_of).cloned();
-        Some(Box::new(move || {
+        let pace = checkpoints.pace.clone();
+        Some(Box::new(checkpoints.paced(move || {
             previous.iter().for_each(Checkpoint::publish);
             let checkpoint =
                 plan().map_err(|error| BlobError::new(ErrorChain(&*error).to_string()))?;
             let whole = checkpoint.full_snapshot();
-            Ok((Frozen::new(move |to| checkpoint.write(to)), Some(whole)))
-        }))
+            Ok((Frozen::new(move |to| pace.run(|| checkpoint.write(to))), Some(whole)))
+        })))
     }
 
     pub(in crate::replica) fn checkpoint_stalled(&self) -> Option<&StorageError> {
@@ -123,6 +124,11 @@ impl ReplicaTask {
             checkpoints.tidy(machine, &mut *self.writes.storage, core, config, now);
         }
         checkpoints.start_jobs(core, time);
+
+        // A paused clock stands still while a job runs, so no request could gain anything.
+        if self.clock.has_advanced() {
+            checkpoints.set_pace(machine, core, bytes_max);
+        }
 
         let unsaved = machine.unsaved();
         if unsaved.newest >= bytes_max
