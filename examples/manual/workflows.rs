@@ -139,7 +139,22 @@ impl Ticket {
     }
 }
 
-type App = Actors<(User, Run<Signup>, Run<Team>, Run<Ticket>)>;
+#[derive(Serialize, Deserialize)]
+struct TestMail {
+    email: String,
+}
+
+#[workflow(name = "test-mail")]
+impl TestMail {
+    const RETENTION: Duration = Duration::from_secs(600);
+
+    async fn run(self, cx: WorkflowContext<Self>) -> Result<String, WorkflowError> {
+        cx.step_with("mail", self.email.clone(), send_mail).await?;
+        Ok(format!("sent to {}", self.email))
+    }
+}
+
+type App = Actors<(User, Run<Signup>, Run<Team>, Run<TestMail>, Run<Ticket>)>;
 
 async fn start_group() -> Result<(Cluster<App>, ActorSystem), Box<dyn Error>> {
     let config = EffectConfig::new().timeout(Duration::from_secs(5)).attempts_max(3);
@@ -169,6 +184,17 @@ async fn a_key_starts_one_workflow() -> Result<(), Box<dyn Error>> {
     assert!(matches!(other_input, Err(ActorError::Failed(Failure::WorkflowKeyReused))));
     let late = signup.signal("Eve".into()).await;
     assert!(matches!(late, Err(ActorError::Failed(Failure::WorkflowEnded))));
+    Ok(cluster.shutdown().await?)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_awaits_io_with_one_call() -> Result<(), Box<dyn Error>> {
+    let (cluster, system) = start_group().await?;
+    let request_id = "4711";
+
+    let mail = TestMail { email: "ada@example.com".into() };
+    let reply = system.workflow(request_id).run(mail).await??;
+    assert_eq!(reply, "sent to ada@example.com");
     Ok(cluster.shutdown().await?)
 }
 

@@ -26,6 +26,7 @@ pub(super) enum Work {
     Transaction,
     Effect,
     Workflow,
+    Run,
     Undo,
     Saga,
 }
@@ -257,6 +258,10 @@ async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64
             Work::Transaction => {
                 let transfer = Spend { to: payee_key(number), cents: 1 };
                 system.actor(account_key(number)).invoke(transfer).await??;
+                continue;
+            }
+            Work::Run => {
+                system.workflow(number.to_string()).run(Order(number)).await??;
                 continue;
             }
             Work::Workflow | Work::Undo | Work::Saga => {

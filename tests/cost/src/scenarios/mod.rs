@@ -38,14 +38,16 @@ pub(crate) enum Scenario {
     Effect,
     /// A workflow of three steps, from its start to its result.
     Workflow3,
-    /// The same with inputs, two undo actions and a commit.
+    /// The same, started and awaited with `run`.
+    Run3,
+    /// A workflow of three steps with inputs, two undo actions and a commit.
     Undo3,
     /// The same as a saga.
     Saga3,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::Group1,
         Self::Group64,
         Self::Group256,
@@ -60,6 +62,7 @@ impl Scenario {
         Self::Transaction,
         Self::Effect,
         Self::Workflow3,
+        Self::Run3,
         Self::Undo3,
         Self::Saga3,
     ];
@@ -68,7 +71,12 @@ impl Scenario {
     /// threads write.
     pub(crate) fn operations(self) -> u64 {
         match self {
-            Self::Call100 | Self::Effect | Self::Workflow3 | Self::Undo3 | Self::Saga3 => 1024,
+            Self::Call100
+            | Self::Effect
+            | Self::Workflow3
+            | Self::Run3
+            | Self::Undo3
+            | Self::Saga3 => 1024,
             _ => 8192,
         }
     }
@@ -93,6 +101,7 @@ impl Scenario {
             Self::Transaction => actors::run(Work::Transaction, operations),
             Self::Effect => actors::run(Work::Effect, operations),
             Self::Workflow3 => actors::run(Work::Workflow, operations),
+            Self::Run3 => actors::run(Work::Run, operations),
             Self::Undo3 => actors::run(Work::Undo, operations),
             Self::Saga3 => actors::run(Work::Saga, operations),
         }
@@ -116,6 +125,7 @@ impl fmt::Display for Scenario {
             Self::Transaction => "transaction",
             Self::Effect => "effect",
             Self::Workflow3 => "workflow3",
+            Self::Run3 => "run3",
             Self::Undo3 => "undo3",
             Self::Saga3 => "saga3",
         })

@@ -21,6 +21,9 @@ pub trait ClientInternals<M: StateMachine> {
     /// Returns the group's active version, if the client knows it.
     fn active_version(&self) -> Option<u32>;
 
+    /// Returns the op-number in [`Client::token`].
+    fn last_seen(&self) -> OpNumber;
+
     /// Like [`Client::query`], for a query that may read the disk.
     fn query_off_task<Q>(
         &self,
@@ -58,6 +61,10 @@ impl<M: StateMachine> ClientInternals<M> for Client<M> {
 
     fn active_version(&self) -> Option<u32> {
         version(&self.route.endpoints.borrow())
+    }
+
+    fn last_seen(&self) -> OpNumber {
+        self.owner.session.seen()
     }
 
     async fn query_off_task<Q>(&self, query: Q) -> Result<M::Answer, RequestError>

@@ -232,6 +232,14 @@ pub enum RequestError {
         /// Whether the request may have been executed.
         outcome: Outcome,
     },
+    /// A workflow was started, but its result could not be read. It may still be running.
+    #[error(
+        "the workflow was started, but its result could not be read: {reason}. Ask again with the same key, and not with a new one"
+    )]
+    WorkflowUnanswered {
+        /// The error of the read.
+        reason: String,
+    },
 }
 
 fn how_to_connect(hook: &str) -> &'static str {
@@ -275,6 +283,7 @@ impl RequestError {
             | Self::Foreign { .. }
             | Self::Awaited { .. }
             | Self::UpdateUnanswered
+            | Self::WorkflowUnanswered { .. }
             | Self::Forgotten { .. } => Outcome::Unknown,
             Self::Stopped { outcome } | Self::RoleEnded { outcome } => *outcome,
         }

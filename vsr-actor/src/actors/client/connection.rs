@@ -41,6 +41,9 @@ pub(in crate::actors) trait GroupClient: Send + Sync {
     /// Waits until any replica has applied an operation after `op`, and returns its last one.
     async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError>;
 
+    /// Returns an op-number that covers every reply and read so far.
+    fn seen(&self) -> OpNumber;
+
     fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient>;
 
     fn deadline(&self) -> Duration;
@@ -116,6 +119,10 @@ macro_rules! connection {
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
                 self.query_once_applied(op.next(), Read::Nothing).await
+            }
+
+            fn seen(&self) -> OpNumber {
+                self.last_seen()
             }
 
             fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {

@@ -2,6 +2,7 @@
 
 pub(super) mod actor_ref;
 pub(super) mod connection;
+pub(super) mod next_event;
 pub(super) mod watch;
 
 use super::{
@@ -23,6 +24,7 @@ use crate::{Client, RemoteClient, TraceContext};
 use actor_ref::ActorRef;
 use bytes::Bytes;
 use connection::{GroupClient, wrong_answer};
+use next_event::NextEvents;
 use std::{
     fmt,
     sync::{Arc, atomic::AtomicBool},
@@ -62,6 +64,7 @@ use watch::{Watch, feed::Feed};
 pub struct ActorSystem {
     pub(super) connection: Arc<dyn GroupClient>,
     pub(super) feed: Arc<Feed>,
+    pub(super) next_events: Arc<NextEvents>,
     /// Whether the group is known to have a format in which workflows queue their updates.
     pub(super) queues_updates: Arc<AtomicBool>,
 }
@@ -94,6 +97,7 @@ impl ActorSystem {
     fn over(connection: Arc<dyn GroupClient>) -> Self {
         Self {
             feed: Arc::new(Feed::new(connection.clone())),
+            next_events: Arc::new(NextEvents::new(connection.clone())),
             connection,
             queues_updates: Arc::default(),
         }

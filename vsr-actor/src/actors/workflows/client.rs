@@ -1,13 +1,9 @@
-//! Starts, signals, awaits and operates workflows, from any process.
+//! Starts, signals and operates workflows, from any process.
 
-use super::{
-    Run, Timeline, Workflow, WorkflowError, WorkflowInfo, WorkflowMessage, messages::Untyped,
-};
+use super::{Run, Timeline, Workflow, WorkflowInfo, WorkflowMessage, messages::Untyped};
 use crate::actors::{
-    client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer, watch::Watched},
-    model::{
-        ActorError, ActorId, Failure, Position, command::Command, limits::check_key, value::decode,
-    },
+    client::{ActorSystem, actor_ref::ActorRef, connection::wrong_answer},
+    model::{ActorError, ActorId, Position, command::Command, limits::check_key, value::decode},
     wire::read::{Read, ReadAnswer},
     workflow_data::control::encoded,
 };
@@ -23,7 +19,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// Starts the workflow. Returns `false` if it was started before, so it is safe to repeat this.
     ///
     /// # Errors
-    /// [`Failure::WorkflowKeyReused`] if it was started with another input. The key stays taken until the
+    /// [`WorkflowKeyReused`](crate::actors::Failure::WorkflowKeyReused) if it was started with another input. The key stays taken until the
     /// [retention](Workflow::KEY_RETENTION) has passed.
     pub async fn start(&self, input: W) -> Result<bool, ActorError> {
         self.0.request(WorkflowMessage::Start(input)).await
@@ -32,7 +28,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// Queues a signal for [`WorkflowContext::signal`](super::WorkflowContext::signal).
     ///
     /// # Errors
-    /// [`Failure::NoWorkflow`], [`Failure::WorkflowEnded`] and [`Failure::TooManySignals`].
+    /// [`NoWorkflow`](crate::actors::Failure::NoWorkflow), [`WorkflowEnded`](crate::actors::Failure::WorkflowEnded) and [`TooManySignals`](crate::actors::Failure::TooManySignals).
     pub async fn signal(&self, signal: W::Signal) -> Result<(), ActorError> {
         self.0.request(WorkflowMessage::Signal(signal)).await.map(drop)
     }
@@ -56,7 +52,7 @@ impl<W: Workflow> WorkflowRef<W> {
     /// before. It may still complete, so read its [result](Self::result).
     ///
     /// # Errors
-    /// [`Failure::NoWorkflow`].
+    /// [`NoWorkflow`](crate::actors::Failure::NoWorkflow).
     pub async fn cancel(&self) -> Result<bool, ActorError> {
         self.0.request(WorkflowMessage::Cancel).await
     }
@@ -64,31 +60,6 @@ impl<W: Workflow> WorkflowRef<W> {
     /// Returns how far the workflow has got, or `None` if it does not exist.
     pub async fn status(&self) -> Result<Option<WorkflowInfo>, ActorError> {
         Ok(self.status_with_position().await?.0)
-    }
-
-    /// Waits for the workflow's end, and returns its result. This only reads, so any process can call it at any time,
-    /// and may drop the future.
-    ///
-    /// # Errors
-    /// [`Failure::NoWorkflow`] if it was never started or has expired, or while the start that an actor has sent is queued.
-    pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
-        loop {
-            let (info, position) = self.status_with_position().await?;
-            match info.ok_or(Failure::NoWorkflow)? {
-                WorkflowInfo { output: Some(output), .. } => {
-                    return Ok(Ok(self.0.system.connection.decode::<Run<W>, _>(&output)?));
-                }
-                WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
-                _ => {}
-            }
-
-            let mut watch = self.0.watch(position);
-            while let Some(watched) = watch.next().await.transpose()? {
-                if let Watched::Event { event, .. } = watched {
-                    return Ok(event);
-                }
-            }
-        }
     }
 
     /// Like [`status`](Self::status). A watch of `Run<W>` from the position has the workflow's end, if that is still to come.

@@ -70,6 +70,7 @@
 
 mod answering;
 mod attention;
+mod awaiting;
 mod check;
 mod client;
 mod context;

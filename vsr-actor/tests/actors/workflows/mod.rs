@@ -24,6 +24,7 @@ mod refunds;
 mod replayed_state;
 mod resolving;
 mod retries;
+mod running;
 mod settings;
 mod signal_with_start;
 mod signals;
@@ -59,8 +60,13 @@ pub(super) type FlowTypes = (Probe, Counter, Run<Flow>);
 pub(super) type Flows = Actors<FlowTypes>;
 
 /// The workflows of single modules, which share one group type.
-type OtherFlowTypes =
-    (Run<keys::Invoice>, Run<parcel::Parcel>, Run<replayed_state::Tab>, Run<resolving::Purchase>);
+type OtherFlowTypes = (
+    Run<keys::Invoice>,
+    Run<parcel::Parcel>,
+    Run<replayed_state::Tab>,
+    Run<resolving::Purchase>,
+    Run<running::Lookup>,
+);
 
 /// An actor that can reply with an error. The tests mock its handler.
 #[derive(Default, Serialize, Deserialize)]

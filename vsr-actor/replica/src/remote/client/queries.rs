@@ -120,6 +120,10 @@ impl<M: StateMachine> ClientInternals<M> for RemoteClient<M> {
         self.client.active_version()
     }
 
+    fn last_seen(&self) -> OpNumber {
+        self.client.last_seen()
+    }
+
     /// The port decides where a query runs.
     async fn query_off_task<Q>(&self, query: Q) -> Result<M::Answer, RequestError>
     where

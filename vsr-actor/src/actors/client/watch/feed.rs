@@ -3,7 +3,7 @@
 use super::fanout::{Fanout, NOTICES_MAX, Notice};
 use crate::actors::{
     client::connection::{Commits, GroupClient, READ_INTERVAL, RETRY_DELAY, wrong_answer},
-    model::ActorError,
+    model::{ActorError, Position},
     state::events::{Batch, Filter},
     wire::read::{Read, ReadAnswer},
 };
@@ -23,6 +23,23 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const QUIET_OPERATIONS: u64 = 6;
 
 type Subscription = (Filter, mpsc::Sender<Notice>);
+
+/// Spaces out the reads of a task that follows the events, so that those of a busy group come in batches.
+#[derive(Default)]
+pub(in crate::actors) struct Pace {
+    last_op: u64,
+}
+
+impl Pace {
+    /// Waits after a read that began at `started`, and has returned `head` as the latest position.
+    pub(in crate::actors) async fn rest(&mut self, started: Instant, head: Option<Position>) {
+        let is_quiet = head.is_some_and(|head| head.op.abs_diff(self.last_op) <= QUIET_OPERATIONS);
+        self.last_op = head.map_or(self.last_op, |head| head.op);
+        if !is_quiet {
+            sleep_until(started + READ_INTERVAL).await;
+        }
+    }
+}
 
 pub(in crate::actors) struct Feed {
     pub(super) connection: Arc<dyn GroupClient>,
@@ -70,7 +87,7 @@ async fn run(
     let mut commits = Commits::new(connection.clone());
     let mut has_more = false;
     let mut progress_at = Instant::now();
-    let mut last_op = 0;
+    let mut pace = Pace::default();
 
     loop {
         if fanout.is_empty() {
@@ -95,13 +112,10 @@ async fn run(
 
         // The read is linearizable, so a replica that is cut off cannot make the group look quiet.
         let started = Instant::now();
-        let mut is_quiet = false;
+        let mut head = None;
         has_more = match read_events(&*connection, fanout.next_read()).await {
             Ok(batch) => {
-                if let Some(Batch { head, .. }) = &batch {
-                    is_quiet = head.op.abs_diff(last_op) <= QUIET_OPERATIONS;
-                    last_op = head.op;
-                }
+                head = batch.as_ref().map(|batch| batch.head);
                 fanout.on_batch(batch)
             }
             Err(_) => {
@@ -116,8 +130,8 @@ async fn run(
             fanout.report_progress();
             progress_at = started + PROGRESS_INTERVAL;
         }
-        if !has_more && !is_quiet {
-            sleep_until(started + READ_INTERVAL).await;
+        if !has_more {
+            pace.rest(started, head).await;
         }
     }
 }
