@@ -192,6 +192,7 @@ impl Gateway {
             body_bytes_max: self.body_bytes_max,
             is_strict: self.is_strict,
             reasons: self.reasons.clone(),
+            shown_outputs: self.routes.iter().filter_map(|route| route.shown_output).collect(),
             bodies: Budget::new(self.in_flight_bytes_max),
             answers: Budget::new(self.in_flight_bytes_max),
         });

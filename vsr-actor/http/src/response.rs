@@ -2,7 +2,7 @@
 
 use crate::{
     NULL_NUMBERS, Problem,
-    budget::{Share, counted},
+    budget::{Budget, SMALL_BYTES, Share, counted},
     finite::is_finite,
 };
 use axum::{
@@ -43,6 +43,16 @@ pub(crate) fn close_if_unread(mut response: Response, version: Version, body: &B
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
+}
+
+/// Lets a large answer take its share of the budget until the client has read it. If there is no room, the error is its length.
+pub(crate) async fn if_room(response: Response, answers: &Budget) -> Result<Response, usize> {
+    let length = response.body().size_hint().lower() as usize;
+    if length <= SMALL_BYTES {
+        return Ok(response);
+    }
+    let share = answers.try_take(length).ok_or(length)?;
+    Ok(with_share(response, share).await)
 }
 
 pub(crate) async fn with_share(response: Response, share: Share) -> Response {

@@ -2,17 +2,17 @@
 
 use crate::{
     Access, Brief, IGNORED_FIELDS, Problem,
-    budget::{Budget, SMALL_BYTES},
+    budget::Budget,
     parameters::{ACCESS_TOKEN, IDEMPOTENCY_KEY, KEY, Parameter, Values},
     request::{Call, NO_DATA},
-    response::{Answer, close_if_unread, ignored_fields_header, with_share},
+    response::{Answer, close_if_unread, if_room, ignored_fields_header, with_share},
     shared::{SchemaOf, Shared},
     shutdown,
     span::RequestSpan,
     upload::{check_media_type, is_blank, read_body},
 };
 use axum::{
-    body::{Body, Bytes, HttpBody},
+    body::{Body, Bytes},
     extract::Request,
     http::{
         HeaderMap, HeaderValue, StatusCode,
@@ -61,6 +61,8 @@ pub(crate) struct Route {
     body_schema: Option<Arc<serde_json::Value>>,
     /// Whether a repeat without an `Idempotency-Key` may be handled again.
     pub(crate) counts_repeats: bool,
+    /// The type of workflow, if this is its route `result`.
+    pub(crate) shown_output: Option<&'static str>,
     /// `None` unless it is a read whose answer may be large.
     reads: Option<Budget>,
     /// Those beside the errors that every route has.
@@ -93,6 +95,7 @@ impl Route {
             body: None,
             body_schema: None,
             counts_repeats: false,
+            shown_output: None,
             reads: None,
             responses: Vec::new(),
             answer: Box::new(move |call| Box::pin(answer(call))),
@@ -101,6 +104,14 @@ impl Route {
 
     pub(crate) fn post(self) -> Self {
         Self { is_post: true, ..self }
+    }
+
+    pub(crate) fn with_parameters(self, parameters: &'static [Parameter]) -> Self {
+        Self { parameters, ..self }
+    }
+
+    pub(crate) fn shows_output_of<W: Workflow>(self) -> Self {
+        Self { shown_output: Some(W::NAME), ..self }
     }
 
     pub(crate) fn stream(self) -> Self {
@@ -264,16 +275,12 @@ impl Route {
         let response = (self.answer)(call.clone()).await.into_response();
         drop(turn);
 
-        let length = response.body().size_hint().lower() as usize;
-        if length <= SMALL_BYTES {
-            return Ok(response);
-        }
-        if let Some(share) = answers.try_take(length) {
-            return Ok(with_share(response, share).await);
-        }
+        let length = match if_room(response, answers).await {
+            Ok(response) => return Ok(response),
+            Err(length) => length,
+        };
 
         // Answers that waited in memory would defeat the budget, and a read is safe to repeat.
-        drop(response);
         let share = answers.take(length).await?;
         Ok(with_share((self.answer)(call).await.into_response(), share).await)
     }

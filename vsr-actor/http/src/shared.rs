@@ -12,6 +12,8 @@ pub(crate) struct Shared {
     pub(crate) body_bytes_max: usize,
     pub(crate) is_strict: bool,
     pub(crate) reasons: Vec<Reason>,
+    /// The types of workflows that have the route `result`.
+    pub(crate) shown_outputs: Vec<&'static str>,
     pub(crate) bodies: Budget,
     pub(crate) answers: Budget,
 }

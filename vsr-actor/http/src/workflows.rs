@@ -1,26 +1,29 @@
 //! The routes of a workflow.
 
 use crate::{
-    Caller, Gateway, Problem,
+    Access, Caller, Gateway, Problem,
     calls::{KEY_REUSED, once_sent, sending},
     events::{rfc3339, streams},
-    parameters::{KEY, Kind, Parameter},
+    parameters::{IDEMPOTENCY_KEY, KEY, Kind, Parameter},
     problem::without_panic,
     request::Call,
-    response::{Answer, json, ok},
+    response::{Answer, if_room, json, ok},
     route::Route,
     shutdown,
 };
-use axum::http::StatusCode;
+use axum::{body::Bytes, http::StatusCode, response::IntoResponse};
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
-use vsr_actor::actors::{
-    ActorError, ActorLimits, Failure, Position,
-    workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
+use vsr_actor::{
+    RequestError,
+    actors::{
+        ActorError, ActorLimits, Failure, Position,
+        workflows::{Run, Workflow, WorkflowError, WorkflowInfo, WorkflowRef},
+    },
 };
 
 /// The default is below the timeouts of common proxies.
@@ -30,14 +33,24 @@ const WAIT: Parameter = Parameter {
     description: "How many seconds to wait for the end.",
 };
 
+const START_WAIT: Parameter = Parameter {
+    name: "wait",
+    kind: Kind::Number { min: 0, default: 0, max: 60 },
+    description: "How many seconds to wait for the end. Any but 0 also needs access to the route `result`.",
+};
+
 /// nginx waits 60 seconds for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(55);
 
 #[derive(Serialize, JsonSchema)]
-pub(crate) struct Accepted {
+#[schemars(rename = "Accepted")]
+pub(crate) struct Accepted<T = serde_json::Value> {
     /// False if the workflow was started before, or for a cancellation if it has ended, has committed or was cancelled
     /// before. A repeat with the same Idempotency-Key gets the first answer.
     changed: bool,
+    /// The workflow's output, as the route `result` has it. Only a start that has waited for the end returns it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<T>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -68,7 +81,8 @@ impl Gateway {
     /// Adds `POST` routes for `/TYPE/start`, `signal` and `cancel`, and `GET` routes for `status` and `result`.
     ///
     /// A start can be repeated without an `Idempotency-Key` for as long as the workflow or its key is kept. The result is a
-    /// long poll that ends with status 202 while the workflow runs.
+    /// long poll that ends with status 202 while the workflow runs. A start with `?wait=` is such a poll too, for a caller
+    /// who may also use `result`.
     pub fn workflow<W: Workflow<Signal: JsonSchema, Output: JsonSchema> + JsonSchema>(
         self,
     ) -> Self {
@@ -96,6 +110,7 @@ impl Gateway {
                 result::<W>,
             )
             .long_poll()
+            .shows_output_of::<W>()
             .returns::<W::Output>(200, "Its output.")
             .returns::<WorkflowStatus>(202, "It has not ended yet, so ask again.")
             .of_workflow::<W>()
@@ -121,15 +136,25 @@ impl Gateway {
             async move {
                 let workflow = keyed::<W>(&call, "start:")?;
                 let input = call.message(|body| input(call.sender(), body))?;
-                once_sent(workflow.start(input), accepted).await
+                match wait_of(&call, START_WAIT)? {
+                    Duration::ZERO => once_sent(workflow.start(input), accepted).await,
+                    wait => start_and_wait(call, workflow, input, wait).await,
+                }
             }
         };
 
         self.with(
             sending([W::NAME, name], "Starts a workflow, once for each key.", start)
+                .with_parameters(&[KEY, IDEMPOTENCY_KEY, START_WAIT])
                 .counts_repeats(is_forgotten_early::<W>())
                 .takes::<B>()
-                .returns::<Accepted>(200, "It was started, now or earlier.")
+                .returns::<Accepted>(
+                    200,
+                    "It was started, now or earlier. After a wait, it has completed.",
+                )
+                .returns::<Accepted>(202, "It was started, but has no output yet: ask `result`.")
+                .returns::<Problem>(409, "It has ended with an error during the wait.")
+                .returns::<Problem>(410, "It was started, but its result is no longer stored.")
                 .returns::<Problem>(422, "The key belongs to a workflow with another input."),
         )
     }
@@ -183,7 +208,82 @@ fn is_forgotten_early<W: Workflow>() -> bool {
 }
 
 pub(crate) fn accepted(changed: bool) -> Answer {
-    ok(&Accepted { changed })
+    ok(&Accepted::<()> { changed, output: None })
+}
+
+fn wait_of(call: &Call, parameter: Parameter) -> Result<Duration, Problem> {
+    Ok(Duration::from_secs(call.values.number(parameter)? as u64).min(WAIT_MAX))
+}
+
+/// Ends when the wait is over, or when the server begins to stop.
+async fn end_of_wait(call: &Call, wait: Duration) {
+    _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())).await;
+}
+
+async fn start_and_wait<W: Workflow>(
+    mut call: Call,
+    workflow: WorkflowRef<W>,
+    input: W,
+    wait: Duration,
+) -> Answer {
+    check_access_to_result::<W>(&call).await?;
+    call.check_may_wait()?;
+
+    let run = async {
+        // The wait begins after the start, so that status 202 never stands for a start that has failed.
+        let (changed, result) = workflow.start_with_result(input).await?;
+        // A large body would keep its share of the budget.
+        call.body = Bytes::new();
+
+        let result = tokio::select! {
+            biased;
+            result = result => Some(result),
+            () = end_of_wait(&call, wait) => None,
+        };
+        Ok(answer_start::<W>(&call, changed, result).await)
+    };
+    once_sent(run, |answer| answer).await
+}
+
+/// `result` is `None` if the workflow has not ended in time.
+async fn answer_start<W: Workflow>(
+    call: &Call,
+    changed: bool,
+    result: Option<Result<Result<W::Output, WorkflowError>, ActorError>>,
+) -> Answer {
+    let ask_again = || json(StatusCode::ACCEPTED, &Accepted::<()> { changed, output: None });
+    let error = match result {
+        Some(Ok(Ok(output))) => {
+            // Unlike a start, `result` can wait for room and then be repeated.
+            let response = ok(&Accepted { changed, output: Some(output) })?;
+            return if_room(response, &call.shared.answers).await.or_else(|_| ask_again());
+        }
+        Some(Ok(Err(error))) => error,
+        Some(Err(ActorError::Unreadable(error))) => return Err(Problem::handled(error)),
+        Some(Err(ActorError::Request(RequestError::ReplyGone))) => {
+            let message = "the workflow was started, but its result is no longer stored: do not start it again under another key";
+            return Ok(Problem { message: message.into(), ..Problem::expired() }.into_response());
+        }
+        Some(Err(_)) | None => return ask_again(),
+    };
+
+    // The status also has the error that the undo actions have followed.
+    let cause = match error {
+        WorkflowError::UndoFailed(_) => info::<W>(call).await.ok().and_then(|(info, _)| info.cause),
+        _ => None,
+    };
+    Ok(failed::<W>(call, &error, cause.as_ref()).into_response())
+}
+
+/// A start must not show a result that its caller could not read otherwise.
+async fn check_access_to_result<W: Workflow>(call: &Call) -> Result<(), Problem> {
+    let route = format!("{}/result", W::NAME);
+    if !call.shared.shown_outputs.contains(&W::NAME) {
+        let message =
+            format!("a start cannot wait, because there is no route {route}: remove `wait`");
+        return Err(Problem::forbidden(message));
+    }
+    (call.shared.authorize)(Access { route, ..call.access.clone() }).await.map(drop)
 }
 
 async fn cancel<W: Workflow>(call: Call) -> Answer {
@@ -196,8 +296,8 @@ async fn status<W: Workflow>(call: Call) -> Answer {
 }
 
 async fn result<W: Workflow>(call: Call) -> Answer {
-    let wanted = Duration::from_secs(call.values.number(WAIT)? as u64);
-    let wait = if call.is_brief { Duration::ZERO } else { wanted.min(WAIT_MAX) };
+    let wanted = wait_of(&call, WAIT)?;
+    let wait = if call.is_brief { Duration::ZERO } else { wanted };
     let workflow = call.system.workflow::<W>(call.key());
 
     tokio::select! {
@@ -208,7 +308,7 @@ async fn result<W: Workflow>(call: Call) -> Answer {
             Err(error) => return Err(failed::<W>(&call, &error, None)),
             Ok(output) => return ok(&output),
         },
-        _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())) => {}
+        () = end_of_wait(&call, wait) => {}
     }
 
     let (info, position) = info::<W>(&call).await?;

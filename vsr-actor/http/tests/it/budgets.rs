@@ -99,3 +99,34 @@ async fn long_polls_do_not_wait_for_each_other() {
     let polls = (0..70).map(|_| bank.ask("GET /payout/result?key=a&wait=11", ""));
     assert!(join_all(polls).await.iter().all(|(status, _)| *status == 202));
 }
+
+/// Returns its input after half a minute.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct Echo(String);
+
+impl Workflow for Echo {
+    const NAME: &str = "echo";
+    type Signal = ();
+    type Output = String;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_that_waits_frees_the_room_of_its_body_and_needs_room_for_its_output() {
+    let cluster = Cluster::in_process(1, Actors::<Run<Echo>>::default).await.unwrap();
+    let echo =
+        async |Echo(text), cx: WorkflowContext<Echo>| cx.sleep(30 * SECOND).await.map(|()| text);
+    tokio::spawn(Effects::new().workflow(echo).run_in(&cluster));
+
+    let gateway = Gateway::new("test").workflow::<Echo>().in_flight_bytes_max(ROOM_FOR_ONE);
+    let router = gateway.router(ActorSystem::new(cluster.client()), |_| ready(Ok(String::new())));
+    let router = Router::new().nest("/api", router);
+    let start = async |key: u8| {
+        send(&router, &format!("POST /echo/start?key={key}&wait=50"), &[], large().into()).await
+    };
+
+    // The first answer keeps its room, because its body is not read.
+    let unread = join_all([1, 2].map(start)).await;
+    let mut statuses = Vec::from_iter(unread.iter().map(|response| response.status().as_u16()));
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 202]);
+}
