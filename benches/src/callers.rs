@@ -13,8 +13,15 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// The time before the measurement starts.
+/// The shortest time before a measurement starts.
 pub const WARM_UP: Duration = Duration::from_millis(400);
+
+/// Returns the time before a measurement of this length starts. After the actors are created, their first checkpoint and
+/// filling the cache take several seconds.
+#[must_use]
+pub fn warm_up_for(time: Duration) -> Duration {
+    WARM_UP.max(time / 4)
+}
 
 const WARMING: u8 = 0;
 const MEASURING: u8 = 1;
@@ -50,7 +57,7 @@ impl<C: Client> Caller for Putting<C> {
     }
 }
 
-/// Runs clients that write [`Put`]s, and measures for `time` after the usual warm-up. See [`run_during`].
+/// Runs clients that write [`Put`]s, and measures for `time` after its warm-up. See [`run_during`].
 pub(crate) async fn run<C: Client>(
     clients: Vec<C>,
     time: Duration,
@@ -60,7 +67,20 @@ pub(crate) async fn run<C: Client>(
         tokio::time::sleep(time).await;
         Ok(())
     };
-    run_during(clients.into_iter().map(Putting).collect(), WARM_UP, measurement, allocations).await
+    let callers = clients.into_iter().map(Putting).collect();
+    run_during(callers, warm_up_for(time), measurement, allocations).await
+}
+
+/// Runs the callers, and measures for `time` after its warm-up.
+///
+/// # Errors
+/// Those of [`run_during`].
+pub async fn run_for<C: Caller>(callers: Vec<C>, time: Duration) -> Result<(Figures, u64), String> {
+    let measurement = async {
+        tokio::time::sleep(time).await;
+        Ok(())
+    };
+    run_during(callers, warm_up_for(time), measurement, None).await
 }
 
 /// Runs the callers, and measures from the end of the warm-up until `measurement` completes. It is first

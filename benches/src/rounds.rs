@@ -21,7 +21,7 @@ pub(crate) struct Rounds {
     /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Duration of each measurement, after a warm-up of 0.4 s.
+    /// Duration of each measurement, after a warm-up of a quarter of that, and at least 0.4 s.
     #[arg(long, default_value_t = 1.5)]
     seconds: f64,
     /// Numbers of concurrent callers.

@@ -76,6 +76,8 @@ impl WithTotals for Bank {
 #[derive(Clone, Copy)]
 pub(super) enum Action {
     Deposit,
+    /// With a new idempotency key.
+    DepositOnce,
     DepositAndPublish,
     Transfer,
     RemindAt(SystemTime),
@@ -92,7 +94,7 @@ impl Caller for Customer {
     async fn call(&mut self, random: u64) -> Result<(), String> {
         let one_key = || key(random % self.accounts);
         let (key, message) = match self.action {
-            Action::Deposit => (one_key(), Message::Deposit(1)),
+            Action::Deposit | Action::DepositOnce => (one_key(), Message::Deposit(1)),
             Action::DepositAndPublish => (one_key(), Message::DepositAndPublish(1)),
             Action::RemindAt(time) => (one_key(), Message::RemindAt(time)),
             Action::Transfer => {
@@ -100,7 +102,12 @@ impl Caller for Customer {
                 (from, Message::Pay { to, cents: 1 })
             }
         };
-        self.system.actor::<Account>(key).request(message).await.map(drop).map_err(said)
+
+        let mut account = self.system.actor::<Account>(key);
+        if matches!(self.action, Action::DepositOnce) {
+            account = account.with_idempotency_key(format!("{random:036x}"));
+        }
+        account.request(message).await.map(drop).map_err(said)
     }
 }
 

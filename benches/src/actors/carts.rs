@@ -74,3 +74,12 @@ impl Caller for Visitor {
         cart.request(self.new_items).await.map(drop).map_err(said)
     }
 }
+
+/// Makes linearizable reads that run no code of the application.
+pub(super) struct Onlooker(pub(super) ActorSystem);
+
+impl Caller for Onlooker {
+    async fn call(&mut self, _: u64) -> Result<(), String> {
+        self.0.actor::<Cart>("missing").exists().await.map(drop).map_err(said)
+    }
+}

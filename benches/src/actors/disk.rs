@@ -2,7 +2,6 @@
 
 use super::{
     accounts::{Totals, WithTotals, key},
-    measurement::wait,
     replicas::Replicas,
 };
 use crate::{
@@ -26,7 +25,7 @@ use vsr_actor::{
     actors::{Actor, ActorContext, ActorSystem, Actors},
 };
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller},
     deployment::{Fallible, IN_MEMORY, log_of},
     results::Machine,
 };
@@ -173,7 +172,7 @@ impl Shop {
     /// Returns the calls per second to the first orders.
     async fn rate(&self, orders: u64, uses_keys: bool, time: Duration) -> Fallible<f64> {
         let shoppers = vec![Shopper { orders, uses_keys, ..self.shopper.clone() }; CALLERS];
-        let (figures, _) = callers::run_during(shoppers, WARM_UP, wait(time), None).await?;
+        let (figures, _) = callers::run_for(shoppers, time).await?;
         Ok(figures.operations as f64 / figures.seconds)
     }
 
@@ -306,23 +305,14 @@ async fn keys(directory: &Path, time: Duration) -> Fallible<()> {
     const PARTS: u32 = 5;
     let mut shop = Shop::start(directory).await?;
     shop.create(0..HOT_SET).await?;
-    println!(
-        "calls with a new idempotency key each; target none refused, level memory, and 0.25 of those without"
-    );
+    println!("calls with a new idempotency key each; target none refused, and level memory");
     for _ in 0..PARTS {
-        let (with, without) = (
-            shop.rate(HOT_SET, true, time / PARTS).await?,
-            shop.rate(HOT_SET, false, ROUND.min(time / PARTS / 2)).await?,
-        );
+        let rate = shop.rate(HOT_SET, true, time / PARTS).await?;
         let keys = shop.shopper.system.stats().await?.idempotency_keys;
         let health = shop.replicas.health()?;
         finding(
             &format!("up to {} keys", grouped(keys)),
-            &format!(
-                "{} calls/s, {:.2} of those without keys; {health}",
-                rounded(with),
-                with / without
-            ),
+            &format!("{} calls/s; {health}", rounded(rate)),
         );
     }
     shop.check().await

@@ -3,7 +3,7 @@
 use super::{
     accounts::{Totals, key},
     disk::{Order, Orders},
-    measurement::{Restate, Subject, wait},
+    measurement::{Restate, Subject},
     replicas::Replicas,
     restate::Http,
 };
@@ -17,7 +17,7 @@ use std::{path::Path, time::Duration};
 use tokio::{net::TcpListener, runtime::Runtime, task::JoinSet};
 use vsr_actor::actors::ActorSystem;
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller},
     deployment::Fallible,
     results::Machine,
 };
@@ -25,13 +25,15 @@ use vsr_gateway::Gateway;
 
 const ACTORS: u64 = 100_000;
 const CALLERS: usize = 256;
-const ROUND: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Number of interleaved rounds.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
+    /// Duration of each measurement.
+    #[arg(long, default_value_t = 20)]
+    seconds: u64,
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
@@ -49,7 +51,7 @@ impl Caller for Customer {
     }
 }
 
-async fn rate(directory: &Path) -> Fallible<f64> {
+async fn rate(directory: &Path, time: Duration) -> Fallible<f64> {
     let mut replicas = Replicas::<Orders>::start(directory).await?;
     let (system, listener) =
         (ActorSystem::new(replicas.client()), TcpListener::bind("127.0.0.1:0").await?);
@@ -64,26 +66,27 @@ async fn rate(directory: &Path) -> Fallible<f64> {
     for _ in 0..CALLERS {
         customers.push(Customer(Http::connect(port).await?));
     }
-    let (figures, calls) = callers::run_during(customers, WARM_UP, wait(ROUND), None).await?;
+    let (figures, calls) = callers::run_for(customers, time).await?;
     replicas.check(Totals::after_deposits(system.stats().await?.actors["order"], calls)).await?;
     Ok(figures.operations as f64 / figures.seconds)
 }
 
-pub(crate) fn run(Options { rounds, restate, disk }: &Options) -> Fallible<()> {
+pub(crate) fn run(Options { rounds, seconds, restate, disk }: &Options) -> Fallible<()> {
     println!(
         "{}\n3 processes, TCP, FileLog, default settings; the first has the gateway and the callers",
         Machine::this()
     );
     let has_restate =
         restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
+    let time = Duration::from_secs(*seconds);
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..*rounds {
-        ours.push(Runtime::new()?.block_on(rate(disk.fresh()?.path()))?);
+        ours.push(Runtime::new()?.block_on(rate(disk.fresh()?.path(), time))?);
         if has_restate {
             theirs.push(restate.rate(
                 Subject::RestateCalls,
                 (ACTORS, CALLERS),
-                ROUND,
+                time,
                 disk.fresh()?.path(),
             )?);
         }

@@ -2,7 +2,6 @@
 
 use super::{
     accounts::{Totals, WithTotals, key},
-    measurement::wait,
     replicas::Replicas,
 };
 use crate::{
@@ -18,7 +17,7 @@ use vsr_actor::actors::{
     reads::{ActorQuery, Index, Reads},
 };
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller},
     deployment::Fallible,
     results::Machine,
 };
@@ -176,7 +175,7 @@ async fn rate(
     time: Duration,
 ) -> Fallible<f64> {
     let clerks = vec![Clerk(ActorSystem::new(replicas.client()), load); callers];
-    let (figures, _) = callers::run_during(clerks, WARM_UP, wait(time), None).await?;
+    let (figures, _) = callers::run_for(clerks, time).await?;
     Ok(figures.operations as f64 / figures.seconds)
 }
 

@@ -27,16 +27,23 @@ pub(crate) mod workflows;
 
 use crate::{child, options::Places};
 use measurement::{Restate, Subject};
-use std::path::PathBuf;
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 use vsr_benches::results::{Machine, Measured, Results};
 
 pub(crate) use backup::{Backup, backup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Mode {
-    /// A plain state machine, calls to actors, transfers between actors, and calls to actors with a text of
-    /// 10 KB, with 10 items and with 100.
+    /// A plain state machine, calls to actors without and with idempotency keys, transfers with a message and in a
+    /// transaction, and calls to actors with a text of 10 KB, with 10 items and with 100.
     Calls,
+    /// The latency of one caller of actors, of one caller of workflows, and of one reader beside slow handlers.
+    Waits,
+    /// Workflows of three steps, to compare two builds. The command `workflows` measures more.
+    Workflows,
     /// Memory, snapshots and throughput with millions of actors that have a timer each.
     Scale,
     /// Timers that are all due at one instant.
@@ -58,14 +65,15 @@ pub(crate) struct Options {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "calls,scale,timers,watchers,effects,restate"
+        default_value = "calls,waits,scale,timers,watchers,effects,restate"
     )]
     modes: Vec<Mode>,
-    /// Number of rounds of `calls`, `watchers` and `effects`.
+    /// Number of rounds of the modes that have no option for that.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Duration of each measurement, after a warm-up of 0.4 s. `timers` ends with the last timer instead.
-    #[arg(long, default_value_t = 1.5)]
+    /// Duration of each measurement, after a warm-up of a quarter of that. 100 000 actors take a checkpoint
+    /// about every ten seconds. `timers` ends with the last timer instead.
+    #[arg(long, default_value_t = 20.0)]
     seconds: f64,
     /// Number of concurrent callers.
     #[arg(long, default_value_t = 256)]
@@ -99,7 +107,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 2)]
     restate_rounds: usize,
     /// Duration of each measurement of Restate, whose calls take longer.
-    #[arg(long, default_value_t = 5.0)]
+    #[arg(long, default_value_t = 20.0)]
     restate_seconds: f64,
     /// Compare this project with another build of it, and not with Restate: the path of that build's
     /// `vsr-benches` binary.
@@ -126,6 +134,8 @@ impl Mode {
     fn name(self) -> &'static str {
         match self {
             Self::Calls => "calls",
+            Self::Waits => "waits",
+            Self::Workflows => "workflows",
             Self::Scale => "scale",
             Self::Timers => "timers",
             Self::Watchers => "watchers",
@@ -145,21 +155,35 @@ impl Options {
             watchers: 0,
             program: None,
         };
-        let (calls, transfers) =
-            (case("actor calls", Subject::Calls), case("actor transfers", Subject::Transfers));
+        let large = |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
+        let calls = case("actor calls", Subject::Calls);
+        let transfers = case("actor transfers", Subject::Transfers);
+        let transactions = case("transactions", Subject::Transactions);
+
         match mode {
             Mode::Calls => {
-                let large =
-                    |name, subject| Case { accounts: self.large_actors, ..case(name, subject) };
                 let cases = vec![
                     case("plain state machine", Subject::Plain),
                     calls,
                     transfers,
+                    transactions,
+                    case("calls with idempotency keys", Subject::KeyedCalls),
                     large("actors with a text of 10 KB", Subject::Large),
                     large("actors with 10 items", Subject::TenItems),
                     large("actors with 100 items", Subject::HundredItems),
                 ];
                 (self.rounds, cases)
+            }
+            Mode::Waits => {
+                let cases = vec![
+                    large("calls of one caller", Subject::OneCall),
+                    case("workflows of one caller", Subject::OneWorkflow),
+                    large("reads beside calls to actors with 100 items", Subject::ReadsBesideItems),
+                ];
+                (self.rounds, cases)
+            }
+            Mode::Workflows => {
+                (self.rounds, vec![case("workflows of three steps", Subject::Workflows)])
             }
             Mode::Scale => {
                 let sized = |&accounts| Case {
@@ -197,19 +221,19 @@ impl Options {
             Mode::Restate => {
                 let their_calls = case("Restate calls", Subject::RestateCalls);
                 let their_transfers = case("Restate transfers", Subject::RestateTransfers);
-                (self.restate_rounds, vec![their_calls, calls, their_transfers, transfers])
+                (
+                    self.restate_rounds,
+                    vec![their_calls, calls, their_transfers, transfers, transactions],
+                )
             }
         }
     }
 
-    /// Returns the same case for the other build, if there is one. Release 34a88bf refuses all effects in
-    /// an outage, and the benchmarks of 7e24123 have no actors with items.
+    /// Returns the same case for the other build, if there is one and it knows the subject.
     fn counterpart(&self, case: &Case) -> Option<Case> {
-        let is_new =
-            matches!(case.subject, Subject::Outage | Subject::TenItems | Subject::HundredItems);
-        let program = self.against.clone().filter(|_| !is_new)?;
-        let program = Some(program);
-        Some(Case { name: format!("{}, other build", case.name), program, ..case.clone() })
+        let program = self.against.clone().filter(|program| knows(program, case.subject))?;
+        let name = format!("{}, other build", case.name);
+        Some(Case { name, program: Some(program), ..case.clone() })
     }
 
     /// Measures a case in a new process.
@@ -247,15 +271,22 @@ impl Options {
     }
 }
 
+/// Returns whether another build can measure a subject. One that cannot be run fails at its first measurement.
+fn knows(program: &Path, subject: Subject) -> bool {
+    let arguments = ["actors-once", "--subject", &subject.name(), "--help"];
+    Command::new(program).args(arguments).output().map_or(true, |output| output.status.success())
+}
+
+/// Returns the case of the other build that corresponds to one of this build.
+fn counterpart_in<'a>(others: &'a [Case], case: &Case) -> Option<&'a Case> {
+    let key = |case: &Case| (case.subject, case.accounts, case.watchers);
+    others.iter().find(|other| key(other) == key(case))
+}
+
 /// Puts each case of the other build next to its counterpart, so that the machine is about equally busy for
 /// both.
 fn interleaved<'a>(cases: &'a [Case], others: &'a [Case]) -> Vec<&'a Case> {
-    cases
-        .iter()
-        .enumerate()
-        .flat_map(|(index, case)| [Some(case), others.get(index)])
-        .flatten()
-        .collect()
+    cases.iter().flat_map(|case| [Some(case), counterpart_in(others, case)]).flatten().collect()
 }
 
 /// Continues after a failed measurement, so that it does not cost the rest of a long run, and fails at the

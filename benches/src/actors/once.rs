@@ -3,22 +3,30 @@
 use super::{
     accounts::{Plain, PlainCustomer, Totals, WithTotals},
     bank::{Action, Bank, Customer, Watchers},
-    carts::{Carts, Visitor},
+    carts::{Carts, Onlooker, Visitor},
     documents::{Documents, Reader},
     effects::{Mailer, Payer, Shops},
     measurement::{Options, Subject, named, wait},
     replicas::Replicas,
     restate,
+    transactions::{self, Books},
+    workflows::{self, STEPS},
 };
 use crate::{
     child,
     group::{Figures, said, seconds},
 };
-use std::time::{Duration, Instant, SystemTime};
+use std::{
+    convert::Infallible,
+    time::{Duration, Instant, SystemTime},
+};
 use tokio::{runtime::Runtime, task::JoinSet};
-use vsr_actor::actors::{ActorSystem, Stats};
+use vsr_actor::{
+    Handle,
+    actors::{ActorSystem, Stats},
+};
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller, WARM_UP, warm_up_for},
     deployment::Fallible,
     results::median,
 };
@@ -35,11 +43,17 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
     let figures = Runtime::new()?.block_on(async {
         match options.subject {
             Subject::Plain => plain(options).await,
-            Subject::Calls => calls(options).await,
+            Subject::Calls => calls(options, Action::Deposit, options.clients).await,
+            Subject::OneCall => calls(options, Action::Deposit, 1).await,
+            Subject::KeyedCalls => calls(options, Action::DepositOnce, options.clients).await,
+            Subject::Transactions => transactions(options).await,
             Subject::Transfers => transfers(options).await,
             Subject::Large => large(options).await,
             Subject::TenItems => structured(options, 10).await,
             Subject::HundredItems => structured(options, 100).await,
+            Subject::ReadsBesideItems => reads_beside_items(options).await,
+            Subject::Workflows => workflows(options, options.clients).await,
+            Subject::OneWorkflow => workflows(options, 1).await,
             Subject::Scale => scale(options).await,
             Subject::Timers => timers(options).await,
             Subject::Events => events(options).await,
@@ -60,17 +74,15 @@ async fn plain(options: &Options) -> Fallible<Figures> {
     let customer = PlainCustomer { client: replicas.client(), accounts };
     call_each(&customer, accounts).await?;
     let customers = vec![customer; options.clients];
-    let (figures, calls) =
-        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) = load_for(&mut replicas, customers, time).await?;
     finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
 }
 
-async fn calls(options: &Options) -> Fallible<Figures> {
+async fn calls(options: &Options, action: Action, callers: usize) -> Fallible<Figures> {
     let (accounts, time) = (options.accounts, seconds(options.seconds)?);
     let (mut replicas, customer) = start_bank(options, Action::Deposit).await?;
-    let customers = vec![customer; options.clients];
-    let (figures, calls) =
-        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let customers = vec![Customer { action, ..customer }; callers];
+    let (figures, calls) = load_for(&mut replicas, customers, time).await?;
     finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
 }
 
@@ -86,7 +98,8 @@ async fn transfers(options: &Options) -> Fallible<Figures> {
         Ok(())
     };
     let payers = vec![Customer { action: Action::Transfer, ..customer }; options.clients];
-    let (mut figures, transfers) = load(&mut replicas, payers, WARM_UP, measurement).await?;
+    let (mut figures, transfers) =
+        load(&mut replicas, payers, warm_up_for(time), measurement).await?;
     // The reply confirms only the debit. A transfer is complete when its deposit has left the queue.
     let completed = figures["operations"] - backlog as f64;
     figures.insert("operations_per_second".to_owned(), completed / figures["measured_seconds"]);
@@ -97,28 +110,66 @@ async fn transfers(options: &Options) -> Fallible<Figures> {
     finish(replicas, figures, expected).await
 }
 
+async fn transactions(options: &Options) -> Fallible<Figures> {
+    let accounts = options.accounts;
+    let time = seconds(options.seconds)?;
+    let mut replicas = Replicas::<Books>::start(&options.directory).await?;
+    let payer = transactions::payer(ActorSystem::new(replicas.client()), accounts).await?;
+
+    let (figures, transfers) = load_for(&mut replicas, vec![payer; options.clients], time).await?;
+    finish(replicas, figures, Totals::after_deposits(accounts, accounts + 2 * transfers)).await
+}
+
+async fn workflows(options: &Options, callers: usize) -> Fallible<Figures> {
+    let time = seconds(options.seconds)?;
+    let mut group = workflows::Group::start(&options.directory, STEPS).await?;
+
+    let starters = vec![group.starter.clone(); callers];
+    let (figures, count) = load_for(&mut group.replicas, starters, time).await?;
+    finish(group.replicas, figures, Totals::after_deposits(count, count)).await
+}
+
 async fn large(options: &Options) -> Fallible<Figures> {
     let (documents, time) = (options.accounts, seconds(options.seconds)?);
     let mut replicas = Replicas::<Documents>::start(&options.directory).await?;
     let reader = Reader { system: ActorSystem::new(replicas.client()), documents };
     call_each(&reader, documents).await?;
     let readers = vec![reader; options.clients];
-    let (figures, calls) =
-        load(&mut replicas, readers, WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) = load_for(&mut replicas, readers, time).await?;
     finish(replicas, figures, Totals::after_deposits(documents, documents + calls)).await
 }
 
 async fn structured(options: &Options, items: u64) -> Fallible<Figures> {
     let carts = options.accounts;
     let time = seconds(options.seconds)?;
-    let mut replicas = Replicas::<Carts>::start(&options.directory).await?;
+    let (mut replicas, visitor) = start_carts(options, items).await?;
+
+    let visitors = vec![visitor; options.clients];
+    let (figures, calls) = load_for(&mut replicas, visitors, time).await?;
+    finish(replicas, figures, Totals::after_deposits(carts * items, carts + calls)).await
+}
+
+/// Measures one reader, while the callers keep the handlers busy with actors of 100 items.
+async fn reads_beside_items(options: &Options) -> Fallible<Figures> {
+    const ITEMS: u64 = 100;
+
+    let carts = options.accounts;
+    let time = seconds(options.seconds)?;
+    let (replicas, visitor) = start_carts(options, ITEMS).await?;
+
+    let reading = callers::run_for(vec![Onlooker(visitor.system.clone())], time);
+    let calling = callers::run_for(vec![visitor; options.clients], time);
+    let ((reads, _), (_, calls)) = tokio::try_join!(reading, calling)?;
+    finish(replicas, named(&reads), Totals::after_deposits(carts * ITEMS, carts + calls)).await
+}
+
+/// Starts a group with filled carts, and returns a visitor who adds nothing to them.
+async fn start_carts(options: &Options, items: u64) -> Fallible<(Replicas<Carts>, Visitor)> {
+    let carts = options.accounts;
+    let replicas = Replicas::<Carts>::start(&options.directory).await?;
     let buyer = Visitor { system: ActorSystem::new(replicas.client()), carts, new_items: items };
     call_each(&buyer, carts).await?;
-
-    let visitors = vec![Visitor { new_items: 0, ..buyer }; options.clients];
-    let (figures, calls) =
-        load(&mut replicas, visitors, WARM_UP, async |_| wait(time).await).await?;
-    finish(replicas, figures, Totals::after_deposits(carts * items, carts + calls)).await
+    Ok((replicas, Visitor { new_items: 0, ..buyer }))
 }
 
 /// Measures until every replica has begun and completed a snapshot, so that the throughput includes its cost.
@@ -151,7 +202,8 @@ async fn scale(options: &Options) -> Fallible<Figures> {
         Ok(())
     };
     let customers = vec![Customer { action: Action::Deposit, ..customer }; options.clients];
-    let (mut figures, calls) = load(&mut replicas, customers, WARM_UP, measurement).await?;
+    let (mut figures, calls) =
+        load(&mut replicas, customers, warm_up_for(time), measurement).await?;
 
     let memory = [
         ("filled_mib", filled.map(|it| it.resident_mib)),
@@ -216,8 +268,7 @@ async fn events(options: &Options) -> Fallible<Figures> {
     }
 
     let customers = vec![customer; options.clients];
-    let (mut figures, calls) =
-        load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let (mut figures, calls) = load_for(&mut replicas, customers, time).await?;
     let stopped = Instant::now();
     figures.insert("events".to_owned(), (watchers.catch_up(&system).await? - earlier) as f64);
     // A long time would mean that the watchers were cheap only because they fell behind.
@@ -237,13 +288,21 @@ async fn effects(options: &Options, callers: usize, failing: u64) -> Fallible<Fi
     let (payer, effects) = Payer::new(system.clone(), options.accounts);
     tokio::spawn(effects.run(replicas.primary()));
     call_each(&Mailer(system.clone()), failing).await?;
-    let (figures, calls) =
-        load(&mut replicas, vec![payer; callers], WARM_UP, async |_| wait(time).await).await?;
+    let (figures, calls) = load_for(&mut replicas, vec![payer; callers], time).await?;
     wait_for(&system, "payouts have no result", |stats| {
         stats.pending_effects + stats.queued_messages == failing
     })
     .await?;
     finish(replicas, figures, Totals::after_deposits(0, calls)).await
+}
+
+/// Like [`load`], for a fixed time after its warm-up.
+async fn load_for<M: WithTotals>(
+    replicas: &mut Replicas<M>,
+    callers: Vec<impl Caller>,
+    time: Duration,
+) -> Fallible<(Figures, u64)> {
+    load(replicas, callers, warm_up_for(time), async |_| wait(time).await).await
 }
 
 /// Runs the callers until `measurement` completes. Returns their figures and the number of all their calls.
@@ -254,11 +313,31 @@ async fn load<M: WithTotals>(
     measurement: impl AsyncFnOnce(&mut Replicas<M>) -> Result<(), String>,
 ) -> Fallible<(Figures, u64)> {
     let before = replicas.cpu_seconds()?;
-    let (figures, calls) =
-        callers::run_during(callers, warm_up, measurement(replicas), None).await?;
+    let primary = replicas.primary();
+    let mut checkpoints = 0;
+    let counted = async {
+        tokio::select! {
+            result = measurement(replicas) => result,
+            never = count_checkpoints(&primary, &mut checkpoints) => match never {},
+        }
+    };
+    let (figures, calls) = callers::run_during(callers, warm_up, counted, None).await?;
+
     let mut figures = named(&figures);
+    figures.insert("checkpoints".to_owned(), f64::from(checkpoints));
     figures.insert("cpu_us".to_owned(), (replicas.cpu_seconds()? - before) * 1e6 / calls as f64);
     Ok((figures, calls))
+}
+
+/// Counts the checkpoints or snapshots that a replica completes, until it is dropped.
+async fn count_checkpoints<M: WithTotals>(replica: &Handle<M>, count: &mut u32) -> Infallible {
+    let mut latest = replica.status().protocol.snapshot;
+    loop {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        let snapshot = replica.status().protocol.snapshot;
+        *count += u32::from(snapshot != latest);
+        latest = snapshot;
+    }
 }
 
 /// Starts a group of actors, and creates each account with `action`.

@@ -1,6 +1,6 @@
 //! Prints the table of each mode, with its targets.
 
-use super::{Case, Mode, interleaved};
+use super::{Case, Mode, counterpart_in, interleaved};
 use crate::findings::{finding, summary};
 use vsr_benches::{
     report::{Table, cell},
@@ -60,10 +60,11 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
         );
     }
     match (mode, cases) {
-        (Mode::Calls, [plain, calls, transfers, larger @ ..]) => {
+        (Mode::Calls, [plain, calls, transfers, transactions, further @ ..]) => {
             ratio(calls, plain, "target at least 0.5");
             ratio(transfers, plain, "target at least 0.3");
-            for case in larger {
+            ratio(transactions, transfers, "");
+            for case in further {
                 ratio(case, calls, "");
             }
         }
@@ -123,20 +124,23 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
             }
         }
         (Mode::Effects, [effects, _, outage]) => ratio(outage, effects, "target at least 0.8"),
-        (Mode::Restate, [their_calls, calls, their_transfers, transfers]) => {
+        (Mode::Restate, [their_calls, calls, their_transfers, transfers, transactions]) => {
             ratio(calls, their_calls, "");
             ratio(transfers, their_transfers, "");
+            ratio(transactions, their_transfers, "");
             println!("{RESTATE_DIFFERS}");
         }
         _ => {}
     }
-    for (ours, theirs) in cases.iter().zip(others) {
-        let [rate, cpu] =
-            [RATE, "cpu_us"].map(|figure| table.ratios(&ours.name, &theirs.name, "", figure));
+    for ours in cases {
+        let Some(theirs) = counterpart_in(others, ours) else { continue };
+        let [rate, p99, cpu] = [RATE, "p99_us", "cpu_us"]
+            .map(|figure| table.ratios(&ours.name, &theirs.name, "", figure));
         println!(
-            "{} / other build: ops/s {}, CPU {}",
+            "{} / other build: ops/s {}, p99 {}, CPU {}",
             ours.name,
             with_range(rate, 2),
+            with_range(p99, 2),
             with_range(cpu, 2)
         );
     }

@@ -43,7 +43,7 @@ const UNSHARE: [&str; 9] = [
     "env",
     "DO_NOT_TRACK=1",
 ];
-/// Longer than the usual warm-up, in which a caller would complete only one call.
+/// Longer than the shortest warm-up, in which a caller would complete only one call.
 const WARM_UP: Duration = Duration::from_secs(2);
 const PARTITIONS: usize = 4;
 /// This many calls to different keys almost certainly reach every partition.
@@ -205,8 +205,9 @@ pub(super) async fn measure(options: &measurement::Options) -> Fallible<Figures>
         });
     }
     let time = seconds(options.seconds)?;
+    let warm_up = WARM_UP.max(callers::warm_up_for(time));
     let (figures, acknowledged) =
-        callers::run_during(customers, WARM_UP, measurement::wait(time), None).await?;
+        callers::run_during(customers, warm_up, measurement::wait(time), None).await?;
 
     let expected = if subject == Subject::RestateCalls { acknowledged } else { 0 };
     let query = json!({ "query": "SELECT sum(CAST(value_utf8 AS BIGINT)) AS cents FROM state" });

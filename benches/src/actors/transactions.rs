@@ -4,7 +4,6 @@ use super::{
     accounts::{Totals, WithTotals, key, two_keys},
     bulk::{call_each, noise},
     disk::measure,
-    measurement::wait,
     replicas::Replicas,
 };
 use crate::{
@@ -19,7 +18,7 @@ use std::sync::{
 use tempfile::TempDir;
 use vsr_actor::actors::prelude::*;
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller},
     deployment::Fallible,
 };
 
@@ -130,7 +129,9 @@ enum Load {
     Appends {
         lines_max: u64,
     },
-    HotTransfers,
+    RandomTransfers {
+        accounts: u64,
+    },
     /// Uses the accounts in the order of their creation, so that the next is always the least recently used.
     ColdTransfers {
         accounts: u64,
@@ -166,7 +167,7 @@ impl Caller for Clerk {
 
         match self.load {
             Load::Appends { lines_max } => self.append(number / lines_max).await,
-            Load::HotTransfers => self.pay(two_keys(random, HOT_ACCOUNTS)).await,
+            Load::RandomTransfers { accounts } => self.pay(two_keys(random, accounts)).await,
             Load::ColdTransfers { accounts } => {
                 let keys = [2 * number, 2 * number + 1].map(|turn| cold_key(turn % accounts));
                 self.pay(keys.into()).await
@@ -216,9 +217,8 @@ impl Group {
 
     /// Returns the calls per second, once the group is idle again.
     async fn rate(&mut self, clerk: &Clerk, options: &Options) -> Fallible<f64> {
-        let time = wait(seconds(options.seconds)?);
-        let (figures, _) =
-            callers::run_during(vec![clerk.clone(); CALLERS], WARM_UP, time, None).await?;
+        let time = seconds(options.seconds)?;
+        let (figures, _) = callers::run_for(vec![clerk.clone(); CALLERS], time).await?;
 
         self.replicas.settle().await?;
         Ok(figures.operations as f64 / figures.seconds)
@@ -230,6 +230,15 @@ impl Group {
         self.replicas.primary().shutdown().await?;
         Ok(())
     }
+}
+
+/// Opens the accounts, and returns a caller that makes transfers between random ones.
+pub(super) async fn payer(system: ActorSystem, accounts: u64) -> Fallible<impl Caller + Clone> {
+    call_each(&system, 0..accounts, |system, number| async move {
+        system.actor::<Account>(key(number)).invoke(Open { owner: String::new() }).await
+    })
+    .await?;
+    Ok(Clerk { system, load: Load::RandomTransfers { accounts }, calls: Arc::default() })
 }
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
@@ -283,7 +292,7 @@ async fn transfers(options: &Options) -> Fallible<()> {
     group.open_accounts(HOT_ACCOUNTS, key).await?;
     group.replicas.settle().await?;
 
-    let hot = group.clerk(Load::HotTransfers);
+    let hot = group.clerk(Load::RandomTransfers { accounts: HOT_ACCOUNTS });
     let cold = group.clerk(Load::ColdTransfers { accounts: options.accounts });
     let mut hot_rates = Vec::new();
     let mut cold_rates = Vec::new();

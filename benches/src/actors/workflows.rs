@@ -25,7 +25,7 @@ use vsr_actor::actors::{
     workflows::{Run, Workflow, WorkflowContext, WorkflowError},
 };
 use vsr_benches::{
-    callers::{self, Caller, WARM_UP},
+    callers::{self, Caller},
     deployment::Fallible,
     results::Machine,
 };
@@ -33,7 +33,6 @@ use vsr_benches::{
 /// The steps of a workflow in the comparison.
 pub(super) const STEPS: u64 = 3;
 const CALLERS: usize = 256;
-const ROUND: Duration = Duration::from_secs(5);
 
 /// The steps of the longest journal.
 const LONGEST: u64 = 1000;
@@ -51,6 +50,9 @@ pub(crate) struct Options {
     /// Number of interleaved rounds.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
+    /// Duration of each measurement of the rate.
+    #[arg(long, default_value_t = 20)]
+    seconds: u64,
     /// Number of sleeping workflows, or 0 to skip them.
     #[arg(long, default_value_t = 1_000_000)]
     sleepers: u64,
@@ -100,7 +102,7 @@ impl WithTotals for Chains {
 }
 
 #[derive(Clone)]
-struct Starter {
+pub(super) struct Starter {
     system: ActorSystem,
     steps: u64,
     started: Arc<AtomicU64>,
@@ -110,9 +112,11 @@ impl Caller for Starter {
     async fn call(&mut self, _: u64) -> Result<(), String> {
         let workflow =
             self.system.workflow::<Chain>(self.started.fetch_add(1, Relaxed).to_string());
-        workflow.start(Chain(self.steps)).await.map_err(said)?;
-        let sum =
-            if self.steps > 0 { workflow.result().await.map_err(said)?.map_err(said)? } else { 0 };
+        if self.steps == 0 {
+            return workflow.start(Chain(0)).await.map(drop).map_err(said);
+        }
+
+        let sum = workflow.run(Chain(self.steps)).await.map_err(said)?.map_err(said)?;
         if sum == self.steps {
             Ok(())
         } else {
@@ -121,14 +125,14 @@ impl Caller for Starter {
     }
 }
 
-struct Group {
-    replicas: Replicas<Chains>,
-    starter: Starter,
+pub(super) struct Group {
+    pub(super) replicas: Replicas<Chains>,
+    pub(super) starter: Starter,
     _runner: JoinSet<()>,
 }
 
 impl Group {
-    async fn start(directory: &Path, steps: u64) -> Fallible<Self> {
+    pub(super) async fn start(directory: &Path, steps: u64) -> Fallible<Self> {
         let replicas = Replicas::<Chains>::start(directory).await?;
         let starter =
             Starter { system: ActorSystem::new(replicas.client()), steps, started: Arc::default() };
@@ -194,6 +198,7 @@ async fn rates(options: &Options) -> Fallible<()> {
         .check()
         .inspect_err(|reason| println!("Restate is skipped: {reason}"))
         .is_ok();
+    let time = Duration::from_secs(options.seconds);
     let mut ours = Vec::new();
     let mut theirs = Vec::new();
     let mut latencies = Vec::new();
@@ -203,9 +208,7 @@ async fn rates(options: &Options) -> Fallible<()> {
         let group = Group::start(directory.path(), STEPS).await?;
         latencies.push(group.run_each(1, SEQUENTIAL).await? * 1e3 / SEQUENTIAL as f64);
 
-        let (figures, _) =
-            callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None)
-                .await?;
+        let (figures, _) = callers::run_for(vec![group.starter.clone(); CALLERS], time).await?;
         ours.push(figures.operations as f64 / figures.seconds);
         group.finish().await?;
         if has_restate {
@@ -213,7 +216,7 @@ async fn rates(options: &Options) -> Fallible<()> {
             theirs.push(options.restate.rate(
                 Subject::RestateWorkflows,
                 (2, CALLERS),
-                ROUND,
+                time,
                 directory.path(),
             )?);
         }

@@ -1,4 +1,4 @@
-//! The benchmarks of the page. Their sizes are below the defaults, so that the page is cheap to keep current.
+//! The benchmarks of the page. A measurement of a rate lasts long enough to include checkpoints.
 
 use super::tables::{
     Figure,
@@ -30,48 +30,57 @@ const MEGABYTES: Figure = Figure::new("MB/s", "operations_per_second").times(16_
 const P50: Figure = Figure::new("p50, ms", "p50_us").times(1e-3);
 const P99: Figure = Figure::new("p99, ms", "p99_us").times(1e-3);
 const FAILOVERS: Figure = Figure::new("failovers", "view_changes");
-const CALLS: Layout = Figures(&[RATE, P50, P99, Figure::new("CPU, µs", "cpu_us"), FAILOVERS]);
+const CPU: Figure = Figure::new("CPU, µs", "cpu_us");
+const CHECKPOINTS: Figure = Figure::new("checkpoints", "checkpoints");
+const CALLS: Layout = Figures(&[RATE, P50, P99, CPU, CHECKPOINTS, FAILOVERS]);
 
 pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "actors",
         command: "actors --modes calls",
-        size: "--rounds 3 --seconds 2",
+        size: "--rounds 3 --seconds 20",
         quick_size: "--rounds 1 --seconds 0.2 --accounts 1000 --large-actors 100",
         tables: &[CALLS],
     },
     Bench {
+        name: "waits",
+        command: "actors --modes waits",
+        size: "--rounds 3 --seconds 5",
+        quick_size: "--rounds 1 --seconds 0.2 --large-actors 100",
+        tables: &[Figures(&[P50, P99])],
+    },
+    Bench {
         name: "effects",
         command: "actors --modes effects",
-        size: "--rounds 2",
+        size: "--rounds 3 --seconds 12",
         quick_size: "--rounds 1 --seconds 0.2",
         tables: &[CALLS],
     },
     Bench {
         name: "workflows",
         command: "workflows",
-        size: "--rounds 2 --steps 16000 --sleepers 100000",
-        quick_size: "--rounds 1 --steps 1000 --sleepers 1000",
+        size: "--rounds 3 --steps 16000 --sleepers 100000",
+        quick_size: "--rounds 1 --seconds 1 --steps 1000 --sleepers 1000",
         tables: &[],
     },
     Bench {
         name: "restate",
         command: "actors --modes restate",
-        size: "--restate-rounds 2",
-        quick_size: "--restate-rounds 1 --seconds 0.2 --accounts 1000",
+        size: "--restate-rounds 3",
+        quick_size: "--restate-rounds 1 --restate-seconds 5 --seconds 0.2 --accounts 1000",
         tables: &[Figures(&[RATE, P50, P99])],
     },
     Bench {
         name: "gateway",
         command: "gateway",
-        size: "--rounds 2",
-        quick_size: "--rounds 1",
+        size: "--rounds 3",
+        quick_size: "--rounds 1 --seconds 5",
         tables: &[],
     },
     Bench {
         name: "timers",
         command: "actors --modes timers",
-        size: "--timer-rounds 1",
+        size: "--timer-rounds 3",
         quick_size: "--timer-rounds 1 --timers 1000",
         tables: &[Figures(&[
             Figure::new("seconds until all have fired", "all_fired_seconds"),
@@ -82,7 +91,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "watchers",
         command: "actors --modes watchers",
-        size: "--rounds 2 --seconds 1",
+        size: "--rounds 3 --seconds 12",
         quick_size: "--rounds 1 --seconds 0.2 --accounts 1000 --watchers 100",
         tables: &[CALLS],
     },
@@ -108,21 +117,21 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "idempotency-keys",
         command: "idempotency-keys",
-        size: "--seconds 25",
+        size: "--seconds 100",
         quick_size: "--seconds 1",
         tables: &[],
     },
     Bench {
         name: "indexes",
         command: "indexes",
-        size: "--actors 500000 --rounds 2 --seconds 1",
+        size: "--actors 500000 --rounds 3 --seconds 8",
         quick_size: "--actors 100000 --rounds 1 --seconds 0.2",
         tables: &[],
     },
     Bench {
         name: "transactions",
         command: "transactions",
-        size: "--lines 1000000 --accounts 1000000 --rounds 7 --seconds 3",
+        size: "--lines 1000000 --accounts 1000000 --rounds 3 --seconds 12",
         quick_size: "--lines 2000 --accounts 2000 --rounds 1 --seconds 0.2",
         tables: &[],
     },
@@ -171,7 +180,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "deployed",
         command: "deployed",
-        size: "--rounds 3 --seconds 0.7",
+        size: "--rounds 3 --seconds 4",
         quick_size: "--rounds 1 --seconds 0.2",
         tables: &[
             Loads { figure: RATE, parameter: "clients", ours: LIBRARY },
@@ -231,7 +240,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "memory",
         command: "memory",
-        size: "--rounds 2 --seconds 0.5",
+        size: "--rounds 5 --seconds 1.5",
         quick_size: "--rounds 1 --seconds 0.2",
         tables: &[Loads { figure: RATE, parameter: "clients", ours: LIBRARY }],
     },
