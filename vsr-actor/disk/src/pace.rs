@@ -89,7 +89,7 @@ mod tests {
     fn a_job_pauses_after_its_slice_and_only_while_it_is_asked_to() {
         let pace = Pace::default();
         let slice = Slice { pace: pace.clone(), began: Instant::now(), steps: 0 };
-        assert!(!slice.must_pause(slice.began + SLICE), "nobody has asked");
+        assert!(!slice.must_pause(slice.began + SLICE), "the replica has not asked");
 
         pace.slow_down();
         assert!(!slice.must_pause(slice.began + SLICE / 2));
