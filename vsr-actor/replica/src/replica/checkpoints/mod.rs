@@ -5,6 +5,7 @@ mod background_job;
 mod erasing;
 mod on_task;
 mod opening;
+mod pacing;
 mod rewriting;
 mod scrub;
 mod shortages;
@@ -17,6 +18,7 @@ use super::background::Job;
 use crate::{Config, ErrorChain, LogStorage, encoding::on_disk::OnDisk};
 use background_job::BackgroundJob;
 use erasing::Erasing;
+use pacing::Pacing;
 use rewriting::Rewriting;
 use scrub::Scrub;
 use shortages::Shortages;
@@ -29,7 +31,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Now, OpNumber, Replica, Snapshot, Time};
-use vsr_disk::{Checkpoint, EngineError, EngineSet, FullSnapshot, Pace, Records, RecordsConfig};
+use vsr_disk::{Checkpoint, EngineError, EngineSet, FullSnapshot, Records, RecordsConfig};
 
 /// Each of the two caches gets the memory budget divided by this. As much again is set aside,
 /// because several threads fill a cache, and the allocator keeps the evicted entries of each
@@ -94,9 +96,7 @@ pub(super) struct Checkpoints {
     flush: BackgroundJob<Result<OpNumber, EngineError>>,
     compaction: BackgroundJob<Result<bool, EngineError>>,
     scrub: Scrub,
-    pace: Pace,
-    /// The last operation that was applied when the pace was last considered.
-    paced_at: OpNumber,
+    pacing: Pacing,
     has_reported_damage: bool,
     stall: Stall,
     space: SpaceWatch,
@@ -121,8 +121,7 @@ impl Checkpoints {
             flush: BackgroundJob::new(),
             compaction: BackgroundJob::new(),
             scrub: Scrub::new(opened.is_some()),
-            pace: Pace::default(),
-            paced_at: OpNumber(0),
+            pacing: Pacing::default(),
             has_reported_damage: false,
             stall: Stall::new(),
             space: SpaceWatch::new(),
@@ -313,38 +312,13 @@ impl Checkpoints {
         self.erasing.job.pause();
     }
 
-    /// Makes the jobs give way while operations are applied, unless memory, the log or the disk would run short
-    /// meanwhile.
-    fn set_pace(&mut self, machine: &mut dyn OnDisk, core: &Replica, bytes_max: u64) {
-        let applied = core.last_applied();
-        if std::mem::replace(&mut self.paced_at, applied) == applied {
-            return;
-        }
-
-        let unsaved = machine.unsaved();
-        let is_urgent = unsaved.layers > 1
-            || unsaved.newest >= bytes_max / 2
-            || core.snapshot_is_late()
-            || !self.rewriting.is_idle()
-            || machine.disk_status().is_nearly_full();
-        if !is_urgent {
-            self.pace.slow_down();
-        }
-    }
-
-    /// Returns a job that gives way to requests when it is asked to.
-    fn paced<T, F: FnOnce() -> T>(&self, job: F) -> impl FnOnce() -> T + use<T, F> {
-        let pace = self.pace.clone();
-        move || pace.run(job)
-    }
-
     fn start_jobs(&mut self, core: &Replica, now: Time) {
         if self.flush.is_due(now) {
             let engine_set = self.engine_set.clone();
             let needed = self.needed.clone();
             let checkpoint = core.durable_snapshot().and_then(checkpoint_of).cloned();
             let op = self.seen;
-            self.flush.start(self.paced(move || {
+            self.flush.start(self.pacing.paced(move || {
                 checkpoint.iter().for_each(Checkpoint::publish);
                 let needed = needed.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 engine_set.remove_others(&needed);
@@ -355,7 +329,7 @@ impl Checkpoints {
         if self.compaction.is_due(now) {
             let records = self.records.clone();
             let compact = move || records.map_or(Ok(false), |records| records.compact());
-            self.compaction.start(self.paced(compact));
+            self.compaction.start(self.pacing.paced(compact));
         }
     }
 }

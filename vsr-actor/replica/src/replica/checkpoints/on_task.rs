@@ -2,6 +2,7 @@
 
 use super::{
     CHANGES_SHARE, Checkpoints, HAND_OVER_INTERVAL, LAYERS_MAX, checkpoint_of,
+    pacing::Backlog,
     shortages::{REPORT, Room},
 };
 use crate::{
@@ -72,8 +73,8 @@ impl ReplicaTask {
         );
 
         let previous = self.core.durable_snapshot().and_then(checkpoint_of).cloned();
-        let pace = checkpoints.pace.clone();
-        Some(Box::new(checkpoints.paced(move || {
+        let pace = checkpoints.pacing.pace.clone();
+        Some(Box::new(checkpoints.pacing.paced(move || {
             previous.iter().for_each(Checkpoint::publish);
             let checkpoint =
                 plan().map_err(|error| BlobError::new(ErrorChain(&*error).to_string()))?;
@@ -127,7 +128,13 @@ impl ReplicaTask {
 
         // A paused clock stands still while a job runs, so no request could gain anything.
         if self.clock.has_advanced() {
-            checkpoints.set_pace(machine, core, bytes_max);
+            checkpoints.pacing.adjust(core.last_applied(), || Backlog {
+                unsaved: machine.unsaved(),
+                bytes_max,
+                is_snapshot_late: core.snapshot_is_late(),
+                is_rewriting: !checkpoints.rewriting.is_idle(),
+                is_disk_nearly_full: machine.disk_status().is_nearly_full(),
+            });
         }
 
         let unsaved = machine.unsaved();
