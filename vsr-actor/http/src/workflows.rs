@@ -237,36 +237,41 @@ async fn start_and_wait<W: Workflow>(
 
         let result = tokio::select! {
             biased;
-            result = result => Some(result),
-            () = end_of_wait(&call, wait) => None,
+            result = result => result,
+            () = end_of_wait(&call, wait) => return Ok(ask_again(changed)),
         };
-        Ok(answer_start::<W>(&call, changed, result).await)
+        Ok(match result {
+            Ok(Ok(output)) => completed(&call, changed, output).await,
+            Ok(Err(error)) => ended_with::<W>(&call, error).await,
+            Err(error) => unanswered(changed, error),
+        })
     };
     once_sent(run, |answer| answer).await
 }
 
-/// `result` is `None` if the workflow has not ended in time.
-async fn answer_start<W: Workflow>(
-    call: &Call,
-    changed: bool,
-    result: Option<Result<Result<W::Output, WorkflowError>, ActorError>>,
-) -> Answer {
-    let ask_again = || json(StatusCode::ACCEPTED, &Accepted::<()> { changed, output: None });
-    let error = match result {
-        Some(Ok(Ok(output))) => {
-            // Unlike a start, `result` can wait for room and then be repeated.
-            let response = ok(&Accepted { changed, output: Some(output) })?;
-            return if_room(response, &call.shared.answers).await.or_else(|_| ask_again());
-        }
-        Some(Ok(Err(error))) => error,
-        Some(Err(ActorError::Unreadable(error))) => return Err(Problem::handled(error)),
-        Some(Err(ActorError::Request(RequestError::ReplyGone))) => {
-            let message = "the workflow was started, but its result is no longer stored: do not start it again under another key";
-            return Ok(Problem { message: message.into(), ..Problem::expired() }.into_response());
-        }
-        Some(Err(_)) | None => return ask_again(),
-    };
+fn ask_again(changed: bool) -> Answer {
+    json(StatusCode::ACCEPTED, &Accepted::<()> { changed, output: None })
+}
 
+async fn completed(call: &Call, changed: bool, output: impl Serialize) -> Answer {
+    let response = ok(&Accepted { changed, output: Some(output) })?;
+    // Unlike a start, `result` can wait for room and then be repeated.
+    if_room(response, &call.shared.answers).await.or_else(|_| ask_again(changed))
+}
+
+/// Answers a start that has succeeded, but whose result could not be read.
+fn unanswered(changed: bool, error: ActorError) -> Answer {
+    match error {
+        ActorError::Unreadable(error) => Err(Problem::handled(error)),
+        ActorError::Request(RequestError::ReplyGone) => {
+            let message = "the workflow was started, but its result is no longer stored: do not start it again under another key";
+            Ok(Problem { message: message.into(), ..Problem::expired() }.into_response())
+        }
+        _ => ask_again(changed),
+    }
+}
+
+async fn ended_with<W: Workflow>(call: &Call, error: WorkflowError) -> Answer {
     // The status also has the error that the undo actions have followed.
     let cause = match error {
         WorkflowError::UndoFailed(_) => info::<W>(call).await.ok().and_then(|(info, _)| info.cause),
