@@ -34,8 +34,8 @@ pub(crate) struct Options {
     /// Number of actors in the large group, or 0 to skip the pages.
     #[arg(long, default_value_t = 10_000_000)]
     actors: u64,
-    /// Duration of each measurement.
-    #[arg(long, default_value_t = 3.0)]
+    /// Duration of each measurement of calls. Pages cause no checkpoints, so they get a quarter of that.
+    #[arg(long, default_value_t = 12.0)]
     seconds: f64,
     #[command(flatten)]
     disk: Disk,
@@ -194,15 +194,19 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 async fn calls(options: &Options) -> Fallible<()> {
     let time = seconds(options.seconds)?;
     let directories = [options.disk.fresh()?, options.disk.fresh()?];
-    let (regular, indexed) = (
-        group::<false>(directories[0].path(), FEW).await?,
-        group::<true>(directories[1].path(), FEW).await?,
-    );
+    let mut regular = group::<false>(directories[0].path(), FEW).await?;
+    let mut indexed = group::<true>(directories[1].path(), FEW).await?;
+
     for moves in 0..=2 {
         let (mut rates, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
+            // The compaction of one group must not slow the calls to the other.
             let with = rate(&indexed, Load::Moves(moves), CALLERS, time).await?;
-            ratios.push(with / rate(&regular, Load::Regular, CALLERS, time).await?);
+            indexed.settle().await?;
+            let without = rate(&regular, Load::Regular, CALLERS, time).await?;
+            regular.settle().await?;
+
+            ratios.push(with / without);
             rates.push(with);
         }
         finding(
@@ -215,7 +219,7 @@ async fn calls(options: &Options) -> Fallible<()> {
 }
 
 async fn pages(options: &Options, count: u64) -> Fallible<()> {
-    let time = seconds(options.seconds)?;
+    let time = seconds(options.seconds)? / 4;
     let directories = [options.disk.fresh()?, options.disk.fresh()?];
     let (large, small) = (
         group::<true>(directories[0].path(), count).await?,

@@ -59,21 +59,21 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "workflows",
         command: "workflows",
-        size: "--rounds 3 --steps 16000 --sleepers 100000",
+        size: "--rounds 3 --seconds 12 --steps 16000 --sleepers 100000",
         quick_size: "--rounds 1 --seconds 1 --steps 1000 --sleepers 1000",
         tables: &[],
     },
     Bench {
         name: "restate",
         command: "actors --modes restate",
-        size: "--restate-rounds 3",
+        size: "--restate-rounds 3 --restate-seconds 12 --seconds 12",
         quick_size: "--restate-rounds 1 --restate-seconds 5 --seconds 0.2 --accounts 1000",
         tables: &[Figures(&[RATE, P50, P99])],
     },
     Bench {
         name: "gateway",
         command: "gateway",
-        size: "--rounds 3",
+        size: "--rounds 3 --seconds 12",
         quick_size: "--rounds 1 --seconds 5",
         tables: &[],
     },
@@ -98,7 +98,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "scale",
         command: "actors --modes scale",
-        size: "--scale 500000 --scale-seconds 5",
+        size: "--scale 500000 --scale-seconds 20",
         quick_size: "--scale 10000 --scale-seconds 1",
         tables: &[Figures(&[
             RATE,
@@ -110,7 +110,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "actors-on-disk",
         command: "actors-on-disk",
-        size: "--actors 2000000 --rounds 1 --seconds 15",
+        size: "--actors 2000000 --rounds 3 --seconds 15",
         quick_size: "--actors 1000000 --rounds 1 --seconds 0.2",
         tables: &[],
     },
@@ -145,14 +145,14 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "migration",
         command: "migration",
-        size: "--actors 600000 --seconds 3",
+        size: "--actors 600000 --seconds 12",
         quick_size: "--actors 300000 --seconds 0.2",
         tables: &[],
     },
     Bench {
         name: "rewrite",
         command: "rewrite",
-        size: "--actors 400000 --seconds 3",
+        size: "--actors 400000 --seconds 12",
         quick_size: "--actors 1000 --seconds 0.2",
         tables: &[],
     },
@@ -191,44 +191,37 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "sizes",
         command: "sizes --clients 256 --value-bytes 16384 --only bytes,vec,disk",
-        size: "--rounds 2 --seconds 1",
+        size: "--rounds 3 --seconds 4",
         quick_size: "--rounds 1 --seconds 0.2",
         tables: &[Figures(&[MEGABYTES, P99])],
     },
     Bench {
         name: "large-states",
         command: "sizes --clients 256 --value-bytes 64 --only bytes,cloned",
-        size: "--keys 500000 --rounds 1",
+        size: "--keys 500000 --rounds 3",
         quick_size: "--keys 10000 --rounds 1 --seconds 0.2",
         tables: &[Figures(&[RATE, P99, Figure::new("longest call, ms", "max_ms")])],
     },
     Bench {
         name: "many-groups",
         command: "many-groups",
-        size: "--rounds 2 --seconds 1",
+        size: "--rounds 3 --seconds 3",
         quick_size: "--groups 20 --busy 1,4 --rounds 1 --seconds 0.2",
         tables: &[Loads { figure: RATE, parameter: "groups", ours: LIBRARY }],
     },
     Bench {
         name: "durable",
         command: "durable --only vsr-kv,etcd,redis,floor-zeros",
-        size: "--rounds 2 --seconds 1",
+        size: "--rounds 3 --seconds 3",
         quick_size: "--rounds 1 --seconds 1",
         tables: &[Loads { figure: RATE, parameter: "clients", ours: VSR_KV }],
     },
     Bench {
         name: "reads",
         command: "reads --clients 1,256",
-        size: "--rounds 2 --seconds 1",
+        size: "--rounds 3 --seconds 2",
         quick_size: "--rounds 1 --seconds 1",
         tables: &[Loads { figure: RATE, parameter: "clients", ours: VSR_KV }],
-    },
-    Bench {
-        name: "resp",
-        command: "resp --connections 50,1000",
-        size: "--rounds 1 --requests 20000",
-        quick_size: "--rounds 1 --requests 5000",
-        tables: &[Loads { figure: RATE, parameter: "connections", ours: VSR_KV }],
     },
     Bench {
         name: "failover",
@@ -247,7 +240,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "catch-up",
         command: "catch-up",
-        size: "--rounds 1 --mib 256",
+        size: "--rounds 3 --mib 256",
         quick_size: "--rounds 1 --mib 64",
         tables: &[Figures(&[
             Figure::new("seconds", "catch_up_seconds"),

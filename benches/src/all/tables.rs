@@ -7,12 +7,7 @@ use vsr_benches::{
 };
 
 /// The parameters that give a system several rows, each with the text before its value.
-const VARIANTS: [(&str, &str); 4] = [
-    ("reads", ""),
-    ("command", ""),
-    ("pipeline", "pipeline of "),
-    ("timeout_ms", "timeout in ms: "),
-];
+const VARIANTS: [(&str, &str); 2] = [("reads", ""), ("timeout_ms", "timeout in ms: ")];
 
 /// A figure of the results, as the page shows it.
 pub(super) struct Figure {
