@@ -72,8 +72,8 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     /// Duration of each measurement, after a warm-up of a quarter of that. 100 000 actors take a checkpoint
-    /// about every ten seconds. `timers` ends with the last timer instead.
-    #[arg(long, default_value_t = 20.0)]
+    /// about every 650 000 operations. `timers` ends with the last timer instead.
+    #[arg(long, default_value_t = 30.0)]
     seconds: f64,
     /// Number of concurrent callers.
     #[arg(long, default_value_t = 256)]
@@ -107,7 +107,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 2)]
     restate_rounds: usize,
     /// Duration of each measurement of Restate, whose calls take longer.
-    #[arg(long, default_value_t = 20.0)]
+    #[arg(long, default_value_t = 30.0)]
     restate_seconds: f64,
     /// Compare this project with another build of it, and not with Restate: the path of that build's
     /// `vsr-benches` binary.

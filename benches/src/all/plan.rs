@@ -38,7 +38,7 @@ pub(super) const BENCHES: &[Bench] = &[
     Bench {
         name: "actors",
         command: "actors --modes calls",
-        size: "--rounds 3 --seconds 20",
+        size: "--rounds 3 --seconds 30",
         quick_size: "--rounds 1 --seconds 0.2 --accounts 1000 --large-actors 100",
         tables: &[CALLS],
     },
