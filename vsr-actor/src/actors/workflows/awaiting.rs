@@ -9,6 +9,9 @@ use crate::{
 /// The result of a workflow, unless that could not be obtained.
 type Awaited<W> = Result<Result<<W as Workflow>::Output, WorkflowError>, ActorError>;
 
+/// A workflow's status, and the position at which it was read.
+type Status = (Option<WorkflowInfo>, Position);
+
 /// What is known about a start that was committed.
 #[derive(Clone, Copy)]
 struct Started {
@@ -22,10 +25,14 @@ impl<W: Workflow> WorkflowRef<W> {
     /// Starts the workflow unless it was started before, waits for its end, and returns its result.
     ///
     /// Use it to await I/O and then reply. It waits for as long as the workflow takes, also while that is stuck, and
-    /// through failovers. An outage ends the wait once the original client's deadline has passed, and then that of this
-    /// reference. Callers that repeat it with the same key and input get the same result, within the workflow's
+    /// through failovers. It survives an outage of about twice the original client's deadline.
+    ///
+    /// Callers that repeat it with the same key and input get the same result, within the workflow's
     /// [retention](Workflow::RETENTION). Give each input a key of its own: like [`result`](Self::result), a caller that is
     /// later than the retention would get the result of the workflow that has the key by then.
+    ///
+    /// A concurrent [`signal`](Self::signal) may overtake the start. [`signal_with_start`](Self::signal_with_start) is
+    /// safe in either order.
     ///
     /// # Cancel safety
     /// If the future is dropped, the workflow may have been started, and then runs on. Nothing remains of the wait.
@@ -62,8 +69,12 @@ impl<W: Workflow> WorkflowRef<W> {
     /// # Errors
     /// [`Failure::NoWorkflow`] if it was never started or has expired, or while the start that an actor has sent is queued.
     pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
+        self.result_after(self.status_with_position().await?).await
+    }
+
+    async fn result_after(&self, mut status: Status) -> Awaited<W> {
         loop {
-            let (info, position) = self.status_with_position().await?;
+            let (info, position) = status;
             match info.ok_or(Failure::NoWorkflow)? {
                 WorkflowInfo { output: Some(output), .. } => {
                     return Ok(Ok(self.0.system.connection.decode::<Run<W>, _>(&output)?));
@@ -75,7 +86,16 @@ impl<W: Workflow> WorkflowRef<W> {
             if let Some((_, end)) = self.first_end_after(position).await? {
                 return self.decode_end(&end);
             }
+            status = self.status_during_wait().await?;
         }
+    }
+
+    /// A short deadline is meant for requests, and must not end a wait that a watch would continue.
+    async fn status_during_wait(&self) -> Result<Status, ActorError> {
+        let system = &self.0.system;
+        let deadline = system.connection.deadline().max(system.next_events.deadline());
+        let workflow = system.with_deadline(deadline).workflow::<W>(self.0.id.key());
+        workflow.status_with_position().await
     }
 
     async fn result_since(&self, Started { before, latest_op }: Started) -> Awaited<W> {
@@ -86,7 +106,7 @@ impl<W: Workflow> WorkflowRef<W> {
         {
             return self.decode_end(&end);
         }
-        self.result().await
+        self.result_after(self.status_during_wait().await?).await
     }
 
     async fn first_end_after(

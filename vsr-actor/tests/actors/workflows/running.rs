@@ -112,6 +112,24 @@ async fn an_outage_after_the_start_does_not_claim_that_nothing_has_happened() {
     assert_eq!(group.world.names(), ["work"]);
 }
 
+/// The client's deadline is 10 seconds.
+#[tokio::test(start_paused = true)]
+async fn a_short_deadline_does_not_shorten_the_outage_that_a_wait_survives() {
+    let group = FlowGroup::start(work).await;
+    group.begin("begun", 60).await;
+    let hurried = group.system.with_deadline(2 * SECOND);
+    let [begun, new] = ["begun", "new"].map(|key| hurried.workflow::<Flow>(key));
+    let outage = async {
+        sleep(5 * SECOND).await;
+        group.cluster.ids().iter().for_each(|id| group.cluster.isolate(*id).unwrap());
+        sleep(16 * SECOND).await;
+        group.cluster.heal();
+    };
+
+    let (of_result, of_run, ()) = tokio::join!(begun.result(), new.run(Flow(60)), outage);
+    assert_eq!((of_result, of_run), (Ok(Ok("60".into())), Ok(Ok("60".into()))));
+}
+
 #[tokio::test(start_paused = true)]
 async fn callers_share_one_reader_which_ends_when_they_give_up() {
     let group = FlowGroup::start(work).await;

@@ -66,6 +66,11 @@ impl NextEvents {
         Self { connection, head: Arc::default(), reader: Mutex::default() }
     }
 
+    /// Returns the deadline of the reads, which is that of the original client.
+    pub(in crate::actors) fn deadline(&self) -> Duration {
+        self.connection.deadline()
+    }
+
     /// Returns a position that is committed already. It is read through `connection` unless a recent one is known.
     pub(in crate::actors) async fn recent_position(
         &self,
@@ -183,7 +188,7 @@ impl Reading {
             }
             Err(error) => {
                 sleep(RETRY_DELAY).await;
-                // If an outage lasts, each waiter gets the error from a read with its own deadline.
+                // If an outage lasts, each waiter gets the error from a read of its own.
                 let found = if is_temporary(&error) { Ok(None) } else { Err(error) };
                 self.shared.with(|waiters| waiters.answer_all(&found));
                 None
