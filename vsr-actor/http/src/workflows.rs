@@ -18,6 +18,7 @@ use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
+use tokio::time::{Instant, timeout_at};
 use vsr_actor::{
     RequestError,
     actors::{
@@ -216,8 +217,8 @@ fn wait_of(call: &Call, parameter: Parameter) -> Result<Duration, Problem> {
 }
 
 /// Ends when the wait is over, or when the server begins to stop.
-async fn end_of_wait(call: &Call, wait: Duration) {
-    _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())).await;
+async fn end_of_wait(call: &Call, until: Instant) {
+    _ = timeout_at(until, shutdown::begun(call.shutdown.clone())).await;
 }
 
 async fn start_and_wait<W: Workflow>(
@@ -226,11 +227,12 @@ async fn start_and_wait<W: Workflow>(
     input: W,
     wait: Duration,
 ) -> Answer {
+    let until = Instant::now() + wait;
     check_access_to_result::<W>(&call).await?;
     call.check_may_wait()?;
 
     let run = async {
-        // The wait begins after the start, so that status 202 never stands for a start that has failed.
+        // The start may outlast the wait, so that status 202 never stands for a start that has failed.
         let (changed, result) = workflow.start_with_result(input).await?;
         // A large body would keep its share of the budget.
         call.body = Bytes::new();
@@ -238,7 +240,7 @@ async fn start_and_wait<W: Workflow>(
         let result = tokio::select! {
             biased;
             result = result => result,
-            () = end_of_wait(&call, wait) => return Ok(ask_again(changed)),
+            () = end_of_wait(&call, until) => return Ok(ask_again(changed)),
         };
         Ok(match result {
             Ok(Ok(output)) => completed(&call, changed, output).await,
@@ -313,7 +315,7 @@ async fn result<W: Workflow>(call: Call) -> Answer {
             Err(error) => return Err(failed::<W>(&call, &error, None)),
             Ok(output) => return ok(&output),
         },
-        () = end_of_wait(&call, wait) => {}
+        () = end_of_wait(&call, Instant::now() + wait) => {}
     }
 
     let (info, position) = info::<W>(&call).await?;

@@ -80,6 +80,26 @@ async fn a_start_gets_202_when_its_wait_is_over_or_the_server_stops() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_start_counts_towards_its_wait_and_is_not_cut_short() {
+    let site = Site::start().await;
+    let seconds_with_an_outage = async |wait: u64| {
+        site.cluster.ids().iter().for_each(|id| site.cluster.isolate(*id).unwrap());
+        let heal = async {
+            tokio::time::sleep(6 * SECOND).await;
+            site.cluster.heal();
+        };
+
+        let began = Instant::now();
+        let request = format!("POST /review/start?key={wait}&wait={wait}");
+        let answer = async { (site.ask(&request, "1").await.0, began.elapsed().as_secs()) };
+        join(answer, heal).await.0
+    };
+
+    assert_eq!(seconds_with_an_outage(55).await, (202, 55));
+    assert!(matches!(seconds_with_an_outage(1).await, (202, 6..10)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_start_waits_only_for_a_caller_who_may_read_the_result() {
     let mut site = Site::start().await;
     let system = ActorSystem::new(site.cluster.client());
