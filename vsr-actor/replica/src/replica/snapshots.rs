@@ -94,6 +94,7 @@ impl ReplicaTask {
         }
 
         self.core.request_snapshot();
+        self.checkpoints.iter_mut().for_each(|checkpoints| checkpoints.hurry_through(op));
         match &self.background.snapshots.failed {
             Some(error) => BackupCheckpoint::Failed(StorageError::new(format!(
                 "cannot take a checkpoint, so use another replica: {error}"

@@ -27,6 +27,10 @@ impl Erasing {
     pub(super) fn new() -> Self {
         Self { job: BackgroundJob::new(), current: None }
     }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.current.is_none()
+    }
 }
 
 impl Checkpoints {

@@ -137,6 +137,11 @@ impl Checkpoints {
         self.engine_set.directory().is_some()
     }
 
+    /// Notes that a backup waits for a checkpoint that includes `op`.
+    pub(super) fn hurry_through(&mut self, op: OpNumber) {
+        self.pacing.hurry_through(op);
+    }
+
     pub(super) fn deadline(&self) -> Option<Time> {
         [
             self.flush.deadline(),

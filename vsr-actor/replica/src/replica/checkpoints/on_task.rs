@@ -131,7 +131,9 @@ impl ReplicaTask {
             checkpoints.pacing.adjust(core.last_applied(), || Backlog {
                 unsaved: machine.unsaved(),
                 bytes_max,
+                durable: checkpoints.seen,
                 is_snapshot_late: core.snapshot_is_late(),
+                is_erasing: !checkpoints.erasing.is_idle(),
                 is_rewriting: !checkpoints.rewriting.is_idle(),
                 is_disk_nearly_full: machine.disk_status().is_nearly_full(),
             });

@@ -9,6 +9,8 @@ pub(super) struct Pacing {
     pub(super) pace: Pace,
     /// The last operation that was applied at the previous turn.
     applied: OpNumber,
+    /// A backup waits for a checkpoint that includes this operation.
+    awaited: OpNumber,
 }
 
 /// What waits for the jobs.
@@ -16,7 +18,10 @@ pub(super) struct Backlog {
     pub(super) unsaved: Unsaved,
     /// The size of the unsaved changes at which the next checkpoint begins.
     pub(super) bytes_max: u64,
+    /// The last operation of the newest durable checkpoint.
+    pub(super) durable: OpNumber,
     pub(super) is_snapshot_late: bool,
+    pub(super) is_erasing: bool,
     pub(super) is_rewriting: bool,
     pub(super) is_disk_nearly_full: bool,
 }
@@ -27,6 +32,7 @@ impl Backlog {
         self.unsaved.layers > 1
             || self.unsaved.newest >= self.bytes_max / 2
             || self.is_snapshot_late
+            || self.is_erasing
             || self.is_rewriting
             || self.is_disk_nearly_full
     }
@@ -42,7 +48,17 @@ impl Pacing {
     }
 
     fn should_give_way(&self, applied: OpNumber, backlog: impl FnOnce() -> Backlog) -> bool {
-        applied != self.applied && !backlog().is_urgent()
+        if applied == self.applied {
+            return false;
+        }
+
+        let backlog = backlog();
+        backlog.durable >= self.awaited && !backlog.is_urgent()
+    }
+
+    /// Keeps the jobs at full speed until a checkpoint that includes `op` is durable.
+    pub(super) fn hurry_through(&mut self, op: OpNumber) {
+        self.awaited = self.awaited.max(op);
     }
 
     /// Returns a job that gives way to requests when it is asked to.
@@ -61,7 +77,9 @@ mod tests {
         Backlog {
             unsaved: Unsaved { newest: 499, layers: 1, behind_first: 0 },
             bytes_max: 1000,
+            durable: OpNumber(5),
             is_snapshot_late: false,
+            is_erasing: false,
             is_rewriting: false,
             is_disk_nearly_full: false,
         }
@@ -79,12 +97,25 @@ mod tests {
     }
 
     #[test]
+    fn jobs_do_not_give_way_while_a_backup_waits() {
+        let mut pacing = Pacing::default();
+        pacing.hurry_through(OpNumber(7));
+        pacing.hurry_through(OpNumber(6));
+
+        let gives_way_at = |durable| {
+            pacing.should_give_way(OpNumber(9), || Backlog { durable: OpNumber(durable), ..calm() })
+        };
+        assert_eq!([5, 6, 7].map(gives_way_at), [false, false, true]);
+    }
+
+    #[test]
     fn urgent_jobs_do_not_give_way() {
         let backlogs = [
             ("memory", Backlog { unsaved: Unsaved { newest: 500, ..calm().unsaved }, ..calm() }),
             ("layers", Backlog { unsaved: Unsaved { layers: 2, ..calm().unsaved }, ..calm() }),
             ("the log", Backlog { is_snapshot_late: true, ..calm() }),
-            ("an erasure", Backlog { is_rewriting: true, ..calm() }),
+            ("an erasure", Backlog { is_erasing: true, ..calm() }),
+            ("a rewrite", Backlog { is_rewriting: true, ..calm() }),
             ("the disk", Backlog { is_disk_nearly_full: true, ..calm() }),
         ];
         for (cause, backlog) in backlogs {
