@@ -273,8 +273,6 @@ async fn send_guarded(
     };
     let (mut sender, connection) =
         handshake(TokioIo::new(stream)).await.map_err(Failure::Broken)?;
-    let mut connections = JoinSet::new();
-    connections.spawn(connection);
     let mut request = Request::new(Full::new(Bytes::from(body.clone())));
     let refused = |reason: &str| Failure::Refused(reason.to_owned());
     *request.method_mut() = method.clone();
@@ -286,7 +284,14 @@ async fn send_guarded(
         let bearer = bearer.map_err(|_| refused("the password or token contains a line break"))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
     }
-    let answer = match sender.send_request(request).await {
+
+    // The request is queued before the connection runs. hyper 1.12 never answers one that is being queued at the
+    // moment when the connection fails on another thread.
+    let answering = sender.send_request(request);
+    let mut connections = JoinSet::new();
+    connections.spawn(connection);
+
+    let answer = match answering.await {
         Ok(answer) => answer,
         Err(error) => {
             // If the connection failed before it took the request, only its task knows the cause.
