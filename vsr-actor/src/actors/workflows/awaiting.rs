@@ -90,7 +90,7 @@ impl<W: Workflow> WorkflowRef<W> {
         }
     }
 
-    /// A short deadline is meant for requests, and must not end a wait that a watch would continue.
+    /// Reads with at least the original client's deadline, so that a short `with_deadline` does not end a long wait.
     async fn status_during_wait(&self) -> Result<Status, ActorError> {
         let system = &self.0.system;
         let deadline = system.connection.deadline().max(system.next_events.deadline());
