@@ -28,9 +28,6 @@ pub struct Options {
     /// Where the replicas keep their logs: the disk that is measured.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
-    /// Also measure hiqlite: the path of a release build of the package in `benches/hiqlite`.
-    #[arg(long, conflicts_with = "against")]
-    hiqlite: Option<PathBuf>,
     /// Compare remote callers with those of the other build, instead of embedded ones.
     #[arg(long, requires = "against")]
     remote: bool,
@@ -105,10 +102,6 @@ pub fn run(options: &Options) -> Result<(), String> {
         let mut floor = Subject { name: "floor, remote callers", ..subjects[0].clone() };
         floor.arguments[0] = "deployed-floor".into();
         subjects.push(floor);
-    }
-    if let Some(program) = options.hiqlite.clone() {
-        let arguments = vec!["--directory".into(), options.directory.clone().into()];
-        subjects.push(Subject { name: "hiqlite", program, arguments });
     }
     let measured = options.rounds.measure("deployed", subjects, &[])?;
     options.rounds.report(measured)

@@ -28,9 +28,6 @@ pub(crate) struct Options {
     /// Run each benchmark briefly, as a smoke test. Do not commit these results.
     #[arg(long)]
     quick: bool,
-    /// Passed on to `deployed`.
-    #[arg(long)]
-    hiqlite: Option<PathBuf>,
     /// Passed on to `slow-link`.
     #[arg(long)]
     against: Option<PathBuf>,
@@ -104,9 +101,6 @@ fn prepare_page(options: &Options, machine: &str) -> Fallible<Page> {
 
 fn measure(bench: &Bench, options: &Options) -> Fallible<Run> {
     let mut arguments = bench.arguments(options.quick);
-    if let Some(program) = options.hiqlite.as_ref().filter(|_| bench.name == "deployed") {
-        arguments.push(format!("--hiqlite={}", program.display()));
-    }
     if let Some(program) = options.against.as_ref().filter(|_| bench.name == "slow-link") {
         arguments.push(format!("--against={}", program.display()));
     }
