@@ -67,7 +67,7 @@ pub(super) struct Restate {
     /// Restate's server, from the npm package `@restatedev/restate-server`: a path, or a name in PATH.
     #[arg(long, default_value = "restate-server")]
     pub(super) restate_server: String,
-    /// A release build of the package in `benches/restate`. By default it is next to this binary.
+    /// A release build of the package in `tests/benches/restate`. By default it is next to this binary.
     #[arg(long)]
     pub(super) restate_service: Option<PathBuf>,
 }

@@ -20,7 +20,7 @@ const MACHINE: &str = "machine";
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
     /// The directory for results and plots. The page has the same path with `.md`, and is created if it is missing.
-    #[arg(long, default_value = "../docs/reference/benchmarks")]
+    #[arg(long, default_value = "../../docs/reference/benchmarks")]
     directory: PathBuf,
     /// Run only these benchmarks, and keep the tables of the others.
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(BENCHES.iter().map(|bench| bench.name)))]

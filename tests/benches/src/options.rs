@@ -8,7 +8,7 @@ use vsr_benches::results::Results;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Build {
     /// Path of a release build of `vsr-kv`.
-    #[arg(long, default_value = "../target/dist/vsr-kv")]
+    #[arg(long, default_value = "../../target/dist/vsr-kv")]
     pub(crate) vsr_kv: PathBuf,
 }
 

@@ -12,7 +12,7 @@ use vsr_benches::{report::Table, results::Results};
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The directory that holds the results and receives the plots.
-    #[arg(long, default_value = "../docs/reference/benchmarks")]
+    #[arg(long, default_value = "../../docs/reference/benchmarks")]
     directory: PathBuf,
 }
 

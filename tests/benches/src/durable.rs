@@ -21,7 +21,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Path of a release build of `vsr-kv`. To compare several builds, give them different file names.
-    #[arg(long, value_delimiter = ',', default_values = ["../target/dist/vsr-kv"])]
+    #[arg(long, value_delimiter = ',', default_values = ["../../target/dist/vsr-kv"])]
     vsr_kv: Vec<PathBuf>,
     /// Measure only these systems.
     #[arg(long, value_delimiter = ',', default_values = ["vsr-kv", "etcd", "redis", "floor", "floor-zeros"])]

@@ -21,7 +21,7 @@ mod plot;
 mod processes;
 mod reads;
 #[expect(dead_code, reason = "the tests use more of this client")]
-#[path = "../../tests/src/resp_client.rs"]
+#[path = "../../src/resp_client.rs"]
 mod resp_client;
 mod servers;
 mod slow_link;

@@ -1,4 +1,4 @@
-//! Restate with three nodes, and the accounts as a virtual object in the package `benches/restate`.
+//! Restate with three nodes, and the accounts as a virtual object in the package `tests/benches/restate`.
 //!
 //! Restate checks for updates when it starts, even with telemetry disabled. So each measurement runs in a new
 //! network namespace that has only the loopback interface.
@@ -67,7 +67,7 @@ impl Restate {
         }
         if !self.service()?.is_file() {
             return Err(
-                "its service was not found. In benches/, run `cargo build --release --manifest-path \
+                "its service was not found. In tests/benches, run `cargo build --release --manifest-path \
                  restate/Cargo.toml --target-dir target`, or pass --restate-service"
                     .to_owned(),
             );
