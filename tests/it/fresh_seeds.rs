@@ -12,6 +12,6 @@ pub(crate) fn with_fresh_seeds(test: impl FnOnce(u64) + UnwindSafe) {
         catch_unwind(|| test(first)).is_ok(),
         "a fresh seed has failed, as reported above. CI derives these seeds from the hash of the source tree, so \
          an unrelated change can draw a seed that finds an older bug. To repeat the run, on this commit or on its \
-         parent: FRESH_SEED={first} cargo test -p vsr-protocol-tests --test {program} -- --ignored fresh_seeds"
+         parent: FRESH_SEED={first} cargo test -p vsr-integration-tests --test {program} -- --ignored fresh_seeds"
     );
 }

@@ -73,7 +73,7 @@ pub fn page() -> io::Result<String> {
          G reads, H clients, R reconfiguration, L results in the log, W windows, P design choices, X bugs of the Elixir\n\
          original that must not recur.\n\n\
          A scenario is a scripted test in `tests/scenarios`. A switch disables a rule, which must make a scenario in\n\
-         its row fail (see `vsr-test mutants`). `UPDATE_EXPECT=1 cargo test -p vsr-protocol-tests` generates this page.\n\n\
+         its row fail (see `vsr-test mutants`). `UPDATE_EXPECT=1 cargo test -p vsr-integration-tests` generates this page.\n\n\
          | rule | statement | scenarios and tests | switches |\n|---|---|---|---|\n",
     );
     for rule in RULES {

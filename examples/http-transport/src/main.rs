@@ -1,16 +1,16 @@
-//! Without arguments, `vsr-http` starts three replicas on loopback, sends each a request, kills one, and
+//! Without arguments, `http-transport` starts three replicas on loopback, sends each a request, kills one, and
 //! sends more requests.
 //!
-//! `vsr-http ID ADDRESS…` runs one replica, which listens on the address at position ID. Then `curl -d 5 -H
+//! `http-transport ID ADDRESS…` runs one replica, which listens on the address at position ID. Then `curl -d 5 -H
 //! 'content-type: application/json' http://ADDRESS/request` adds 5.
 
 use axum::{body::Bytes, http::Request};
 use http_body_util::{BodyExt, Full};
+use http_transport::node::Node;
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use std::{env, error::Error, net::SocketAddr};
 use tokio::net::TcpListener;
 use vsr_actor::ReplicaId;
-use vsr_http::node::Node;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

@@ -86,7 +86,7 @@ fn an_empty_variable_is_named_unless_a_flag_overrides_it() {
 
 #[test]
 fn the_manifest_keeps_a_majority_through_a_drain_and_the_loss_of_a_node() {
-    let page = include_str!("../../examples/orders/deploy/kubernetes/servers.yaml");
+    let page = include_str!("../../../orders/deploy/kubernetes/servers.yaml");
     for text in ["kind: PodDisruptionBudget", "maxUnavailable: 1", "podAntiAffinity:"] {
         assert!(page.contains(text), "{text}");
     }

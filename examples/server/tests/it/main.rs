@@ -1,7 +1,7 @@
 //! Tests of `vsr-server`, with the example servers as real processes.
 #![cfg(unix)]
 
-#[path = "../../examples/guide/account.rs"]
+#[path = "../../../guide/account.rs"]
 #[expect(unreachable_pub, reason = "the reader of the guide types `pub`")]
 mod account;
 mod actors;
@@ -18,6 +18,6 @@ mod payments;
 mod process;
 mod settings;
 mod shell;
-#[path = "../../examples/server/shop/actors.rs"]
+#[path = "../../shop/actors.rs"]
 mod shop;
 mod versions;

@@ -4,6 +4,10 @@ use axum::{
     extract::Request,
     middleware::{Next, from_fn},
 };
+use http_transport::{
+    node::Server,
+    transport::{Peers, route},
+};
 use std::{
     collections::BTreeMap,
     net::{SocketAddr, TcpListener},
@@ -12,10 +16,6 @@ use tokio::sync::watch;
 use vsr_actor::{
     Message, OpNumber, ReplicaId, ViewNumber,
     vsr_core::{Body, ClusterId, EpochNumber, GroupId, Incarnation},
-};
-use vsr_http::{
-    node::Server,
-    transport::{Peers, route},
 };
 use vsr_test::transport_conformance::{Inbox, Network, every_kind};
 
